@@ -2,6 +2,9 @@
 
 import { Socket } from "../wingbeat.js";
 
+// Many tests leave a failed join unhandled. warnings.test.js checks the warnings.
+console.warn = () => {};
+
 /** @implements {Pick<WebSocket, "send" | "close">} */
 export class FakeTransport {
   /** @type {FakeTransport[]} all connections, in the order in which they were opened */

@@ -132,6 +132,10 @@ export class Channel {
   /** @internal */ _joinedOnce = false;
   /** Counts the joins, so that asynchronous params that resolve late for an earlier join can be ignored. @internal */
   _joins = 0;
+  /** Whether the console has got the warning for a failed join. @internal */
+  _hasWarned = false;
+  /** Whether this channel has made an older one of its topic leave. @internal */
+  _hasReplaced = false;
   /** @internal */ _joinPush;
   /** @internal */ _rejoinTimer;
   /** @type {Rights} @internal */
@@ -159,10 +163,13 @@ export class Channel {
     /** @type {Push<T["join"]>} */
     this._joinPush = new Push(this, "phx_join", {}, this.timeout);
     this._joinPush.cancel();
-    this._joinPush
-      .receive("ok", () => this._handleJoined())
-      .receive("error", (response) => this._retryLater(response?.retry_after_ms))
-      .receive("timeout", () => this._handleJoinTimeout());
+    this._joinPush.whenAnswered(({ status, response }) => {
+      if (status === "ok") return this._handleJoined();
+      if (status === "error") this._retryLater(response?.retry_after_ms);
+      if (status === "timeout") this._handleJoinTimeout();
+      // A join can fail before `join` returns, and so before the application can add its callbacks.
+      Promise.resolve().then(() => this._warnOfFailure(status, response));
+    });
   }
 
   /**
@@ -589,6 +596,15 @@ export class Channel {
     // Send a leave, because the server may still accept the join that has timed out.
     this._cancelJoin();
     this._retryLater();
+  }
+
+  /** @param {string} status @param {unknown} response @internal */
+  _warnOfFailure(status, response) {
+    const { socket, topic } = this;
+    if (this._hasWarned || this._joinPush._handlesFailure || !this.isErrored() || socket._connector.isStopped()) return;
+    this._hasWarned = true;
+    const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
+    console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);
   }
 
   /** Sends a leave for the join that was sent, and forgets its ref, so that its `phx_close` is ignored. @internal */

@@ -105,6 +105,11 @@ export class Connector {
     this._connect();
   }
 
+  /** Whether the socket has disconnected and will not reconnect. @internal */
+  isStopped() {
+    return !this._wanted && this._attempt > 0;
+  }
+
   /** Whether a connection is open, or an attempt to connect is running. */
   isLive() {
     return this.needsParams || /** @type {number} */ (this._socket.conn?.readyState) <= OPEN;

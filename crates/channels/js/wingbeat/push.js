@@ -35,6 +35,8 @@ export class Push {
   _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
+  /** Whether the application listens for an error or a timeout. @internal */
+  _handlesFailure = false;
   /** @internal */ _deadline = new Deadline();
   /** @type {ReturnType<typeof setTimeout> | undefined} ends after half of the timeout @internal */
   _halfTime;
@@ -64,6 +66,7 @@ export class Push {
    * @param {(response: S extends keyof E ? E[S] : any) => void} callback
    */
   receive(status, callback) {
+    this._handlesFailure ||= status === "error" || status === "timeout";
     return this.whenAnswered((answer) => {
       if (answer.status === status) callback(answer.response);
     });
@@ -75,6 +78,7 @@ export class Push {
    * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
    */
   answer() {
+    this._handlesFailure = true;
     return new Promise((resolve, reject) => {
       this.whenAnswered((answer) => (answer.status === "ok" ? resolve(answer.response) : reject(answer)));
     });

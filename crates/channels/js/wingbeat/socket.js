@@ -316,7 +316,12 @@ export class Socket {
   leaveOpenTopic(channel) {
     for (const other of this.channels) {
       const isRival = other._id !== channel._id && other.topic === channel.topic;
-      if (isRival && !other.isClosed() && !other.isLeaving()) other.leave();
+      if (!isRival || other.isClosed() || other.isLeaving()) continue;
+      if (!other._hasReplaced) {
+        console.warn(`wingbeat: a second channel for "${channel.topic}" closes the first: share it, or leave it first`);
+      }
+      channel._hasReplaced = true;
+      other.leave();
     }
   }
 
