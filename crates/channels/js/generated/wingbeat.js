@@ -231,6 +231,7 @@ var Push = class {
 	received = null;
 	_id = Symbol();
 	_hooks = [];
+	_handlesFailure = false;
 	_deadline = new Deadline();
 	_halfTime;
 	constructor(channel, event, payload, timeout) {
@@ -241,11 +242,13 @@ var Push = class {
 		this.startTimeout(timeout);
 	}
 	receive(status, callback) {
+		this._handlesFailure ||= status === "error" || status === "timeout";
 		return this.whenAnswered((answer) => {
 			if (answer.status === status) callback(answer.response);
 		});
 	}
 	answer() {
+		this._handlesFailure = true;
 		return new Promise((resolve, reject) => {
 			this.whenAnswered((answer) => answer.status === "ok" ? resolve(answer.response) : reject(answer));
 		});
@@ -742,6 +745,7 @@ const DOUBT_MS = 4e3;
 const FRESH_FOR_MS = 3e4;
 const BASE_PAUSE_MS = 1e3;
 const MAX_PAUSE_MS$1 = 3e5;
+const MAX_INVALID_PAUSE_MS = 3e4;
 var TokenState = class {
 	phase = "cached";
 	round = 0;
@@ -770,33 +774,31 @@ var TokenState = class {
 	handleFetched() {
 		if (this.phase === "fetching") this.phase = "fresh";
 	}
-	handleRefusal(isTemporary = false, now = Date.now()) {
+	handleFailure(now = Date.now()) {
+		const backoff = this._series(now);
+		backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS$1);
+	}
+	handleRefusal(kind, now = Date.now()) {
 		if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
-		this.backoff ??= {
-			since: now,
-			pause: BASE_PAUSE_MS,
-			until: now
-		};
-		if (isTemporary || this.phase === "cached") this.phase = "stale";
+		const { since } = this._series(now);
+		const isOutage = this.phase === "failed" && kind === "invalid";
+		if (kind === "temporary" || this.phase === "cached" || isOutage) this.phase = "stale";
 		else if ([
 			"fetching",
 			"failed",
 			"fresh"
 		].includes(this.phase)) {
-			const isFinal = this.phase === "fresh" && this._calledAt - this.backoff.since >= DOUBT_MS;
-			this.backOff(now);
-			this.phase = isFinal ? "refused" : "waiting";
+			this.backOff(kind, now);
+			this.phase = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS ? "refused" : "waiting";
 		}
 		return this.phase === "refused";
 	}
-	backOff(now = Date.now()) {
-		const pause = Math.min((this.backoff?.pause ?? BASE_PAUSE_MS) * (this.phase === "fresh" ? 4 : 2), MAX_PAUSE_MS$1);
-		if (!this.pauseLeft(now)) this.backoff = {
-			since: this.backoff?.since ?? now,
-			pause,
-			until: now + pause
-		};
-		if (this.phase === "fetching") this.phase = "cached";
+	backOff(kind, now = Date.now()) {
+		const backoff = this._series(now);
+		if (this.pauseLeft(now)) return;
+		const cap = kind === "invalid" ? MAX_INVALID_PAUSE_MS : MAX_PAUSE_MS$1;
+		backoff.pause = Math.min(backoff.pause * (this.phase === "fresh" ? 4 : 2), cap);
+		backoff.until = now + backoff.pause;
 	}
 	reset() {
 		this.backoff = void 0;
@@ -805,6 +807,14 @@ var TokenState = class {
 	expire() {
 		this.backoff = void 0;
 		this.phase = "stale";
+	}
+	_series(now) {
+		this.backoff ??= {
+			since: now,
+			pause: BASE_PAUSE_MS,
+			until: now
+		};
+		return this.backoff;
 	}
 };
 // crates/channels/js/wingbeat/rights.js
@@ -822,12 +832,12 @@ var Rights = class {
 		const joinRef = channel.joinRef();
 		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
 		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
-		if (!isCurrent() || !isFunction(channel.params)) return;
+		if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
 		whenGiven(channel.params, (payload) => {
 			this.token.handleFetched();
 			const token = payload?.token;
 			if (!isCurrent() || !(token || isAsked) || token === this.sentToken && /^eyJ/.test(token)) return;
-			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal()).receive("error", fail).send();
+			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal("invalid")).receive("error", fail).send();
 		}, fail, this.token.takeSkipCache());
 	}
 	handleJoinReply({ status, response }) {
@@ -837,13 +847,14 @@ var Rights = class {
 		const lacksRight = status === "error" && response?.right === "join";
 		const stale = status === "error" && staleTokenOf(response);
 		if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
-		else if (stale || lacksRight && this.token.phase !== "fresh") this.token.handleRefusal();
-		else if (lacksRight || response?.reason === "too many channels joined") this.token.backOff();
+		else if (lacksRight && !stale && this.token.phase === "fresh") this.token.backOff("no right");
+		else if (lacksRight || stale) this.token.handleRefusal(lacksRight ? "no right" : "invalid");
+		else if (response?.reason === "too many channels joined") this.token.handleFailure();
 		const isUntried = socketToken.round === this.round;
 		const mayHelp = isUntried || stale === "socket" || !isRenewed && (!stale || renewal.waiters);
 		if (lacksRight && mayHelp && channel.socket._canRenew()) {
 			if (isUntried) socketToken.expire();
-			else if (!renewal.waiters) socketToken.handleRefusal();
+			else if (!renewal.waiters) socketToken.handleRefusal("no right");
 			if (renewal.waiters || socketToken.isDue()) {
 				this.held = {
 					joinRef: channel.joinRef(),
@@ -890,6 +901,8 @@ var Channel = class {
 	_isFull = false;
 	_joinedOnce = false;
 	_joins = 0;
+	_hasWarned = false;
+	_hasReplaced = false;
 	_joinPush;
 	_rejoinTimer;
 	_rights = new Rights(this);
@@ -900,12 +913,18 @@ var Channel = class {
 		this.timeout = socket.timeout;
 		const delayOf = (tries) => {
 			const { token, isFetched } = this._rights;
-			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + (isFetched ? token.pauseLeft() : 0)));
+			const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
+			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
 		};
 		this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
-		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms)).receive("timeout", () => this._handleJoinTimeout());
+		this._joinPush.whenAnswered(({ status, response }) => {
+			if (status === "ok") return this._handleJoined();
+			if (status === "error") this._retryLater(response?.retry_after_ms);
+			if (status === "timeout") this._handleJoinTimeout();
+			Promise.resolve().then(() => this._warnOfFailure(status, response));
+		});
 	}
 	join(timeout = this.timeout) {
 		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
@@ -1137,7 +1156,7 @@ var Channel = class {
 			}
 		}, (error) => {
 			if (!isCurrent()) return;
-			this._rights.token.backOff();
+			this._rights.token.handleFailure();
 			this._joinPush.fail("params_error", { error });
 		}, this._rights.token.takeSkipCache());
 	}
@@ -1149,6 +1168,13 @@ var Channel = class {
 	_handleJoinTimeout() {
 		this._cancelJoin();
 		this._retryLater();
+	}
+	_warnOfFailure(status, response) {
+		const { socket, topic } = this;
+		if (this._hasWarned || this._joinPush._handlesFailure || !this.isErrored() || socket._connector.isStopped()) return;
+		this._hasWarned = true;
+		const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
+		console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);
 	}
 	_cancelJoin() {
 		if (this.socket.isConnected() && this.joinRef() !== null) {
@@ -1274,14 +1300,16 @@ var Login = class {
 	_hasAsked = false;
 	dial(socket, url, token) {
 		const { transport } = socket;
-		this.hasToken = Boolean(token || socket._connector.params?.token);
+		const params = Object(socket._connector.params);
+		this.hasToken = Boolean(token || params.token);
 		if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
 		if (token) return new transport(url, [
 			"phoenix",
 			BEARER + encodeToken(token),
 			REFUSAL
 		]);
-		return new transport(this._asksInUrl && transport !== LongPoll && (this.hasToken || socket._canRenew()) ? `${url}&_wingbeat_refusal=1` : url, void 0);
+		const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
+		return new transport(this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken) ? `${url}&_wingbeat_refusal=1` : url, void 0);
 	}
 	handleClose(code, hasOpened) {
 		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._hasAsked;
@@ -1391,6 +1419,9 @@ var Connector = class {
 		this._isDown = true;
 		this._hangUp();
 		this._connect();
+	}
+	isStopped() {
+		return !this._wanted && this._attempt > 0;
 	}
 	isLive() {
 		return this.needsParams || this._socket.conn?.readyState <= 1;
@@ -1519,7 +1550,7 @@ var Connector = class {
 		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
 		const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
-		const isFinal = isRefusal && this._socket._token.handleRefusal(Boolean(retryAfterMs));
+		const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
 		if (this._hasOpened && !isRefusal) this._socket._token.reset();
 		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
 		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
@@ -1728,6 +1759,7 @@ const URGENT_MS = 2e4;
 var Renewal = class {
 	waiters;
 	acceptedRound = 0;
+	renewsChannels = false;
 	_sent;
 	_deadline = new Deadline();
 	constructor(socket) {
@@ -1757,10 +1789,11 @@ var Renewal = class {
 		const isRenewed = reply?.status === "ok";
 		const isRefused = reply?.status === "error";
 		const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
+		this.renewsChannels = reply?.response?.renews_channels === true;
 		if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
 		if (round !== void 0 && round !== token.round) return;
 		if (token.phase === "stale" && socket.isConnected()) return this._fetch();
-		if (isRefused) token.handleRefusal();
+		if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
 		if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
 		this.waiters = void 0;
 		this._deadline.cancel();
@@ -1946,7 +1979,12 @@ var Socket = class {
 		this.channels = this.channels.filter((other) => other._id !== channel._id);
 	}
 	leaveOpenTopic(channel) {
-		for (const other of this.channels) if (other._id !== channel._id && other.topic === channel.topic && !other.isClosed() && !other.isLeaving()) other.leave();
+		for (const other of this.channels) {
+			if (!(other._id !== channel._id && other.topic === channel.topic) || other.isClosed() || other.isLeaving()) continue;
+			if (!other._hasReplaced) console.warn(`wingbeat: a second channel for "${channel.topic}" closes the first: share it, or leave it first`);
+			channel._hasReplaced = true;
+			other.leave();
+		}
 	}
 	_disconnect(now) {
 		if (!this._disconnects.length) return;
@@ -2024,7 +2062,7 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		const { status, body } = response;
 		if (status === 401 || status === 403) {
 			const isTemporary = (await response.json().catch(() => null))?.retry_after_ms >= 0;
-			if (!state.handleRefusal(isTemporary)) throw new Error("the server asks for a later token");
+			if (!state.handleRefusal(isTemporary ? "temporary" : "invalid")) throw new Error("the server asks for a later token");
 		}
 		if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
 		state.reset();

@@ -168,7 +168,7 @@ export declare class Socket<R extends Route[] = any> {
      */
     disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
     /**
-     * Renews the socket's token, and then those of its channels, for example because the user's rights have changed.
+     * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
      * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
      * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
      */
