@@ -13,6 +13,9 @@ import * as wingbeat from "../../crates/channels/js/wingbeat.js";
 import { ROWS } from "./differential/exceptions.js";
 import { Run } from "./differential/run.js";
 
+// The random calls often join a topic twice, which our client warns of.
+console.warn = () => {};
+
 const SEEDS = Number(process.env.SEEDS ?? 500);
 const STEPS = 120;
 const ALL_ROWS = Object.values(ROWS);

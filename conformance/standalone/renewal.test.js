@@ -53,7 +53,8 @@ describe("tokens in the browser client", { concurrency: true }, () => {
   test("the mock servers of the clients' tests refuse as the real one does", limit, async (t) => {
     const server = await serve(t, "");
     const token = (/** @type {object} */ claims) => sign({ sub: "7", topics: { "team:1": ["join"] }, ...claims });
-    const revoked = token({});
+    // A recent token would get a temporary refusal.
+    const revoked = token({ iat: now() - 600 });
     await api(server, "revoke", { id: "7" });
     const old = token({});
     await api(server, "revoke", { id: "7", topic: "team:1" });
