@@ -160,7 +160,7 @@ export class Socket {
   }
 
   /**
-   * Renews the socket's token, and then those of its channels, for example because the user's rights have changed.
+   * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
    * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
    * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
    */
@@ -316,7 +316,12 @@ export class Socket {
   leaveOpenTopic(channel) {
     for (const other of this.channels) {
       const isRival = other._id !== channel._id && other.topic === channel.topic;
-      if (isRival && !other.isClosed() && !other.isLeaving()) other.leave();
+      if (!isRival || other.isClosed() || other.isLeaving()) continue;
+      if (!other._hasReplaced) {
+        console.warn(`wingbeat: a second channel for "${channel.topic}" closes the first: share it, or leave it first`);
+      }
+      channel._hasReplaced = true;
+      other.leave();
     }
   }
 
