@@ -30,7 +30,7 @@ enum ClientApi {
     Websocket,
     /// The client with callbacks.
     Callback,
-    /// The client for channels, with a callback for the event.
+    /// The channels client, with a callback for the event.
     Channels,
     /// Opens one compressing `WebSocket` after another, until the process is ended. Each has one message echoed.
     Idle,

@@ -21,7 +21,7 @@ const MAX_MESSAGES: f64 = 100_000.0;
 
 /// The number of clients in the second, larger measurement.
 const CROWD: usize = 5000;
-/// The limit of the server's memory growth with 5,000 clients. This is the default budget for output in a process
+/// The limit of the server's memory growth with 5,000 clients. This is the default output budget in a process
 /// without a memory limit.
 const MAX_GROWN_MIB: f64 = 256.0;
 /// The goal for the baseline's CPU time divided by ours. The intended baseline is the commit 2dd2c2ec, which builds a

@@ -1,4 +1,4 @@
-//! The Rust client for channels with its default options, driven by the checker in `conformance/promises`. Each input
+//! The Rust channels client with its default options, driven by the checker in `conformance/promises`. Each input
 //! line is a command, and each output line a report. `conformance/promises/drivers/script.js` defines both.
 
 use std::collections::HashMap;

@@ -63,7 +63,7 @@ pub enum Cause {
     /// The peer sent text that is not UTF-8, or invalid compressed data: 1007.
     Encoding,
     /// The peer sent a frame or message that is too large (1009), or a message in too many fragments (1008). Or
-    /// the server's budget for input was exceeded, and this peer held the most of it (1013).
+    /// the server's input budget was exceeded, and this peer held the most of it (1013).
     TooBig,
     /// The peer was silent for longer than the idle timeout, or did not answer a Ping.
     Idle,

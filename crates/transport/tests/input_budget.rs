@@ -1,4 +1,4 @@
-//! The server's budget for input. A server with 4 MiB of memory has 1 MiB for it, and admits large messages to
+//! The server's input budget. A server with 4 MiB of memory has 1 MiB for it, and admits large messages to
 //! three quarters of that.
 
 use std::sync::Arc;

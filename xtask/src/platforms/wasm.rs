@@ -1,4 +1,4 @@
-//! Builds the Rust client for channels as WebAssembly, with the example of its guide, and tests both in Chromium.
+//! Builds the Rust channels client as WebAssembly, with the example of its guide, and tests both in Chromium.
 
 use super::toolchain::{Toolchain, skip};
 use crate::conformance::{REFERENCE_APP, node_test};

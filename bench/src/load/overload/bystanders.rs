@@ -1,5 +1,5 @@
 //! Bystanders: normal clients that push ten times a second and wait for each reply. Every twentieth push is large
-//! enough to count in the server's memory budget for input.
+//! enough to count in the server's memory input budget.
 
 use std::io::{self, Error, Write};
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Carries out a test plan, which is a series of texts to send and to read, with the client for channels.
+//! Carries out a test plan, which is a series of texts to send and to read, with the channels client.
 
 use serde::Deserialize;
 use serde_json::json;

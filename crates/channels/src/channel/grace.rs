@@ -28,7 +28,7 @@ pub(crate) struct ShutdownGrace {
 
 impl ShutdownGrace {
     /// Lets a callback run for the grace period, then drops it at its `await`. The period ends early when `evicted`
-    /// reports that the budget for input needs the memory of the client's messages.
+    /// reports that the input budget needs the memory of the client's messages.
     async fn run(&self, mut activation: Activation, evicted: impl Future<Output = ()>) -> Option<CallbackEnd> {
         let done = tokio::select! {
             biased;

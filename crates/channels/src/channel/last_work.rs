@@ -22,7 +22,7 @@ pub(crate) struct LastWork {
     pub(crate) queued: VecDeque<QueuedWork>,
     /// The memory of the client's messages, in `queued` and in the running callback.
     pub(crate) bytes: usize,
-    /// Counts `bytes` in the server's budget for input, unless they are few.
+    /// Counts `bytes` in the server's input budget, unless they are few.
     pub(crate) claim: Option<Claim>,
     /// Keeps an ended connection counted in the limits on connections. All its channels share this value. Without it,
     /// a client could pile up work by connecting, pushing and closing in a loop.
@@ -38,7 +38,7 @@ impl LastWork {
         }
     }
 
-    /// Waits until the budget for input needs the memory.
+    /// Waits until the input budget needs the memory.
     pub(super) fn evicted(&self) -> impl Future<Output = ()> + Send {
         let claim = self.claim.as_ref();
         async move { if let Some(claim) = claim { claim.ended().await } else { pending().await } }

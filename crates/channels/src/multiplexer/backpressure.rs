@@ -2,7 +2,7 @@
 //! later pushes may depend on the refused one.
 //!
 //! Pushes first wait in memory, so that heartbeats and other topics are still served. When the client has used up its
-//! own limit or its share of the server's budget for input, the server stops reading, and TCP stops the client. The
+//! own limit or its share of the server's input budget, the server stops reading, and TCP stops the client. The
 //! client's next heartbeat then waits behind its pushes. Before the client would give up on that heartbeat, the server
 //! ends the channel whose pushes take the most memory, and resumes reading.
 
@@ -31,7 +31,7 @@ pub(super) const SMALL_BYTES: usize = 4 << 10;
 /// a long-poll POST waits twice as long before it times out.
 const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 
-/// The state of a client whose waiting pushes count in the server's budget for input.
+/// The state of a client whose waiting pushes count in the server's input budget.
 #[derive(Default)]
 pub(super) struct Backpressure {
     claim: Option<Claim>,
@@ -49,7 +49,7 @@ struct Pause {
 
 impl OpenSocket<'_> {
     /// Passes `bytes` of the client's messages on to the task of an ending channel, which can outlive the connection. They
-    /// count in the server's budget for input as long as the result exists.
+    /// count in the server's input budget as long as the result exists.
     pub(super) fn claim_for_task(&mut self, bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
         let counted = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.claim.as_mut());
         let claim = (bytes > SMALL_BYTES).then(|| {

@@ -1,7 +1,7 @@
 //! One stream: a connection in memory, whose messages become the body of a response.
 //!
 //! A stream takes the next piece of its messages only when the HTTP server asks for more. So the messages of a slow
-//! client wait in its connection, as those of a WebSocket do: the limits and the budget for output apply, the worker
+//! client wait in its connection, as those of a WebSocket do: the limits and the output budget apply, the worker
 //! sees the client's progress, and all streams share one copy of a broadcast.
 
 use std::future::poll_fn;

@@ -1,4 +1,4 @@
-//! The budget for input, which all threads share. A *holder* is a connection, a long-poll session or the body of a
+//! The input budget, which all threads share. A *holder* is a connection, a long-poll session or the body of a
 //! request. It counts the messages that it keeps with [`Claim`]s. `ledger.rs` has the rules.
 
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) struct MemoryHolder {
     pub(super) decided: Notify,
 }
 
-/// For the crates of Wingbeat: received messages that count in the budget for input until this value is dropped.
+/// For the crates of Wingbeat: received messages that count in the input budget until this value is dropped.
 pub struct Claim {
     pub(super) holder: Arc<MemoryHolder>,
     bytes: usize,

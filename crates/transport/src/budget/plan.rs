@@ -47,7 +47,7 @@ struct MemoryCounts {
     connections: Arc<AtomicUsize>,
     /// The memory that clients keep besides [`CONNECTION_BYTES`] for each connection.
     kept_bytes: AtomicUsize,
-    /// The bytes that the budget for input holds beyond its smallest size.
+    /// The bytes that the input budget holds beyond its smallest size.
     extra_input_bytes: AtomicUsize,
     /// Signed, because a thread may subtract bytes before another thread has added them.
     queued_bytes: AtomicIsize,
@@ -194,7 +194,7 @@ impl ServerMemory {
         self.client_bytes().saturating_add(extra_bytes) < self.max_client_bytes(newcomer)
     }
 
-    /// Records how much the budget for input holds.
+    /// Records how much the input budget holds.
     pub(super) fn note_input(&self, bytes: usize) {
         let sixteenth = self.assumed_bytes() / 16;
         self.0.extra_input_bytes.store(bytes.saturating_sub(sixteenth).min(3 * sixteenth), Ordering::Relaxed);

@@ -124,7 +124,7 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
-    /// Sends a Close because the budget for input has no memory for the connection, and delivers nothing more.
+    /// Sends a Close because the input budget has no memory for the connection, and delivers nothing more.
     pub(crate) fn close_for_input(&mut self) {
         self.close(Cause::TooBig, CloseCode::TRY_AGAIN_LATER, "no memory for your messages");
         self.connection.discard_input();

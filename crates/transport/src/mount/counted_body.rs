@@ -1,4 +1,4 @@
-//! Collects the body of a request, under the same rules of the budget for input as a message of a WebSocket.
+//! Collects the body of a request, under the same rules of the input budget as a message of a WebSocket.
 
 use std::pin::pin;
 use std::sync::Arc;

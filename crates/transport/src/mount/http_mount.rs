@@ -92,7 +92,7 @@ pub enum BodyError {
     /// The client closed the connection, or sent invalid HTTP.
     #[error("the body could not be read: {0}")]
     Broken(#[source] BoxError),
-    /// The server's [budget for input](crate::Config::memory_bytes) had no space for the body in time, or the body
+    /// The server's [input budget](crate::Config::memory_bytes) had no space for the body in time, or the body
     /// arrived very slowly while others waited for that space.
     #[error("the server has no memory for the body now; try again later")]
     Busy,
@@ -127,7 +127,7 @@ impl RequestBody {
     }
 
     /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read. The body
-    /// counts in the server's budget for input until the result is dropped. A large body may first have to wait for
+    /// counts in the server's input budget until the result is dropped. A large body may first have to wait for
     /// space in that budget, which does not count towards `within`.
     ///
     /// # Errors

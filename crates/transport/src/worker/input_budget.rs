@@ -11,7 +11,7 @@ use crate::worker::turn::Turn;
 
 impl Context<'_> {
     /// For `wingbeat-channels`: returns an empty `Claim`, with which the handler counts its queued messages of this
-    /// connection in the server's budget for input. If the budget ends the claim, the handler gets
+    /// connection in the server's input budget. If the budget ends the claim, the handler gets
     /// [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
     #[doc(hidden)]
     pub fn claim_input(&mut self) -> Claim {
