@@ -98,6 +98,8 @@ impl LogStream {
     /// Sets the limits that the histories need. With `None`, the previous limits stay, and the node may raise the
     /// stream's limits to them, but no longer lower them.
     pub(crate) fn set_limits(&self, wanted: Option<LogLimits>) {
+        // A stream cannot spare entries, so a new `keep_from` is no reason to update it.
+        let wanted = wanted.map(|wanted| LogLimits::new(wanted.max_age, wanted.max_bytes));
         let mut limits = self.limits.lock();
         (limits.wanted, limits.may_lower) = (wanted.unwrap_or(limits.wanted), wanted.is_some());
     }

@@ -38,7 +38,8 @@ const OF_OUTBOX: i32 = 1;
 /// One node's access to the shared log.
 pub(crate) struct BrokerLog {
     calls: Calls<BrokerEngine>,
-    limits: Mutex<LogLimits>,
+    /// While this is `None`, the node drops no entries, and moves messages only when it reports how far it has read.
+    limits: watch::Sender<Option<LogLimits>>,
     /// How many bytes the next read asks for.
     read_bytes: AtomicU64,
     /// The offset and the time of the last entry that was read.
@@ -69,7 +70,7 @@ struct LogActivity {
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
         let (newest, reporter) = (Mutex::default(), Arc::new(ReportSchedule::new().into()));
-        Self { calls, limits: limits.into(), read_bytes: MIN_READ_BYTES.into(), newest, reporter }
+        Self { calls, limits: watch::Sender::new(Some(limits)), read_bytes: MIN_READ_BYTES.into(), newest, reporter }
     }
 }
 
@@ -83,7 +84,7 @@ impl SharedLog for BrokerLog {
     }
 
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
-        let limits = *self.limits.lock();
+        let limits = *self.limits.borrow();
         Box::pin(self.calls.call(async move |open| {
             if let Some(first) = entries.first().filter(|_| !open.log.connection.run.has_batches) {
                 let arguments = vec![first.id.into(), first.entry.to_vec().into()];
@@ -119,7 +120,8 @@ impl SharedLog for BrokerLog {
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         Box::pin(async move {
-            let (limits, known) = (*self.limits.lock(), self.newest.lock().filter(|(offset, _)| *offset == after));
+            let limits = self.limits.subscribe();
+            let known = self.newest.lock().filter(|(offset, _)| *offset == after);
             let (bytes, reporter) = (self.read_bytes.swap(MIN_READ_BYTES, Ordering::Relaxed), self.reporter.clone());
             let read = self.calls.call(async move |open| {
                 open.log.wait_for_entry(after, limits, &reporter).await?;
@@ -142,7 +144,7 @@ impl SharedLog for BrokerLog {
     }
 
     fn set_limits(&self, limits: Option<LogLimits>) {
-        *self.limits.lock() = limits.unwrap_or(LogLimits::new(Duration::MAX, usize::MAX));
+        self.limits.send_if_modified(|current| std::mem::replace(current, limits).is_some() != limits.is_some());
     }
 }
 
@@ -173,27 +175,36 @@ impl LogSession {
     async fn wait_for_entry(
         &self,
         after: u64,
-        limits: LogLimits,
+        mut limits: watch::Receiver<Option<LogLimits>>,
         reporter: &Mutex<ReportSchedule>,
     ) -> Result<(), Fault> {
         let (mut news, end) = (self.news.subscribe(), Instant::now() + READ_TIMEOUT);
-        let next_move = || {
+        let next_move = |may_move: bool| {
             let (for_messages, for_report) =
                 (self.mover.lock().next_move(after, self.news.borrow().finds), reporter.lock().due());
-            for_messages.map_or(for_report, |due| due.min(for_report))
+            for_messages.filter(|_| may_move).map_or(for_report, |due| due.min(for_report))
         };
         loop {
-            if next_move() <= Instant::now() {
-                self.move_outbox(after, limits, reporter).await?;
+            let current = *limits.borrow_and_update();
+            if next_move(current.is_some()) <= Instant::now() {
+                self.move_outbox(after, current, reporter).await?;
             }
             if news.borrow_and_update().last_entry > after.cast_signed() || Instant::now() >= end {
                 return Ok(());
             }
-            let _ = timeout_at(next_move().min(end), news.changed()).await;
+            tokio::select! {
+                _ = timeout_at(next_move(current.is_some()).min(end), news.changed()) => {}
+                Ok(()) = limits.changed() => {}
+            }
         }
     }
 
-    async fn move_outbox(&self, after: u64, limits: LogLimits, reporter: &Mutex<ReportSchedule>) -> Result<(), Fault> {
+    async fn move_outbox(
+        &self,
+        after: u64,
+        limits: Option<LogLimits>,
+        reporter: &Mutex<ReportSchedule>,
+    ) -> Result<(), Fault> {
         let (id, finds) = (self.move_id.fetch_add(1, Ordering::Relaxed), self.news.borrow().finds);
         let (reader, read) = reporter.lock().report(after, Instant::now()).unzip();
         let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.flatten().into()]).await?;
@@ -214,7 +225,17 @@ impl LogSession {
 
     /// Calls an SQL function that may add an entry to the shared log. If it does, this wakes all nodes, so that they
     /// read the entry without waiting for their next poll.
-    async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
+    async fn write(
+        &self,
+        function: &str,
+        limits: Option<LogLimits>,
+        mut arguments: Vec<Argument>,
+    ) -> Result<SqlRows, Fault> {
+        let mut limits = limits.unwrap_or(LogLimits::new(Duration::MAX, usize::MAX));
+        // The SQL functions cannot spare entries, so the node's trims bound the size instead, if the schema has them.
+        if limits.keep_from.is_some() && self.connection.run.has_batches {
+            limits.max_bytes = usize::MAX;
+        }
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {

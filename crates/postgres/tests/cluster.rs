@@ -8,9 +8,9 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::sleep;
-use wingbeat_channels::History;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
+use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_engine::hooks::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
@@ -261,4 +261,31 @@ async fn a_new_node_has_the_histories_of_the_old_ones_under_load() {
 async fn the_log_appends_together_and_trims() {
     let Some(server) = Server::postgres("") else { return };
     a_log_appends_together_and_trims(Postgres::connect(server.url())).await;
+}
+
+#[tokio::test]
+async fn a_backlog_waits_while_the_node_has_no_limits_and_then_drops_no_revocation() {
+    let Some(server) = Server::postgres("") else { return };
+    let adapter = Arc::new(QuietLog(Postgres::connect(server.url())));
+    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
+    let _running = Endpoint::new(config).with_adapter(adapter.clone()).start(not_found()).unwrap();
+    let mut limits = LogLimits::new(Duration::MAX, 1);
+    limits.keep_from = Some(1);
+    let log = adapter.log(limits).unwrap();
+    log.set_limits(None);
+    log.bounds().await.unwrap();
+    let sql = Sql::connect(&server.url()).await;
+    // Each message fills an entry.
+    let broadcast = "wingbeat.broadcast('t', 'e', json_build_object('', repeat('x', 300000)))";
+    sql.run(&format!("SELECT {broadcast} FROM generate_series(1, 10)")).await;
+    let mut after = 0;
+    while let Some(entry) = log.read(after).await.unwrap().pop() {
+        after = entry.offset;
+    }
+    assert!(after < 10, "only a report moves messages");
+    log.set_limits(Some(limits));
+    while after < 10 {
+        after = log.read(after).await.unwrap().pop().expect("the next move").offset;
+    }
+    assert_eq!(log.bounds().await.unwrap().first, 1);
 }

@@ -16,7 +16,9 @@ local freeing = tonumber(ARGV[5])
 -- Trimming costs more than appending. So the script trims only if the node asks for it, or the log has grown by a step.
 local must_trim = ARGV[6] == '1'
 local step_bytes = math.min(16384, 1 + max_bytes / 256)
-local KEYS_BEFORE, ARGUMENTS_BEFORE = 3, 6
+-- The size limit spares the entries from this offset on.
+local keep_from = tonumber(ARGV[7])
+local KEYS_BEFORE, ARGUMENTS_BEFORE = 3, 7
 local count = #ARGV - ARGUMENTS_BEFORE
 
 -- Redis formats a Lua number slowly, so commands get strings where that is possible.
@@ -43,7 +45,8 @@ local function trim(most)
     local items = redis.call('XRANGE', index, '(' .. oldest, '+', 'COUNT', math.min(seen + 2, 16))
     for _, item in ipairs(items) do
       oldest = item[1]
-      fits = tonumber(item[2][4]) >= min_bytes and tonumber(item[2][2]) >= min_time
+      local has_space = tonumber(item[2][4]) >= min_bytes or tonumber(string.sub(oldest, 1, -3)) >= keep_from
+      fits = has_space and tonumber(item[2][2]) >= min_time
       if fits then
         break
       end

@@ -110,6 +110,7 @@ impl LogAppender {
             command.arg(script).arg(keys.len()).arg(&keys);
             command.arg(deadline).arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW));
             command.arg(entries.iter().take_while(|new| new.frees_space).count()).arg(must_trim);
+            command.arg(limits.keep_from.unwrap_or(u64::MAX));
             for new in &entries {
                 command.arg(&new.entry[..]);
             }

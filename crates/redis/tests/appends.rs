@@ -99,3 +99,16 @@ async fn reads_work_although_appends_have_taken_the_last_connection() {
     log.append(2, "entry".into()).await.expect("space");
     assert_eq!(log.read(1).await.expect("a connection").len(), 1);
 }
+
+#[tokio::test]
+async fn the_size_limit_spares_the_entries_that_may_have_a_revocation() {
+    let Some(server) = Server::redis("") else { return };
+    let node = Node::start(Redis::connect(server.url()));
+    let mut limits = LogLimits::new(HOUR, 100);
+    limits.keep_from = Some(3);
+    let log = node.adapter.log(limits).expect("it has a log");
+    for id in 1..=9 {
+        log.append(id, vec![0; 100].into()).await.expect("space");
+    }
+    assert_eq!(log.bounds().await.expect("an answer"), LogBounds { first: 3, last: 9 });
+}

@@ -68,6 +68,7 @@ impl Cluster {
             secret,
             has_caught_up: false,
             enforces_topic_revocations,
+            share_bytes: None,
         });
         self.adapter.start(Inbound {
             local: self.local.clone(),

@@ -90,7 +90,7 @@ pub trait SharedLog: Send + Sync + 'static {
     /// Other nodes may need higher limits than this node. So a node first sets `None`. While the limits are `None`, the
     /// adapter must not make the log drop anything that the limits of other nodes keep. Once the node has read the log,
     /// it sets the limits that all nodes need together. The default ignores the call, so all nodes then need the same
-    /// histories.
+    /// histories. A node also sets `None` while its broadcasts wait for a new copy of a revocation.
     fn set_limits(&self, limits: Option<LogLimits>) {
         let _ = limits;
     }

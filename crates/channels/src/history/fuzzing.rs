@@ -24,8 +24,9 @@ pub fn read_notes(payloads: &[&[u8]]) -> usize {
         let messages = vec![Note::to_message(payload, 0, now().wall)];
         feed.add_entry(Ok(EntryContent { mark, messages }), mark, false, true, now(), |_| {});
         feed.handle_time(now().instant);
+        let max_bytes = feed.log_limits(0, now()).max_bytes;
         feed.trim_offset(&[], now());
-        feed.poll_note(feed.poll_permit(1, 0, 0, now().instant), feed.log_limits(now()).max_bytes, now(), || 0);
+        feed.poll_note(feed.poll_permit(1, 0, 0, now().instant), usize::MAX, max_bytes, now(), || 0);
     }
     feed.recent(&Topic::from("log:1"), now().instant).len()
 }

@@ -66,13 +66,16 @@ pub struct LogLimits {
     pub max_age: Duration,
     /// The size of all entries, in bytes. Beyond it the broker drops the oldest ones.
     pub max_bytes: usize,
+    /// The entries from this offset on may hold the last copy of a revocation. If the broker can, it keeps them even
+    /// beyond `max_bytes`. The offset changes often.
+    pub keep_from: Option<u64>,
 }
 
 impl LogLimits {
     /// Creates limits, which only tests of adapters need to do. An endpoint computes the limits from its histories.
     #[must_use]
     pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
-        Self { max_age, max_bytes }
+        Self { max_age, max_bytes, keep_from: None }
     }
 }
 

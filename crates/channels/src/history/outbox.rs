@@ -21,7 +21,6 @@ use wingbeat_transport::hooks::QueueAccount;
 
 use super::checkpoints::{ENTRY_OVERHEAD, WritePermit};
 use super::entry::{EntryContent, LogMessage};
-use super::feed::FullQueue;
 use super::log::{NewEntry, max_quiet};
 use super::marks::to_mark;
 use super::unread::UnreadEntries;
@@ -39,9 +38,8 @@ const MAX_WITH_ID: usize = 256;
 /// A call takes no further messages once it has this many entries.
 pub(super) const MAX_CALL_ENTRIES: usize = 256;
 
-/// The largest entry with more than one message, unless they were added [together](Outbox::push_together). A call of
-/// this size takes no further entry.
-const MAX_ENTRY_BYTES: usize = 256 << 10;
+/// The largest call with more than one message, unless they were added [together](Outbox::push_together).
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// The most time between the first and the last message of an entry. The span is limited, because the messages of an
 /// entry can only time out together.
@@ -88,9 +86,13 @@ pub(crate) struct Outbox<C> {
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
     max_quiet: Duration,
-    max_entry_bytes: usize,
+    batch_bytes: usize,
     permit: WritePermit,
 }
+
+/// The outbox takes no further messages.
+#[derive(Debug)]
+pub(crate) struct FullQueue;
 
 /// The next step of the task that appends to the log.
 #[derive(Debug)]
@@ -153,7 +155,7 @@ impl<C> Outbox<C> {
             unread: Arc::default(),
             entry_due_at: now + max_quiet,
             max_quiet,
-            max_entry_bytes: MAX_ENTRY_BYTES,
+            batch_bytes: MAX_BATCH_BYTES,
             permit: WritePermit::Broadcasts,
         }
     }
@@ -209,10 +211,10 @@ impl<C> Outbox<C> {
         self.note.get_or_insert(note);
     }
 
-    /// Sets what the next calls may append, and the size of the largest entry that the broker stores.
-    pub(crate) fn set_permit(&mut self, permit: WritePermit, max_entry_bytes: usize) {
+    /// Sets what the next calls may append, and up to which size messages share a call.
+    pub(crate) fn set_permit(&mut self, permit: WritePermit, batch_bytes: usize) {
         self.permit = permit;
-        self.max_entry_bytes = max_entry_bytes.min(MAX_ENTRY_BYTES);
+        self.batch_bytes = batch_bytes.min(MAX_BATCH_BYTES);
     }
 
     /// What the task that appends to the log must do next. `random` returns the id of a new entry.
@@ -350,27 +352,27 @@ impl<C> Outbox<C> {
             let entry = self.new_entry(self.notice, messages, now, random());
             self.broadcasts.entries.push_back(entry);
         } else {
-            let mut bytes = 0;
-            while bytes < self.max_entry_bytes
-                && self.broadcasts.entries.len() < MAX_CALL_ENTRIES
-                && let Some(pending) = self.take_entry(&mut *random)
+            let mut free_bytes = self.batch_bytes;
+            while self.broadcasts.entries.len() < MAX_CALL_ENTRIES
+                && let Some(pending) = self.take_entry(free_bytes, &mut *random)
             {
-                bytes += pending.entry.entry.len();
+                free_bytes = free_bytes.saturating_sub(pending.entry.entry.len() + ENTRY_OVERHEAD);
                 self.unread.lock().add(pending.mark, pending.entry.entry.len() + ENTRY_OVERHEAD);
                 self.broadcasts.entries.push_back(pending);
             }
         }
     }
 
-    fn take_entry(&mut self, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
-        let &OutboxMessage { since: first, id, .. } = self.waiting.front()?;
+    fn take_entry(&mut self, max_bytes: usize, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
+        let fits = |next: &&OutboxMessage<C>| self.broadcasts.entries.is_empty() || next.group_bytes <= Some(max_bytes);
+        let &OutboxMessage { since: first, id, .. } = self.waiting.front().filter(fits)?;
         let mut messages = Vec::new();
         let mut confirms = Vec::new();
         let mut bytes = 0;
         let mut last = first;
         while let Some(next) = self.waiting.front()
             && (messages.is_empty()
-                || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= self.max_entry_bytes))
+                || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= max_bytes))
             && next.since <= first + MAX_ENTRY_SPAN
             && let Some(OutboxMessage { message, confirm, since, .. }) = self.pop_waiting()
         {
@@ -436,7 +438,7 @@ mod tests {
         let now = Instant::now();
         let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         for count in [1, 3, 9, 2, 1] {
-            outbox.push_together(group(count, MAX_ENTRY_BYTES / 5), None, now).expect("there is space");
+            outbox.push_together(group(count, MAX_BATCH_BYTES / 5), None, now).expect("there is space");
         }
         let entries = [(); 3].map(|()| {
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
@@ -508,7 +510,7 @@ mod tests {
     fn notes_and_messages_take_turns() {
         let now = Instant::now();
         let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
-        (0..2).for_each(|_| outbox.push_together(group(2, MAX_ENTRY_BYTES), None, now).expect("there is space"));
+        (0..2).for_each(|_| outbox.push_together(group(2, MAX_BATCH_BYTES), None, now).expect("there is space"));
         let confirmed = [(); 6].map(|()| {
             outbox.push_note(vec![LogMessage::notice()]);
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));

@@ -22,7 +22,7 @@
 //! behind](Loss::Behind), and appends no notice.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
@@ -60,6 +60,8 @@ pub(crate) struct SharedLogReader {
     losses: Vec<Loss>,
     /// The last position that the node had read, while it reads the log from the start again.
     former: Option<Position>,
+    /// The latest time at which the first message of an entry that the node has read was sent.
+    newest_sent_at: Option<SystemTime>,
     unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked the broker for the log's bounds: its first and last offset.
     asked_at: Instant,
@@ -145,6 +147,7 @@ impl SharedLogReader {
             is_live: false,
             losses: Vec::new(),
             former: None,
+            newest_sent_at: None,
             unread: outbox.unread.clone(),
             asked_at: now,
             polled_at: now,
@@ -245,15 +248,18 @@ impl SharedLogReader {
             }
             match cursor.take(entry) {
                 EntryMatch::Next(entry, mark) => {
+                    let mut messages = entry.iter().flat_map(|entry| &entry.messages);
+                    let sent_at = messages.find(|message| !message.is_notice()).map(|message| message.sent_at);
                     // A node serves clients before it first reaches the broker. In that time, the log may have dropped
                     // broadcasts or logouts for these clients.
-                    if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
-                        let oldest =
-                            entry.iter().flat_map(|entry| &entry.messages).find(|message| !message.is_notice());
-                        if oldest.map_or(now.instant > started_at + MAX_OUTAGE, |it| feed.is_new_unkept(it.sent_at)) {
-                            self.losses.push(Loss::Behind);
-                        }
+                    if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept())
+                        && sent_at.map_or(now.instant > started_at + MAX_OUTAGE, |at| feed.is_new_unkept(at))
+                    {
+                        self.losses.push(Loss::Behind);
                     }
+                    // A log that has begun after the loss accepts no position from before it, and needs no notice.
+                    self.former.take_if(|_| offset == 1 && (self.was_empty || sent_at > self.newest_sent_at));
+                    self.newest_sent_at = self.newest_sent_at.max(sent_at);
                     self.needs_after = self.needs_after.max(Some(offset));
                     self.unread.lock().handle_read(mark);
                     let is_first = std::mem::take(&mut self.was_empty);
@@ -324,8 +330,6 @@ impl SharedLogReader {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
     use wingbeat_transport::hooks::QueueAccount;
 
     use super::super::checkpoints::LogShare;

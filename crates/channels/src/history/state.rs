@@ -217,16 +217,6 @@ impl LogState {
         has_shortened
     }
 
-    /// The broker has dropped the entries before the offset `first`. After the last check before a shutdown, the node
-    /// repairs the log without delay.
-    pub(super) fn handle_first(&mut self, first: u64, is_last_check: bool, now: Moment) {
-        let contents = self.contents(now);
-        self.checkpoints.handle_first(first, is_last_check, &contents);
-        if is_last_check {
-            self.revocations.request_check();
-        }
-    }
-
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,
     /// so every client that was away has a gap. The revocations stay.
     pub(crate) fn skip(&mut self, place: LogPlace) {

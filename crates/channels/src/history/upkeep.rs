@@ -35,14 +35,15 @@ pub(crate) struct LogUpkeep {
     capacity_at: Instant,
     bounds_at: Instant,
     look_at: Instant,
-    has_asked_capacity: bool,
+    /// Whether the broker has had its chance to name its capacity, so that the node can choose the log's limits.
+    pub(crate) has_asked_capacity: bool,
     /// The offset of the newest checkpoint, and of the newest entry, when the node last asked for the bounds.
     checkpoint: u64,
     last: u64,
     /// Whether the broker has just shown that the log still has all that the node has read.
     may_trim: bool,
     /// Whether the node shuts down, and has yet to check what the log has.
-    owes_last_check: bool,
+    pub(crate) owes_last_check: bool,
 }
 
 impl LogUpkeep {
@@ -57,15 +58,6 @@ impl LogUpkeep {
             may_trim: false,
             owes_last_check: false,
         }
-    }
-
-    /// Whether the broker has had its chance to name its capacity, so that the node can choose the log's limits.
-    pub(crate) fn has_asked_capacity(&self) -> bool {
-        self.has_asked_capacity
-    }
-
-    pub(crate) fn owes_last_check(&self) -> bool {
-        self.owes_last_check
     }
 
     /// What the task must do next. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
@@ -114,7 +106,12 @@ impl LogUpkeep {
         self.may_trim = self.last <= bounds.last && bounds.first <= feed.state().last().place.offset;
         let is_last_check = std::mem::take(&mut self.owes_last_check);
         if self.may_trim {
-            feed.state().handle_first(bounds.first, is_last_check, now);
+            let mut state = feed.state();
+            let contents = state.contents(now);
+            state.checkpoints.handle_first(bounds.first, is_last_check, &contents);
+            if is_last_check {
+                state.revocations.request_check();
+            }
         }
     }
 

@@ -57,8 +57,9 @@ impl Histories {
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
         let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
-        let open =
-            |cluster: &Cluster| SharedLogDriver::open(feed.clone(), cluster, min_age, local.context.telemetry.clone());
+        let open = |cluster: &Cluster| {
+            SharedLogDriver::open(feed.clone(), cluster, min_age, log_bytes, local.context.telemetry.clone())
+        };
         let driver = cluster.map(|cluster| open(cluster).ok_or(NoSharedLog)).transpose()?;
         let missed_if_behind = if broker_appends { Missed::Broadcasts } else { Missed::Removals };
         Ok(Self { feed, local, driver, missed_if_behind })
@@ -82,14 +83,16 @@ impl Histories {
 
     /// Keeps a message on a node without a cluster, and sends it to all members of its topic except `except`.
     pub(crate) fn append(&self, message: KeptBroadcast<'_>, except: Option<SubscriberId>) -> Result<(), SendError> {
-        let publish = |broadcast: &Broadcast| self.local.subscribers.deliver(broadcast);
-        self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
+        if self.feed.is_full() {
+            return Err(SendError::Busy);
+        }
+        self.feed.append(message, except, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
     }
 
     /// As [`append`](Self::append), but also if a queue is full.
     pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
-        self.feed.append_always(message, now(), |broadcast| self.local.subscribers.deliver(broadcast));
+        self.feed.append(message, None, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
     }
 }

@@ -21,9 +21,10 @@ use super::nodes::Nodes;
 use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
+use super::write_plan::{WritePlan, WriterView};
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, WritePermit, now};
+use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, now};
 use crate::telemetry::Telemetry;
 use crate::worker::Removal;
 
@@ -80,6 +81,8 @@ pub(crate) struct SharedLogDriver {
     nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
     outage: Mutex<SharedLogOutage>,
+    /// The size of the log that the operator has set.
+    chosen_bytes: Option<usize>,
     full_warnings: LogThrottle,
     confirmed_at: Mutex<Instant>,
     /// The messages that wait for the shared log; `None` once the adapter is closed.
@@ -106,10 +109,11 @@ impl SharedLogDriver {
         feed: Arc<Feed>,
         cluster: &Cluster,
         min_age: Duration,
+        chosen_bytes: Option<usize>,
         telemetry: Arc<Telemetry>,
     ) -> Option<Arc<Self>> {
         let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
-        let log = adapter.log(feed.log_limits(now()))?;
+        let log = adapter.log(feed.log_limits(0, now()))?;
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());
         let max_age = feed.patterns().max_age().max(min_age);
@@ -121,6 +125,7 @@ impl SharedLogDriver {
             nodes,
             telemetry,
             outage: Mutex::default(),
+            chosen_bytes,
             full_warnings: LogThrottle::new(WARN_OF_SPACE_EVERY),
             confirmed_at: Mutex::new(Instant::now()),
             outbox: Mutex::new(Some(outbox)),
@@ -242,7 +247,7 @@ impl SharedLogDriver {
             let settled = self.settled.notified();
             let is_open =
                 self.outbox.lock().is_some() && self.confirmed_at.lock().max(begun).elapsed() < FLUSH_PATIENCE;
-            let is_checking = self.upkeep.lock().owes_last_check();
+            let is_checking = self.upkeep.lock().owes_last_check;
             if !is_open || !(is_checking || self.feed.is_writing(now())) {
                 return;
             }
@@ -263,25 +268,25 @@ impl SharedLogDriver {
             pin!(self.filled.notified()).enable();
             let now = now();
             let max_entry_bytes = self.max_entry_bytes();
-            // Set limits only after reading the old entries. Before that, the node does not know the limits of the
-            // other nodes, and must not make the log drop anything.
-            let permit = if self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity() {
-                let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
-                let permit = self.feed.poll_permit(self.nodes.count(), max_entry_bytes, unread_bytes, now.instant);
-                // While a revocation is in danger, nothing may drop entries, not even the broadcasts from SQL.
-                let needed = (permit > WritePermit::Revocations).then(|| self.feed.log_limits(now));
-                if std::mem::replace(&mut limits, needed) != needed {
-                    self.log.set_limits(needed);
-                }
-                permit
-            } else if self.feed.has_revocations() {
-                // The node cannot tell yet whether a broadcast would push a revocation out of the log.
-                WritePermit::Revocations
-            } else {
-                WritePermit::Broadcasts
+            let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
+            let knows_log = self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity;
+            if knows_log {
+                self.nodes.set_share_bytes(self.feed.share_bytes());
+            }
+            let view = WriterView {
+                knows_log,
+                is_current: self.is_in_step.load(Ordering::Relaxed) && self.nodes.have_answered(),
+                nodes: self.nodes.count(),
+                others_share_bytes: self.nodes.largest_share_bytes(),
+                max_entry_bytes,
+                unread_bytes,
             };
-            self.outbox.lock().as_mut()?.set_permit(permit, max_entry_bytes);
-            let look_at = if self.may_settle() { Some(self.queue_note(permit, max_entry_bytes, now)?) } else { None };
+            let plan = WritePlan::new(&self.feed, view, limits, now);
+            if std::mem::replace(&mut limits, plan.limits) != plan.limits {
+                self.log.set_limits(plan.limits);
+            }
+            self.outbox.lock().as_mut()?.set_permit(plan.permit, plan.batch_bytes);
+            let look_at = if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
             match self.with_outbox(|outbox, now| outbox.poll_step(now, random_u64))? {
@@ -340,11 +345,13 @@ impl SharedLogDriver {
 
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
     /// adapter is closed.
-    fn queue_note(&self, permit: WritePermit, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
+    fn queue_note(&self, plan: WritePlan, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
         let look_at = self.feed.handle_time(now.instant);
         // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
         let takes_note = self.outbox.lock().as_ref()?.takes_note();
-        if takes_note && let Some(note) = self.feed.poll_note(permit, max_entry_bytes, now, random_u64) {
+        if takes_note
+            && let Some(note) = self.feed.poll_note(plan.permit, max_entry_bytes, plan.batch_bytes, now, random_u64)
+        {
             self.with_outbox(|outbox, _| outbox.push_note(note))?;
         }
         Some(look_at)

@@ -27,6 +27,7 @@ impl SharedLogDriver {
         let mut trim_failures = UpkeepFailures::new(
             "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker",
         );
+        let size_warnings = LogThrottle::new(WARN_OF_SPACE_EVERY);
         loop {
             let running = self.nodes.histories();
             let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), &running, now());
@@ -41,6 +42,8 @@ impl SharedLogDriver {
                 UpkeepStep::Capacity => {
                     let capacity = within(UPKEEP_TIMEOUT, self.log.capacity()).await;
                     capacity_failures.handle_result(capacity.as_ref().err());
+                    let granted_bytes = capacity.as_ref().ok().and_then(|capacity| capacity.log_bytes);
+                    warn_if_refused(self.chosen_bytes, granted_bytes, &size_warnings);
                     capacity.map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now()))
                 }
                 UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds())
@@ -59,6 +62,20 @@ impl SharedLogDriver {
             }
         }
     }
+}
+
+/// Warns if the broker grants the log less than the operator has set. Returns whether the node has warned.
+fn warn_if_refused(chosen_bytes: Option<usize>, granted_bytes: Option<usize>, throttle: &LogThrottle) -> bool {
+    let warns = granted_bytes.is_some() && granted_bytes < chosen_bytes && throttle.admit().is_some();
+    if warns {
+        tracing::warn!(
+            chosen_bytes,
+            granted_bytes,
+            "the broker grants the shared log less than WINGBEAT_SHARED_LOG_SIZE: lower the setting, or raise the \
+             broker's limit and restart a node"
+        );
+    }
+    warns
 }
 
 /// Warns if one kind of call fails twice in a row. That is no outage, because the task pauses while reads fail.
@@ -85,6 +102,14 @@ impl UpkeepFailures {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_chosen_size_that_the_broker_refuses_causes_one_warning() {
+        let throttle = LogThrottle::new(WARN_OF_SPACE_EVERY);
+        let sizes = [(None, Some(1)), (Some(2), None), (Some(2), Some(2)), (Some(2), Some(1)), (Some(2), Some(1))];
+        let warned = sizes.map(|(chosen, granted)| warn_if_refused(chosen, granted, &throttle));
+        assert_eq!(warned, [false, false, false, true, false]);
+    }
 
     #[test]
     fn a_call_that_keeps_failing_causes_one_warning() {

@@ -128,6 +128,19 @@ impl Nodes {
         self.roster.read().count()
     }
 
+    /// Announces the size of the shared log that this node relies on, if it has changed.
+    pub(super) fn set_share_bytes(&self, bytes: usize) {
+        if self.roster.read().own.share_bytes != Some(bytes) {
+            self.roster.write().own.share_bytes = Some(bytes);
+            self.asked.notify_one();
+        }
+    }
+
+    /// The largest size of the shared log that another running node relies on, or 0.
+    pub(super) fn largest_share_bytes(&self) -> usize {
+        self.roster.read().others().filter_map(|(_, node)| node.share_bytes).max().unwrap_or(0)
+    }
+
     /// The histories of the other running nodes.
     pub(super) fn histories(&self) -> Vec<HistorySummary> {
         self.roster.read().others().flat_map(|(_, node)| node.histories.iter().cloned()).collect()

@@ -21,6 +21,9 @@ pub(crate) struct Profile {
     /// Whether the node keeps a user out of a topic for which the user's tokens are revoked.
     #[serde(default)]
     pub(crate) enforces_topic_revocations: bool,
+    /// The size of the shared log that the node relies on, once it has chosen one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share_bytes: Option<usize>,
 }
 
 /// The name of a setting, a function that formats its value, and the advice to log if two nodes differ in it.

@@ -12,15 +12,11 @@ const MAX_DOUBLINGS: u32 = 8;
 pub(super) struct CheckpointAttempts {
     /// How many attempts in a row had failed when the latest one began.
     failures: u32,
-    is_unfinished: bool,
+    pub(super) is_unfinished: bool,
     retry_at: Option<Instant>,
 }
 
 impl CheckpointAttempts {
-    pub(super) fn is_unfinished(&self) -> bool {
-        self.is_unfinished
-    }
-
     pub(super) fn may_retry(&self, now: Instant) -> bool {
         self.retry_at.is_none_or(|at| at <= now)
     }

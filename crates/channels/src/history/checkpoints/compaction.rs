@@ -53,7 +53,7 @@ pub(in crate::history) struct LiveContent {
 impl CheckpointKeeper {
     /// The limits with which the log has space for the histories of all nodes, however full these are.
     pub(in crate::history) fn needed(&self) -> LogLimits {
-        let LogLimits { max_age, max_bytes } = self.needs.limits();
+        let LogLimits { max_age, max_bytes, .. } = self.needs.limits();
         LogLimits::new(max_age.max(self.share.of_unkept.max_age), max_bytes.max(self.share.of_unkept.max_bytes))
     }
 
@@ -78,18 +78,23 @@ impl CheckpointKeeper {
     }
 
     /// The limits beyond which the broker itself drops entries, whether or not a checkpoint has them.
-    pub(in crate::history) fn limits(&mut self, contents: &[LiveContent], now: Instant) -> LogLimits {
+    pub(in crate::history) fn limits(&mut self, contents: &[LiveContent], min_bytes: usize, now: Instant) -> LogLimits {
         self.needs.expire(now);
         let needed = self.needed();
         // Revocations cannot be shortened if the share shrinks, so the log gets space for two checkpoints of them.
         let revocations = contents.iter().find(|content| content.has_revocations).map_or(0, |content| content.bytes);
         let excess = revocations - revocations % self.window().max(1);
-        let wanted = self.share_bytes().saturating_add(2 * excess as usize);
+        let wanted = self.share_bytes().saturating_add(2 * excess as usize).max(min_bytes);
         // Lower the limit only when that drops nothing that the histories need, and leaves space for a checkpoint.
         let fits = self.extent.bytes_from(self.needed_from(contents)) <= wanted as u64 / WINDOWS_IN_LOG * 3;
         let max_bytes = if fits { wanted } else { wanted.max(self.max_bytes.unwrap_or(needed.max_bytes)) };
         self.max_bytes = Some(max_bytes);
-        LogLimits::new(needed.max_age, self.share.granted(max_bytes))
+        LogLimits { max_bytes: self.share.granted(max_bytes), keep_from: self.keep_from(contents), ..needed }
+    }
+
+    /// No entry before this offset has the last copy of a revocation. That stays true however the log grows.
+    fn keep_from(&self, contents: &[LiveContent]) -> Option<u64> {
+        Some(contents.iter().find(|content| content.has_revocations)?.oldest.unwrap_or(self.extent.last()))
     }
 
     /// The broker has refused an entry for lack of space.
@@ -115,12 +120,12 @@ impl CheckpointKeeper {
         index: usize,
         revocations: &mut Revocations,
         nodes: u64,
-        entry_bytes: u64,
+        batch_bytes: u64,
         now: Instant,
     ) -> bool {
         let bytes = revocations.bytes() as u64;
         let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
-        let in_flight = entry_bytes.saturating_mul(2 * nodes);
+        let in_flight = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
         let safe = (3 * quarter).saturating_sub(bytes).saturating_sub(in_flight).max(quarter).max(2 * bytes);
         // A full broker may accept a new copy only after a trim, so the last copy stays in the newer half of the log.
         let half = self.extent.bytes_from(self.trimmed) / 2;
@@ -129,7 +134,7 @@ impl CheckpointKeeper {
         let mut covered = self.histories[index].covered_at.0;
         if let Some(oldest) = revocations.oldest_offset().filter(|oldest| is_beyond(*oldest, wanted)) {
             covered = covered.max(oldest + 1).max(self.extent.before_newest(Duration::MAX, wanted / 2, now));
-            revocations.request_check();
+            revocations.request_renewal();
         }
         revocations.check_log(self.extent.first(), covered, now);
         let allowed = if self.is_full(now) { wanted } else { wanted.max(safe) };
@@ -169,7 +174,7 @@ impl CheckpointKeeper {
         let history = &self.histories[index];
         let (covered, written) = history.covered_at;
         let may_retry = history.attempts.may_retry(now);
-        if history.attempts.is_unfinished() && !may_retry {
+        if history.attempts.is_unfinished && !may_retry {
             return false;
         }
         let live: u64 = contents.iter().map(|content| content.bytes).sum();
@@ -227,6 +232,10 @@ impl CheckpointKeeper {
         }
         if let CheckpointPhase::Following { checkpoint, .. } = &self.phase {
             offset = offset.min(checkpoint.claim.at.0);
+        }
+        // An adapter whose size limit cannot spare the revocations may leave that limit to this trim.
+        if let Some((keep_from, max_bytes)) = self.keep_from(contents).zip(self.max_bytes) {
+            offset = offset.max(keep_from.min(self.extent.before_newest(Duration::MAX, max_bytes as u64, now)));
         }
         let first = self.extent.first().max(self.trimmed);
         let is_worth = self.bytes_between(first, offset) >= self.min_trim_bytes();

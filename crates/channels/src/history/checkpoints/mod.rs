@@ -93,6 +93,7 @@ pub(super) struct CheckpointKeeper {
     /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
     /// the checkpoints.
     written: u64,
+    largest_entry_bytes: u64,
     /// The offset of the first [`Note`] (a message between nodes). An older release may have written all before it.
     /// That release keeps the log short, so a checkpoint would push out messages that its nodes need after a rollback.
     first_note: Option<u64>,
@@ -194,6 +195,7 @@ impl CheckpointKeeper {
             full_until: now,
             doubtful: Vec::new(),
             written: 0,
+            largest_entry_bytes: 0,
             first_note: None,
             phase: Idle,
             last_part: 0,
@@ -208,6 +210,7 @@ impl CheckpointKeeper {
         self.extent.push(bytes, age, now);
         if self.first_note.is_some() && self.last_part != self.extent.last() {
             self.written += bytes;
+            self.largest_entry_bytes = self.largest_entry_bytes.max(bytes);
         }
     }
 
@@ -284,7 +287,7 @@ impl CheckpointKeeper {
         let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
         // Exceed the rate limit if needed to write twice as fast as new messages arrive. The checkpoint must be
         // complete before the next one is due.
-        if writer.taken_bytes() > by_time.max(2 * (self.written - *written)) {
+        if writer.taken_bytes > by_time.max(2 * (self.written - *written)) {
             return None;
         }
         let part = match revocations.filter(|(of_revocations, _)| of_revocations == index) {

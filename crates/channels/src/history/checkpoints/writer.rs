@@ -47,7 +47,8 @@ pub(super) struct CheckpointWriter {
     last_id: Option<String>,
     output: BytesMut,
     parts: u32,
-    taken_bytes: u64,
+    /// The size of all parts so far.
+    pub(super) taken_bytes: u64,
 }
 
 impl CheckpointWriter {
@@ -55,11 +56,6 @@ impl CheckpointWriter {
     pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
         let next = Some((0, LogPlace::default()));
         Self { id, upto, max_runs: max_runs(max_bytes), next, ..Self::default() }
-    }
-
-    /// The size of the parts that [`take_part`](Self::take_part) has returned so far, in bytes.
-    pub(super) fn taken_bytes(&self) -> u64 {
-        self.taken_bytes
     }
 
     /// The next part, with up to `max_bytes` of the checkpoint. `None` after the last one.

@@ -93,10 +93,6 @@ pub(crate) struct KeptBroadcast<'a> {
     pub(crate) payload: Payload,
 }
 
-/// The queue of a worker is full, or the queue of messages for the shared log (the outbox).
-#[derive(Debug)]
-pub(crate) struct FullQueue;
-
 impl Feed {
     pub(crate) fn new(patterns: Patterns, source: FeedSource, context: Arc<BroadcastContext>, now: Instant) -> Self {
         Self {
@@ -175,32 +171,12 @@ impl Feed {
     /// Adds a message to the log of a single node. `publish` is called with each message, in the order of the log.
     pub(crate) fn append(
         &self,
-        message: KeptBroadcast<'_>,
-        except: Option<SubscriberId>,
-        now: Moment,
-        publish: impl FnOnce(&Broadcast),
-    ) -> Result<(), FullQueue> {
-        let state = self.state();
-        if self.is_full() {
-            return Err(FullQueue);
-        }
-        self.add(state, message, except, now, publish);
-        Ok(())
-    }
-
-    /// As [`append`](Self::append), but also if a queue [is full](Self::is_full).
-    pub(crate) fn append_always(&self, message: KeptBroadcast<'_>, now: Moment, publish: impl FnOnce(&Broadcast)) {
-        self.add(self.state(), message, None, now, publish);
-    }
-
-    fn add(
-        &self,
-        mut state: MutexGuard<'_, LogState>,
         KeptBroadcast { history, topic, event, payload }: KeptBroadcast<'_>,
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
     ) {
+        let mut state = self.state();
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);

@@ -44,21 +44,22 @@ impl Feed {
     }
 
     /// The messages of the next entry for other nodes, if one is due: a note, or revocations that the log has lost.
-    /// Entries of the log may have up to `max_entry_bytes`.
+    /// Entries of the log may have up to `max_entry_bytes`. What can be split is cut at `batch_bytes`.
     pub(crate) fn poll_note(
         &self,
         permit: WritePermit,
         max_entry_bytes: usize,
+        batch_bytes: usize,
         now: Moment,
         mut random: impl FnMut() -> u64,
     ) -> Option<Vec<LogMessage>> {
         let mut state = self.state();
         let contents = state.contents(now);
-        let lost = state.revocations.take_due(max_entry_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
+        let lost = state.revocations.take_due(batch_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
         if !lost.is_empty() {
             return Some(lost);
         }
-        let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
+        let part_bytes = batch_bytes.min(MAX_PART_BYTES);
         let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
         let paced_at = (!is_urgent).then_some(now.instant);
         let may_continue = permit >= WritePermit::Checkpoints;

@@ -12,11 +12,15 @@ use crate::history::{HistorySummary, WritePermit};
 
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
-    /// log.
-    pub(crate) fn log_limits(&self, now: Moment) -> LogLimits {
+    /// log. If the broker allows it, the size is at least `min_bytes`.
+    pub(crate) fn log_limits(&self, min_bytes: usize, now: Moment) -> LogLimits {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.checkpoints.limits(&contents, now.instant)
+        state.checkpoints.limits(&contents, min_bytes, now.instant)
+    }
+
+    pub(crate) fn share_bytes(&self) -> usize {
+        self.state().checkpoints.share_bytes()
     }
 
     /// The most bytes of messages in one entry. The broker would refuse a larger one, or it could push the checkpoints
@@ -25,11 +29,11 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// What this node may append now, as one of `nodes` that write entries of up to `entry_bytes`. It has yet to read
+    /// What this node may append now, as one of `nodes` that write batches of up to `batch_bytes`. It has yet to read
     /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
-    pub(crate) fn poll_permit(&self, nodes: usize, entry_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
+    pub(crate) fn poll_permit(&self, nodes: usize, batch_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
         let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
-        let renew = |index| checkpoints.renew(index, revocations, nodes as u64, entry_bytes as u64, now);
+        let renew = |index| checkpoints.renew(index, revocations, nodes as u64, batch_bytes as u64, now);
         if of_revocations.is_some() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
             WritePermit::Nothing
         } else if of_revocations.is_some_and(renew) {

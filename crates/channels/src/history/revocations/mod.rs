@@ -55,6 +55,8 @@ pub(crate) struct Revocations {
     removals: Vec<Topic>,
     /// No revocation has its newest copy in the log before this offset.
     oldest_offset: Option<u64>,
+    /// The `oldest_offset` for which a renewal was requested, unless the map may have changed since.
+    renewing: Option<u64>,
     /// No revocation is due to be written back before this time.
     next_due: Option<Instant>,
     expire_at: Option<Instant>,
@@ -124,6 +126,7 @@ impl Revocations {
             self.replace(id, revocation, source, now.instant);
         }
         let Some(known) = self.by_id.get_mut(id) else { return };
+        self.renewing = None;
         let is_latest = known.revocation == revocation;
         if let RevocationSource::Message(_) = source {
             // Nodes of earlier releases keep the message that comes last, so the latest revocation must follow.
@@ -179,10 +182,18 @@ impl Revocations {
         self.check_at = None;
     }
 
+    /// The oldest copy must be renewed. Requests a check, unless it would only find the same copy again.
+    pub(super) fn request_renewal(&mut self) {
+        if std::mem::replace(&mut self.renewing, self.oldest_offset) != self.oldest_offset {
+            self.request_check();
+        }
+    }
+
     /// Frees the memory of revocations that are too old.
     pub(super) fn expire(&mut self, now: Moment) {
         if self.expire_at.is_none_or(|at| at <= now.instant) {
             self.expire_at = Some(now.instant + SWEEP_INTERVAL);
+            self.renewing = None;
             // Logins wait for this pass, so it only compares integers.
             let oldest = Revocation::at(now.wall.checked_sub(self.lasting).unwrap_or(SystemTime::UNIX_EPOCH));
             self.by_id.retain(|id, known| {
@@ -357,6 +368,19 @@ mod tests {
             map.check_log(8, 0, much_later.instant);
             assert!(map.take_due(1_000, much_later, || 0).contains(&at(30).to_message("bob", now.wall).unwrap()));
         }
+    }
+
+    #[test]
+    fn a_renewal_passes_over_the_map_again_only_after_a_change() {
+        let (mut map, now) = map();
+        let passes = [Some("ada"), None, None, Some("bob"), None].map(|id| {
+            id.into_iter().for_each(|id| map.merge(id, at(30), Message(5), now));
+            map.request_renewal();
+            let is_due = map.check_at.is_none();
+            map.check_log(1, 6, now.instant);
+            is_due
+        });
+        assert_eq!(passes, [true, false, false, true, false]);
     }
 
     #[test]

@@ -81,7 +81,12 @@ impl HistoryBroker {
             };
             let numbers = Vec::from_iter(messages.iter().filter(|message| !message.is_notice()).filter_map(number));
             world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
-            limits.into_iter().for_each(|limits| self.keep_bytes(limits.max_bytes));
+            if let Some(LogLimits { max_bytes, keep_from, .. }) = limits {
+                let keep_from = keep_from.filter(|_| !world.has(HistoryFault::SparesNothing));
+                let most = keep_from.map_or(u64::MAX, |offset| self.dropped.max(offset - 1));
+                self.keep_bytes(max_bytes);
+                self.dropped = self.dropped.min(most);
+            }
             self.capacity.log_bytes.into_iter().for_each(|bytes| self.keep_bytes(bytes));
         }
         is_new

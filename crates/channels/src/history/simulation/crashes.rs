@@ -1,18 +1,27 @@
-//! Nodes send bursts through a small broker that loses nothing. They read late, pause, are killed during checkpoints,
-//! and come back with lower limits. After each step, a node that starts from the broker alone must have every
-//! confirmed revocation. In the end, no broadcast may still wait, and no node may have appended a notice of loss.
-
-use std::collections::HashMap;
+//! Nodes send bursts through a small broker. They read late, pause, are killed during checkpoints, and come back with
+//! lower limits or another share. In every second schedule, the broker goes back to a snapshot from before a trim.
+//!
+//! After each step, a node that starts from the broker alone must have every confirmed revocation, except those that
+//! the snapshot lacks, until the running nodes have had their turn. In the end, no broadcast may still wait, and only
+//! a restore may have caused a notice of loss.
 
 use super::*;
 
 const STEPS: usize = 300;
 const SHARE_BYTES: usize = 32_000;
 
+/// The steps at which the broker saves a snapshot and restores it, and at which all nodes get time to repair the log.
+const SAVE_STEP: usize = 80;
+const RESTORE_STEP: usize = 200;
+const REPAIR_STEP: usize = 240;
+
 fn new_node(world: &mut HistoryWorld) -> HistoryNode {
     let divisor = if world.random.chance(20) { 24 } else { 1 };
     let history = History::new().with_max_messages(120 / divisor as usize);
-    HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world)
+    let node = HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world);
+    node.feed.state().checkpoints.share.setting =
+        [None, Some(SHARE_BYTES / 2), Some(8 * SHARE_BYTES)][world.random.index(3)];
+    node
 }
 
 fn rest(seconds: u32, nodes: &mut [HistoryNode], broker: &mut HistoryBroker, world: &mut HistoryWorld) {
@@ -22,17 +31,25 @@ fn rest(seconds: u32, nodes: &mut [HistoryNode], broker: &mut HistoryBroker, wor
     }
 }
 
-/// Checks that a node which starts now gets all confirmed revocations. None expires within a schedule.
-pub(super) fn check_stored(broker: &HistoryBroker, world: &HistoryWorld) -> Result<(), String> {
+/// A node that has just read the log.
+fn late_node(broker: &HistoryBroker, world: &HistoryWorld) -> HistoryNode {
     let apart = &mut HistoryWorld::new(0, None, world.connection);
     let mut late = HistoryNode::with_revocations(History::new().with_max_messages(0), apart);
     while !late.is_live() {
         apart.now += Duration::from_millis(10);
         late.read(broker, apart);
     }
-    let state = late.feed.state();
-    let stored: HashMap<_, _> = state.revocations.after(None).collect();
-    match world.revoked.iter().find(|(id, revocation)| stored.get(id.as_str()) < Some(revocation)) {
+    late
+}
+
+fn enforces(node: &HistoryNode, (id, revocation): &(Topic, Revocation)) -> bool {
+    node.feed.state().revocations.after(None).any(|(other, known)| other == id.as_str() && known >= *revocation)
+}
+
+/// Checks that a node which starts now gets all confirmed revocations. None expires within a schedule.
+pub(super) fn check_stored(broker: &HistoryBroker, world: &HistoryWorld) -> Result<(), String> {
+    let late = late_node(broker, world);
+    match world.revoked.iter().find(|revoked| !enforces(&late, revoked)) {
         Some((id, _)) => Err(format!("the log lacks the revocation of {id}")),
         None => Ok(()),
     }
@@ -50,7 +67,23 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     (0..users).for_each(|user| nodes[0].revoke(&user.to_string(), world));
     let mut paused = None;
     let mut checked = None;
-    for _ in 0..STEPS {
+    let mut snapshot = None;
+    let mut lost = None;
+    for step in 0..STEPS {
+        let first = |broker: &HistoryBroker| broker.bounds().map(|bounds| bounds.first);
+        if step == SAVE_STEP && seed.is_multiple_of(2) {
+            snapshot = Some(broker.clone());
+        } else if let Some(snapshot) = snapshot.take_if(|it| step == RESTORE_STEP && first(it) < first(broker)) {
+            broker.restore(snapshot, world);
+            // The restart breaks all connections, so each node's pending read fails.
+            nodes.iter_mut().for_each(|node| node.fail_read(world));
+            let late = late_node(broker, world);
+            lost = Some(Vec::from_iter(world.revoked.extract_if(.., |revoked| !enforces(&late, revoked))));
+        } else if let Some(lost) = lost.as_mut().filter(|_| step == REPAIR_STEP) {
+            lost.retain(|revoked| nodes.iter().any(|node| enforces(node, revoked)));
+            rest(10, &mut nodes, broker, world);
+            world.revoked.append(lost);
+        }
         let most = if world.random.chance(2) { 10_000 } else { 200 };
         world.now += world.random.upto(Duration::from_millis(most));
         let index = world.random.index(nodes.len());
@@ -76,14 +109,14 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
             // An entry that drops no other cannot take a revocation away.
             let stored = broker.bounds().map(|bounds| (bounds.first, world.revoked.len()));
             if std::mem::replace(&mut checked, stored) != stored {
-                check_stored(broker, world)?;
+                check_stored(broker, world).map_err(|broken| format!("{broken} at step {step}"))?;
             }
         }
     }
     world.has_faults = false;
     rest(10, &mut nodes, broker, world);
     match (nodes.iter().map(HistoryNode::unconfirmed).sum(), world.reach.notices) {
-        (0_usize, 0) => check_stored(broker, world),
+        (0_usize, notices) if notices == 0 || lost.is_some() => check_stored(broker, world),
         (waiting, notices) => Err(format!("{waiting} broadcasts still wait, and the log got {notices} notices")),
     }
 }
@@ -100,7 +133,12 @@ fn the_log_always_has_every_revocation_and_each_wait_ends() {
 #[test]
 fn each_rule_is_needed() {
     let connection = connection();
-    for fault in [HistoryFault::NeverRenews, HistoryFault::OvertakesRenewal, HistoryFault::WritesBlindly] {
+    for fault in [
+        HistoryFault::NeverRenews,
+        HistoryFault::OvertakesRenewal,
+        HistoryFault::WritesBlindly,
+        HistoryFault::SparesNothing,
+    ] {
         let is_noticed = |seed| run(seed, Some(fault), connection).is_err_and(|broken| broken.contains("lacks"));
         assert!((0..100).any(is_noticed), "nobody notices {fault:?}");
     }

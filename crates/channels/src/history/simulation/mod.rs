@@ -84,8 +84,10 @@ enum HistoryFault {
     NoLateLogout,
     /// Broadcasts do not wait for an overdue checkpoint. [`space`] tries this fault.
     NeverHolds,
-    /// Only checkpoints carry revocations forward. [`crashes`] tries this fault and the next two.
+    /// Only checkpoints carry revocations forward. [`crashes`] tries this fault and the next three.
     NeverRenews,
+    /// The size limit of an append spares no entries.
+    SparesNothing,
     /// Other entries do not wait for the new copies of revocations.
     OvertakesRenewal,
     /// A node appends however far its reader is behind.

@@ -8,6 +8,7 @@ use wingbeat_phoenix::events;
 use wingbeat_transport::hooks::QueueAccount;
 
 use super::*;
+use crate::cluster::write_plan::{WritePlan, WriterView};
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
 use crate::history::revocations::Revocations;
@@ -52,7 +53,9 @@ pub(super) struct HistoryNode {
     pub(super) confirmed: Vec<u64>,
     reader: SharedLogReader,
     /// The limits that the node asks the broker to apply when it appends.
-    limits: Option<LogLimits>,
+    pub(super) limits: Option<LogLimits>,
+    pub(super) max_entry_bytes: usize,
+    pub(super) others_share_bytes: usize,
     session: ReadSession,
     reads_since: Option<Instant>,
     has_broker: bool,
@@ -114,6 +117,8 @@ impl HistoryNode {
             losses: 0,
             logouts: RefCell::default(),
             limits: None,
+            max_entry_bytes: MAX_ENTRY_BYTES,
+            others_share_bytes: 0,
             confirmed: Vec::new(),
             session: ReadSession::default(),
             reads_since: None,
@@ -138,11 +143,10 @@ impl HistoryNode {
         }
         let history = self.feed.patterns().find(&topic).expect("it has one");
         let message = KeptBroadcast { history, topic: &topic, event: &event, payload: Payload::empty() };
-        let appended = self.feed.append(message, except, world.moment(), |broadcast| {
+        self.feed.append(message, except, world.moment(), |broadcast| {
             let Position { mark, place } = broadcast.stamp().expect("it has a history").position;
             world.truth.add(mark, place.offset, vec![(place.index, number)]);
         });
-        appended.expect("there is space");
         self.post_events();
     }
 
@@ -194,6 +198,10 @@ impl HistoryNode {
         }
     }
 
+    pub(super) fn fail_read(&mut self, world: &HistoryWorld) {
+        self.reader.handle_failure(world.now);
+    }
+
     /// Posts an event to each worker that has queued items, which makes the worker deliver them.
     fn post_events(&mut self) {
         let (to, last) = self.feed.waiting();
@@ -214,26 +222,37 @@ impl HistoryNode {
         self.reader.is_live() && self.feed.is_settled()
     }
 
-    /// Decides what the node may append, and with which limits.
-    fn poll_permit(&mut self, world: &HistoryWorld) -> WritePermit {
-        if !self.reader.is_live() || !self.upkeep.has_asked_capacity() {
-            return if self.feed.has_revocations() { WritePermit::Revocations } else { WritePermit::Broadcasts };
-        }
-        let poll = |unread| self.feed.poll_permit(world.running().count(), MAX_ENTRY_BYTES, unread, world.now);
-        let is_overdue = self.feed.state().checkpoints.is_overdue(world.now);
-        let of_histories = if is_overdue { WritePermit::Checkpoints } else { WritePermit::Broadcasts };
-        let permit = match world.fault {
-            Some(HistoryFault::NeverHolds) => poll(0).max(WritePermit::Broadcasts),
-            Some(HistoryFault::NeverRenews) => of_histories,
-            Some(HistoryFault::OvertakesRenewal) => match poll(self.outbox.unread_bytes()) {
-                WritePermit::Revocations => of_histories,
-                permit => permit,
-            },
-            Some(HistoryFault::WritesBlindly) => poll(0),
-            _ => poll(self.outbox.unread_bytes()),
+    /// The plan of the server, spoilt by the schedule's fault.
+    fn plan(&self, world: &HistoryWorld) -> WritePlan {
+        let view = WriterView {
+            knows_log: self.reader.is_live() && self.upkeep.has_asked_capacity,
+            is_current: self.reader.is_in_step(),
+            nodes: world.running().count(),
+            others_share_bytes: self.others_share_bytes,
+            max_entry_bytes: self.max_entry_bytes,
+            unread_bytes: if world.has(HistoryFault::WritesBlindly) { 0 } else { self.outbox.unread_bytes() },
         };
-        self.limits = (permit > WritePermit::Revocations).then(|| self.feed.log_limits(world.moment()));
-        permit
+        let unheld = || WritePlan {
+            permit: WritePermit::Broadcasts,
+            limits: Some(LogLimits { keep_from: None, ..self.feed.log_limits(0, world.moment()) }),
+            batch_bytes: self.max_entry_bytes,
+        };
+        let of_histories = || match self.feed.state().checkpoints.is_overdue(world.now) {
+            true => WritePermit::Checkpoints,
+            false => WritePermit::Broadcasts,
+        };
+        let fault = world.fault.filter(|_| view.knows_log);
+        if fault == Some(HistoryFault::NeverRenews) {
+            return WritePlan { permit: of_histories(), ..unheld() };
+        }
+        let plan = WritePlan::new(&self.feed, view, self.limits, world.moment());
+        match (fault, plan.permit) {
+            (Some(HistoryFault::NeverHolds), _) => unheld(),
+            (Some(HistoryFault::OvertakesRenewal), WritePermit::Revocations) => {
+                WritePlan { permit: of_histories(), ..plan }
+            }
+            _ => plan,
+        }
     }
 
     /// The number of messages that are neither confirmed nor given up.
@@ -242,14 +261,17 @@ impl HistoryNode {
     }
 
     pub(super) fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
-        let permit = self.poll_permit(world);
-        self.outbox.set_permit(permit, MAX_ENTRY_BYTES);
+        let WritePlan { permit, limits, batch_bytes } = self.plan(world);
+        self.limits = limits;
+        self.outbox.set_permit(permit, batch_bytes);
         if self.reader.is_live() {
             self.feed.handle_time(world.now);
             if self.outbox.takes_note()
                 && !world.has(HistoryFault::NoNotes)
                 && let Some(note) =
-                    self.feed.poll_note(permit, MAX_ENTRY_BYTES, world.moment(), || world.random.next_u64())
+                    self.feed.poll_note(permit, self.max_entry_bytes, batch_bytes, world.moment(), || {
+                        world.random.next_u64()
+                    })
             {
                 self.outbox.push_note(note);
             }

@@ -305,3 +305,56 @@ fn a_burst_in_a_roomy_broker_never_waits_and_needs_few_copies_of_a_revocation() 
     }
     assert!(broker.bounds().expect("a log").last < 1_015);
 }
+
+#[test]
+fn a_node_lowers_the_size_limit_only_when_no_running_node_relies_on_a_higher_one() {
+    let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+    for (of_others, expected) in [(BROKER_BYTES, BROKER_BYTES), (0, BROKER_BYTES / 2)] {
+        cluster.nodes[0].others_share_bytes = of_others;
+        cluster.rest(1);
+        assert_eq!(cluster.nodes[0].limits.map(|limits| limits.max_bytes), Some(expected));
+    }
+}
+
+#[test]
+fn calls_and_parts_stay_small_in_a_small_share_however_large_an_entry_may_be() {
+    let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+    let SmallCluster { world, broker, nodes, .. } = &mut cluster;
+    nodes[0].max_entry_bytes = 1 << 20;
+    (0..60).for_each(|_| nodes[0].broadcast_large(world));
+    for _ in 0..80 {
+        let before = broker.written();
+        world.now += Duration::from_millis(10);
+        nodes[0].work(Some(broker), world);
+        assert!(broker.written() - before < BROKER_BYTES as u64 / 2 / 14);
+    }
+    assert!(nodes[0].unconfirmed() == 0 && world.reach.checkpoints > 0);
+}
+
+#[test]
+fn entries_that_are_allowed_but_not_sent_cause_no_copies_of_a_revocation() {
+    let written = [BROKER_BYTES / 32, 1 << 20].map(|max_entry_bytes| {
+        let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+        cluster.nodes[0].max_entry_bytes = max_entry_bytes;
+        (0..20).for_each(|id| cluster.nodes[0].revoke(&id.to_string(), &cluster.world));
+        cluster.send(200);
+        cluster.broker.written()
+    });
+    assert_eq!(written[0], written[1]);
+}
+
+#[test]
+fn a_log_that_began_after_the_loss_gets_no_notice_but_a_backup_that_replaces_it_does() {
+    let mut cluster = SmallCluster::new(2, History::new(), None);
+    let late = cluster.nodes.remove(1);
+    let backup = cluster.broker.clone();
+    cluster.broker.restore(HistoryBroker::default(), &mut cluster.world);
+    cluster.rest(5);
+    cluster.send(3);
+    cluster.nodes.push(late);
+    cluster.rest(5);
+    assert_eq!((cluster.nodes[1].losses, cluster.world.reach.notices, cluster.kept()), (1, 0, [3, 0]));
+    cluster.broker.restore(backup, &mut cluster.world);
+    cluster.rest(5);
+    assert_eq!(cluster.world.reach.notices, 1);
+}

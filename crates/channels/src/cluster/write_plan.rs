@@ -1,0 +1,54 @@
+//! Decides what a node may append to the shared log, and what its appends may drop. The driver and the simulation of
+//! histories both follow this plan. This file does no IO.
+
+use crate::history::{Feed, LogLimits, Moment, WritePermit};
+
+/// One batch of each node may together take the log's share divided by this number.
+const BATCHES_IN_SHARE: usize = 16;
+
+/// A smaller batch would mostly consist of overhead.
+const MIN_BATCH_BYTES: usize = 2 << 10;
+
+/// What a node knows before an append, apart from its [`Feed`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriterView {
+    /// Whether the node has read the old entries of the log, and has asked for the broker's capacity.
+    pub(crate) knows_log: bool,
+    /// Whether the reader is in step with the broker, and the other nodes have had time to announce themselves.
+    pub(crate) is_current: bool,
+    /// The number of running nodes, including this one.
+    pub(crate) nodes: usize,
+    /// The largest share that another running node relies on. In NATS, the limit of one node applies to all.
+    pub(crate) others_share_bytes: usize,
+    pub(crate) max_entry_bytes: usize,
+    /// How far the node's appends are ahead of its reader.
+    pub(crate) unread_bytes: u64,
+}
+
+/// The rules for a node's next append.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WritePlan {
+    pub(crate) permit: WritePermit,
+    /// `None` if the append must drop nothing.
+    pub(crate) limits: Option<LogLimits>,
+    /// The size up to which broadcasts share a call, and at which checkpoints are cut into parts.
+    pub(crate) batch_bytes: usize,
+}
+
+impl WritePlan {
+    /// `limits` are those of the previous plan.
+    pub(crate) fn new(feed: &Feed, view: WriterView, limits: Option<LogLimits>, now: Moment) -> Self {
+        let of_share = feed.share_bytes() / BATCHES_IN_SHARE / view.nodes;
+        let batch_bytes = of_share.max(MIN_BATCH_BYTES).min(view.max_entry_bytes);
+        if !view.knows_log {
+            // The node knows neither the needs of the other nodes, nor where the log has the revocations.
+            return match feed.has_revocations() {
+                true => Self { permit: WritePermit::Revocations, limits: None, batch_bytes },
+                false => Self { permit: WritePermit::Broadcasts, limits, batch_bytes },
+            };
+        }
+        let permit = feed.poll_permit(view.nodes, batch_bytes, view.unread_bytes, now.instant);
+        let may_drop = permit > WritePermit::Revocations && (view.is_current || !feed.has_revocations());
+        Self { permit, limits: may_drop.then(|| feed.log_limits(view.others_share_bytes, now)), batch_bytes }
+    }
+}
