@@ -268,7 +268,10 @@ async fn a_backlog_waits_while_the_node_has_no_limits_and_then_drops_no_revocati
     let Some(server) = Server::postgres("") else { return };
     let adapter = Arc::new(QuietLog(Postgres::connect(server.url())));
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let _running = Endpoint::new(config).with_adapter(adapter.clone()).start(not_found()).unwrap();
+    let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
+    // Without a handle or a socket, the endpoint would close the adapter.
+    let _handle = endpoint.handle();
+    let _running = endpoint.start(not_found()).unwrap();
     let mut limits = LogLimits::new(Duration::MAX, 1);
     limits.keep_from = Some(1);
     let log = adapter.log(limits).unwrap();

@@ -126,7 +126,7 @@ impl CheckpointKeeper {
         let bytes = revocations.bytes() as u64;
         let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
         let in_flight = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
-        let safe = (3 * quarter).saturating_sub(bytes).saturating_sub(in_flight).max(quarter).max(2 * bytes);
+        let safe = (7 * quarter / 2).saturating_sub(bytes + in_flight).max(quarter).max(2 * bytes);
         // A full broker may accept a new copy only after a trim, so the last copy stays in the newer half of the log.
         let half = self.extent.bytes_from(self.trimmed) / 2;
         let wanted = safe.min(half.max(16 * nodes * bytes)).max(self.min_trim_bytes());

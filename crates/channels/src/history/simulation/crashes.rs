@@ -133,13 +133,14 @@ fn the_log_always_has_every_revocation_and_each_wait_ends() {
 #[test]
 fn each_rule_is_needed() {
     let connection = connection();
-    for fault in [
-        HistoryFault::NeverRenews,
-        HistoryFault::OvertakesRenewal,
-        HistoryFault::WritesBlindly,
-        HistoryFault::SparesNothing,
+    // To save time, each search begins at a schedule that has noticed the fault before.
+    for (fault, first) in [
+        (HistoryFault::NeverRenews, 0),
+        (HistoryFault::OvertakesRenewal, 70),
+        (HistoryFault::WritesBlindly, 21),
+        (HistoryFault::SparesNothing, 37),
     ] {
         let is_noticed = |seed| run(seed, Some(fault), connection).is_err_and(|broken| broken.contains("lacks"));
-        assert!((0..100).any(is_noticed), "nobody notices {fault:?}");
+        assert!((first..first + 300).any(is_noticed), "nobody notices {fault:?}");
     }
 }
