@@ -160,8 +160,8 @@ impl Run {
             let topic = format!("team:{index}");
             let function = functions[index].clone();
             let channel = match self.holder {
-                "topic" => socket.channel_with_cached(&*topic, move |skip_cache| function(skip_cache)),
-                _ => socket.channel(&*topic, json!({})),
+                "topic" => socket.channel_with_cached(&topic, move |skip_cache| function(skip_cache)),
+                _ => socket.channel(&topic, json!({})),
             };
             let joining = channel.clone();
             tokio::spawn(async move { joining.join().await });
