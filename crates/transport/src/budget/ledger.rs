@@ -63,7 +63,7 @@ pub(super) struct Account {
     pub(super) state: MessageState,
     /// The memory that the message waits for.
     wanted_bytes: usize,
-    /// The size of the message is unknown, as when Chromium sends it in fragments.
+    /// The size is unknown, as with the fragments of Chromium, and the message respects what older ones reserve ahead.
     may_grow: bool,
     place: Option<QueuePlace>,
     /// The latest large message was admitted before an older one.
@@ -145,7 +145,7 @@ impl InputLedger {
             account.message_bytes = held_bytes;
             account.state = MessageState::Waiting;
             account.wanted_bytes = wanted_bytes;
-            account.may_grow = may_grow;
+            account.may_grow = may_grow && (account.may_grow || !account.has_begun());
         });
         self.waiting.insert(place, key);
         self.try_to_admit(key);
