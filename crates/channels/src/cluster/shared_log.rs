@@ -91,6 +91,8 @@ pub trait SharedLog: Send + Sync + 'static {
     /// adapter must not make the log drop anything that the limits of other nodes keep. Once the node has read the log,
     /// it sets the limits that all nodes need together. The default ignores the call, so all nodes then need the same
     /// histories. A node also sets `None` while its broadcasts wait for a new copy of a revocation.
+    ///
+    /// [`LogLimits::keep_from`] can change with each append, so compare only the other fields before you ask the broker.
     fn set_limits(&self, limits: Option<LogLimits>) {
         let _ = limits;
     }

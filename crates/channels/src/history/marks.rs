@@ -84,12 +84,12 @@ impl Marks {
         }
     }
 
-    /// Whether this log certainly lacks the entry of `position`. Of a trimmed entry, only the runs can tell: they are
-    /// complete from the end of the oldest one.
-    pub(super) fn has_lost(&self, position: Position) -> bool {
+    /// Whether this log lacks the entry of `position`. Of a trimmed entry, only the runs can tell: they are complete
+    /// from the end of the oldest one. Before that, an unknown entry counts as lost only if `is_suspected`.
+    pub(super) fn has_lost(&self, position: Position, is_suspected: bool) -> bool {
         let offset = position.place.offset;
         let has_runs = matches!(self, Self::Each { runs, .. } if runs.newest().any(|run| run.last_offset < offset));
-        (has_runs || self.get(offset).is_some()) && self.check(position) != PositionCheck::Known
+        (is_suspected || has_runs || self.get(offset).is_some()) && self.check(position) != PositionCheck::Known
     }
 
     /// The position of `place`: the place in the log, together with the mark (the random identifier) of its entry.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use wingbeat_transport::hooks::QueueAccount;
+use wingbeat_transport::{SendError, hooks::QueueAccount};
 
 use super::checkpoints::{ENTRY_OVERHEAD, WritePermit};
 use super::entry::{EntryContent, LogMessage};
@@ -89,10 +89,6 @@ pub(crate) struct Outbox<C> {
     batch_bytes: usize,
     permit: WritePermit,
 }
-
-/// The outbox takes no further messages.
-#[derive(Debug)]
-pub(crate) struct FullQueue;
 
 /// The next step of the task that appends to the log.
 #[derive(Debug)]
@@ -174,12 +170,12 @@ impl<C> Outbox<C> {
         messages: impl AsRef<[(LogMessage, C)]> + IntoIterator<Item = (LogMessage, C)>,
         id: Option<u64>,
         now: Instant,
-    ) -> Result<(), FullQueue> {
+    ) -> Result<(), SendError> {
         let count = messages.as_ref().len();
         let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
         let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
         if (id.is_some() && self.with_id == MAX_WITH_ID) || (is_full && !self.waiting.is_empty()) {
-            return Err(FullQueue);
+            return Err(SendError::Busy);
         }
         self.account.add(bytes + count * MESSAGE_OVERHEAD);
         self.added += count as u64;

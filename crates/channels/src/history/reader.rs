@@ -60,6 +60,8 @@ pub(crate) struct SharedLogReader {
     losses: Vec<Loss>,
     /// The last position that the node had read, while it reads the log from the start again.
     former: Option<Position>,
+    /// The log has begun anew without a notice. A trimmed backup that replaces it would look like a trim.
+    has_untold_loss: bool,
     /// The latest time at which the first message of an entry that the node has read was sent.
     newest_sent_at: Option<SystemTime>,
     unread: Arc<Mutex<UnreadEntries>>,
@@ -137,16 +139,16 @@ pub(crate) enum Loss {
 impl SharedLogReader {
     /// The reader of the node that has `outbox`.
     pub(crate) fn new<C>(outbox: &Outbox<C>, now: Instant) -> Self {
-        let (phase, empty_delay) = (ReaderPhase::Interrupted, MIN_EMPTY_DELAY);
         Self {
             cursor: None,
-            phase,
+            phase: ReaderPhase::Interrupted,
             not_before: now,
-            empty_delay,
+            empty_delay: MIN_EMPTY_DELAY,
             was_empty: false,
             is_live: false,
             losses: Vec::new(),
             former: None,
+            has_untold_loss: false,
             newest_sent_at: None,
             unread: outbox.unread.clone(),
             asked_at: now,
@@ -170,7 +172,8 @@ impl SharedLogReader {
 
     /// What the task that reads the log must do next.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
-        if let Some(last) = self.former.take_if(|_| self.is_live).filter(|last| feed.state().marks.has_lost(*last)) {
+        let has_lost = |last: &Position| feed.state().marks.has_lost(*last, std::mem::take(&mut self.has_untold_loss));
+        if let Some(last) = self.former.take_if(|_| self.is_live).filter(has_lost) {
             // Nodes that have lost the same entries choose the same id, so the broker appends only one notice.
             return ReadStep::Notice { id: (u64::from(last.mark) << 32) ^ last.place.offset };
         }
@@ -258,7 +261,8 @@ impl SharedLogReader {
                         self.losses.push(Loss::Behind);
                     }
                     // A log that has begun after the loss accepts no position from before it, and needs no notice.
-                    self.former.take_if(|_| offset == 1 && (self.was_empty || sent_at > self.newest_sent_at));
+                    let is_new = sent_at > self.newest_sent_at || (self.was_empty && sent_at.is_none());
+                    self.has_untold_loss |= self.former.take_if(|_| offset == 1 && is_new).is_some();
                     self.newest_sent_at = self.newest_sent_at.max(sent_at);
                     self.needs_after = self.needs_after.max(Some(offset));
                     self.unread.lock().handle_read(mark);

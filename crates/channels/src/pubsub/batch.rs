@@ -17,7 +17,7 @@ use super::{Histories, PubSub};
 use crate::cluster::{
     AdapterError, BatchMessage, Cluster, ConfirmReceiver, Health as _, SharedLogDriver, TooLarge, bundle,
 };
-use crate::history::{KeptBroadcast, LogMessage};
+use crate::history::{KeptBroadcast, LogMessage, Revocation};
 use crate::worker::post;
 
 /// A batch was not sent, or the node does not know whether it was.
@@ -138,7 +138,8 @@ impl PubSub {
         if driver.is_refused() {
             return Err(BatchError::LogRefused);
         }
-        let confirmed = driver.push_together(entry, attempt.id)?;
+        let is_revocation = messages.iter().any(|message| message.topic.starts_with(Revocation::TOPIC_PREFIX));
+        let confirmed = driver.push_together(entry, attempt.id, is_revocation)?;
         if attempt.is_retry {
             return Ok(confirmed);
         }

@@ -56,7 +56,7 @@ impl SharedLogDriver {
                 }
             };
             if let Err(error) = result {
-                // The other tasks warn of an outage, and the broker's own limits still bound the log.
+                // The other tasks warn of an outage.
                 tracing::debug!(%error, ?step, "a call to the shared log failed; trying again later");
                 self.upkeep.lock().handle_failure();
             }

@@ -358,3 +358,17 @@ fn a_log_that_began_after_the_loss_gets_no_notice_but_a_backup_that_replaces_it_
     cluster.rest(5);
     assert_eq!(cluster.world.reach.notices, 1);
 }
+
+#[test]
+fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_notice() {
+    let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+    cluster.send(300);
+    let backup = cluster.broker.clone();
+    cluster.send(3);
+    cluster.broker.restore(HistoryBroker::default(), &mut cluster.world);
+    cluster.rest(5);
+    assert!(backup.bounds().expect("a log").first > cluster.broker.bounds().expect("a log").last);
+    cluster.broker.restore(backup, &mut cluster.world);
+    cluster.rest(5);
+    assert_eq!(cluster.world.reach.notices, 1);
+}
