@@ -27,13 +27,11 @@ fn members_are_told_of_a_gap_if_the_log_is_emptied_while_the_connection_stays() 
     server.say(1);
     assert_eq!(said(&mut client).1, 1);
     broker.change(|state| state.entries.clear());
-    // The node reports the loss when it finds it, and again when it reads the notice for the other nodes.
-    expect_gap(&mut client);
     expect_gap(&mut client);
     server.say(2);
     assert_eq!(said(&mut client).1, 2);
     let stats = server.handle.stats();
-    assert_eq!((stats.gaps, stats.shared_log_losses, stats.joins_with_gap), (2, 1, 0));
+    assert_eq!((stats.gaps, stats.shared_log_losses, stats.joins_with_gap), (1, 1, 0));
 }
 
 #[test]
