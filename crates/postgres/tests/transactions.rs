@@ -122,8 +122,8 @@ async fn the_rules_are_those_of_the_http_api_and_a_payload_arrives_unchanged() {
     let names = Vec::from_iter(words.split(' ').map(String::from).chain([0, 1024, 1025].map(|n| "ż".repeat(n))));
     let nested = |levels: usize| format!(r#"{{"[\u0000\\u":{}1{}}}"#, "[".repeat(levels - 1), "]".repeat(levels - 1));
     let (deepest, too_deep) = (nested(100), nested(101));
-    // The exception is `[]`, which only the HTTP API reads as an empty object.
-    let payloads = ["", "{", "[1]", "null", "1", r#"{"b": 1.0, "a": "\u0000𝄞"}"#, &deepest, &too_deep];
+    // The exceptions are `[]` and `null`, which only the HTTP API reads as an empty object.
+    let payloads = ["", "{", "[1]", "true", "1", r#"{"b": 1.0, "a": "\u0000𝄞"}"#, &deepest, &too_deep];
     let cases = names.iter().flat_map(|name| [(&**name, "e", "{}"), ("t", name, "{}")]);
     for (topic, event, payload) in cases.chain(payloads.map(|payload| ("t", "e", payload))) {
         let mut heard = node.subscribe(topic).await;
