@@ -29,7 +29,6 @@ mod outbound;
 mod shared_log;
 mod subsystem;
 mod survey;
-pub(crate) mod write_plan;
 
 pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};

@@ -54,6 +54,7 @@ mod summary;
 mod unkept;
 mod unread;
 mod upkeep;
+mod write_plan;
 
 pub(crate) use checkpoints::{LogShare, WritePermit};
 pub(crate) use clock::now;
@@ -75,3 +76,4 @@ pub(crate) use revocations::Revocation;
 pub(crate) use state::{HistoryId, Patterns};
 pub(crate) use summary::{HistorySummary, KeptMessages};
 pub(crate) use upkeep::{LogUpkeep, UpkeepStep};
+pub(crate) use write_plan::{WritePlan, WriterView};

@@ -21,10 +21,9 @@ use super::nodes::Nodes;
 use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
-use super::write_plan::{WritePlan, WriterView};
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, now};
+use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, WritePlan, WriterView, now};
 use crate::telemetry::Telemetry;
 use crate::worker::Removal;
 

@@ -8,7 +8,6 @@ use wingbeat_phoenix::events;
 use wingbeat_transport::hooks::QueueAccount;
 
 use super::*;
-use crate::cluster::write_plan::{WritePlan, WriterView};
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
 use crate::history::revocations::Revocations;
