@@ -35,6 +35,8 @@ pub(crate) struct LogUpkeep {
     capacity_at: Instant,
     bounds_at: Instant,
     look_at: Instant,
+    /// The size of the entries that the node has read since its last look.
+    read_bytes: usize,
     /// Whether the broker has had its chance to name its capacity, so that the node can choose the log's limits.
     pub(crate) has_asked_capacity: bool,
     /// The offset of the newest checkpoint, and of the newest entry, when the node last asked for the bounds.
@@ -52,6 +54,7 @@ impl LogUpkeep {
             capacity_at: now,
             bounds_at: now + BOUNDS_INTERVAL,
             look_at: now,
+            read_bytes: 0,
             has_asked_capacity: false,
             checkpoint: 0,
             last: 0,
@@ -85,6 +88,7 @@ impl LogUpkeep {
             return UpkeepStep::Wait(self.look_at);
         }
         self.look_at = now.instant + TRIM_INTERVAL;
+        self.read_bytes = 0;
         let checkpoint = feed.state().checkpoints.newest_checkpoint();
         if feed.trim_offset(running, now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
             return UpkeepStep::Wait(self.look_at);
@@ -93,6 +97,15 @@ impl LogUpkeep {
         self.checkpoint = checkpoint;
         self.last = feed.state().last().place.offset;
         UpkeepStep::Bounds
+    }
+
+    /// Returns whether a look is due. A burst must not wait for the timer, because only trims bound some logs.
+    pub(crate) fn handle_read(&mut self, bytes: usize, feed: &Feed, now: Instant) -> bool {
+        self.read_bytes = self.read_bytes.saturating_add(bytes);
+        if self.read_bytes > feed.share_bytes() / 16 {
+            self.look_at = now;
+        }
+        self.look_at <= now
     }
 
     pub(crate) fn handle_capacity(&mut self, capacity: LogCapacity, feed: &Feed, now: Instant) {
