@@ -1,4 +1,4 @@
-//! What the program tells somebody who is new to it, or has made a common mistake.
+//! Tests the program's hints for a user who is new to it, or has made a common mistake.
 
 use wingbeat_testkit::{Folder, Peer, Program, ask, ask_to_end, upgrade};
 

@@ -14,12 +14,12 @@ const MIN_BYTES: i64 = 128 << 10;
 /// A size that even a small account has for each replica, in bytes.
 const SAFE_BYTES: i64 = 8 << 20;
 
-/// What an account has for each replica of a stream. `None` stands for no limit, or an unknown one.
+/// The storage that an account has for each replica of a stream. `None` stands for no limit, or an unknown one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
     /// The largest size of the stream, if the account had no other streams.
     pub(crate) max_bytes: Option<i64>,
-    /// What no stream has reserved yet. Only set where NATS may [overbook](may_overbook) the account.
+    /// The bytes that no stream has reserved yet. Only set where NATS may [overbook](may_overbook) the account.
     pub(crate) free_bytes: Option<i64>,
 }
 

@@ -28,7 +28,7 @@ use super::unread::UnreadEntries;
 /// The memory of waiting messages beyond which a broadcast is refused, unless the server is short of memory sooner.
 const MAX_BYTES: usize = 32 << 20;
 
-/// What a waiting message takes beside its bytes: its place in the queue, and the channel for its result.
+/// The memory of a waiting message beside its bytes: its place in the queue, and the channel for its result.
 const MESSAGE_OVERHEAD: usize = 200;
 
 /// How many entries may wait whose id the sender has chosen. Some adapters need a round trip for each, and all later

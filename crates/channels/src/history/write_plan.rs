@@ -12,7 +12,7 @@ const BATCHES_IN_SHARE: usize = 16;
 /// A smaller batch would mostly consist of overhead.
 const MIN_BATCH_BYTES: usize = 2 << 10;
 
-/// What a node knows before an append, apart from its [`Feed`].
+/// The facts from which a node plans an append, apart from its [`Feed`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriterView {
     /// Whether the node has read the old entries of the log, and has asked for the broker's capacity.

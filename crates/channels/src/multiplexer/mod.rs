@@ -287,7 +287,7 @@ impl OpenSocket<'_> {
         self.notify(instance, notification, cx);
     }
 
-    /// What a client should change if it speaks version 2 of the protocol without having asked for it. A client that
+    /// Returns advice for a client that speaks version 2 of the protocol without having asked for it. A client that
     /// has joined a topic does speak the version of its connection.
     #[cold]
     fn advice(&self, message: transport::Message<'_>, error: &DecodeError) -> Option<&'static str> {

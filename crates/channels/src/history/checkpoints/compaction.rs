@@ -25,7 +25,7 @@ const FULL_FOR: Duration = Duration::from_secs(3);
 /// The longest time for which broadcasts wait for the next part of an overdue checkpoint.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// What a node may append now. Each variant includes the earlier ones.
+/// The kinds of entries that a node may append now. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WritePermit {
     /// The node must first read back what it has written.

@@ -105,7 +105,7 @@ pub(super) struct CheckpointKeeper {
     has_asked: bool,
 }
 
-/// Who writes a checkpoint now. Unless the writer makes progress by `stalls_at`, any node may claim the next one.
+/// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may claim the next.
 #[derive(Debug)]
 enum CheckpointPhase {
     /// The last checkpoint is whole, or was given up.

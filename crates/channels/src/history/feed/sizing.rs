@@ -29,7 +29,7 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// What this node may append now, as one of `nodes` that write batches of up to `batch_bytes`. It has yet to read
+    /// The permit of this node, which is one of `nodes` that write batches of up to `batch_bytes`. It has yet to read
     /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
     pub(crate) fn poll_permit(&self, nodes: usize, batch_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
         let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
