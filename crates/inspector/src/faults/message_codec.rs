@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use wingbeat_websocket::deflate::{Compression, DeflateParams, DeflatePool};
-use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError, Received};
+use wingbeat_websocket::{Connection, Limits, MessageKind, ProtocolError};
 
 use crate::record::Side;
-use crate::recorder::{agreed_deflate, reader};
+use crate::recorder::{agreed_deflate, read_message, reader};
 use crate::writer::new_writer;
 
 /// The largest message that is decoded, in bytes.
@@ -52,22 +52,9 @@ impl MessageCodec {
 
     /// Reads a data frame. Returns the message that ends with it.
     pub(super) fn read(&mut self, wire: &[u8]) -> Result<Option<DecodedMessage>, ProtocolError> {
-        let (mut wire, mut answers) = (wire.to_vec(), Vec::new());
-        let mut input = &mut wire[..];
-        let pool = &mut self.pool.lock();
-        while !input.is_empty() {
-            let (used, received) = self.reader.handle_input_with(pool, input, &mut answers)?;
-            let message = |kind, payload| Ok(Some(DecodedMessage { kind, payload }));
-            match received {
-                Some(Received::Text(text)) => return message(MessageKind::Text, text.into_owned().into_bytes()),
-                Some(Received::Binary(bytes)) => return message(MessageKind::Binary, bytes.into_owned()),
-                Some(Received::Ping(_) | Received::Pong(_) | Received::Close(_)) => {}
-                None if used == 0 => break,
-                None => {}
-            }
-            input = &mut input[used..];
-        }
-        Ok(None)
+        let mut input = wire.to_vec();
+        let message = read_message(&mut self.reader, &mut self.pool.lock(), &mut input)?;
+        Ok(message.map(|(kind, payload)| DecodedMessage { kind, payload }))
     }
 
     /// Encodes the message as one frame, compressed if it `was_compressed`.

@@ -147,22 +147,31 @@ impl MessageReader {
             return Err(ProtocolError::FrameTooBig { limit });
         }
         let reader = self.reader.get_or_insert_with(|| Box::new(reader(self.from, self.limits, self.deflate)));
-        let (mut wire, mut answers) = (Vec::new(), Vec::new());
+        let mut wire = Vec::new();
         frame.encode(&mut wire);
-        let mut input = &mut wire[..];
-        while !input.is_empty() {
-            let (used, received) = reader.handle_input_with(pool, input, &mut answers)?;
-            match received {
-                Some(Received::Text(text)) => return Ok(Some((MessageKind::Text, text.into_owned().into_bytes()))),
-                Some(Received::Binary(bytes)) => return Ok(Some((MessageKind::Binary, bytes.into_owned()))),
-                Some(Received::Ping(_) | Received::Pong(_) | Received::Close(_)) => {}
-                None if used == 0 => break,
-                None => {}
-            }
-            input = &mut input[used..];
-        }
-        Ok(None)
+        read_message(reader, pool, &mut wire)
     }
+}
+
+/// Passes the frame in `input` to `reader`. Returns the kind and the payload of the message that ends with it.
+pub(crate) fn read_message(
+    reader: &mut Connection,
+    pool: &mut DeflatePool,
+    mut input: &mut [u8],
+) -> Result<Option<(MessageKind, Vec<u8>)>, ProtocolError> {
+    let mut answers = Vec::new();
+    while !input.is_empty() {
+        let (used, received) = reader.handle_input_with(pool, input, &mut answers)?;
+        match received {
+            Some(Received::Text(text)) => return Ok(Some((MessageKind::Text, text.into_owned().into_bytes()))),
+            Some(Received::Binary(bytes)) => return Ok(Some((MessageKind::Binary, bytes.into_owned()))),
+            Some(Received::Ping(_) | Received::Pong(_) | Received::Close(_)) => {}
+            None if used == 0 => break,
+            None => {}
+        }
+        input = &mut input[used..];
+    }
+    Ok(None)
 }
 
 /// Creates a WebSocket `Connection` in the role of the peer of `from`, so that it can read the frames that `from`

@@ -27,7 +27,7 @@ use wingbeat_transport::Redaction;
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::follower::Follower;
-pub(crate) use self::message_reader::{agreed_deflate, pool as deflate_pool, reader};
+pub(crate) use self::message_reader::{agreed_deflate, pool as deflate_pool, read_message, reader};
 use self::names::SecretNames;
 pub use self::options::RecorderOptions;
 pub use self::remote::{Decision, Held, Remote, RemoteError};
