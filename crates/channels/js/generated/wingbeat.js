@@ -231,7 +231,8 @@ var Push = class {
 	received = null;
 	_id = Symbol();
 	_hooks = [];
-	_handlesFailure = false;
+	_handlesError = false;
+	_handlesTimeout = false;
 	_deadline = new Deadline();
 	_halfTime;
 	constructor(channel, event, payload, timeout) {
@@ -242,13 +243,15 @@ var Push = class {
 		this.startTimeout(timeout);
 	}
 	receive(status, callback) {
-		this._handlesFailure ||= status === "error" || status === "timeout";
+		this._handlesError ||= status === "error";
+		this._handlesTimeout ||= status === "timeout";
 		return this.whenAnswered((answer) => {
 			if (answer.status === status) callback(answer.response);
 		});
 	}
 	answer() {
-		this._handlesFailure = true;
+		this._handlesError = true;
+		this._handlesTimeout = true;
 		return new Promise((resolve, reject) => {
 			this.whenAnswered((answer) => answer.status === "ok" ? resolve(answer.response) : reject(answer));
 		});
@@ -1171,7 +1174,8 @@ var Channel = class {
 	}
 	_warnOfFailure(status, response) {
 		const { socket, topic } = this;
-		if (this._hasWarned || this._joinPush._handlesFailure || !this.isErrored() || socket._connector.isStopped()) return;
+		const isHandled = this._joinPush._handlesTimeout || this._joinPush._handlesError && socket._connector._wanted;
+		if (this._hasWarned || isHandled || !this.isErrored() || socket._connector.isStopped()) return;
 		this._hasWarned = true;
 		const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
 		console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);

@@ -28,9 +28,11 @@ test("a refused join that the page does not handle warns once", async () => {
   assert.match(String(await warnings()), /room:1.*error.*banned/);
 });
 
-test("a join without connect names the missing call", async () => {
-  fakeSocket().channel("room:1").join();
+test("a join without connect names the missing call, unless the page expects the timeout", async () => {
+  fakeSocket().channel("room:1").join().receive("error", () => {});
+  fakeSocket().channel("room:2").join().receive("timeout", () => {});
   mock.timers.tick(10_000);
+  assert.equal((await warnings()).length, 1);
   assert.match(String(await warnings()), /room:1.*timeout.*socket\.connect/);
 });
 

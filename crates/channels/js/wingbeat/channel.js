@@ -601,7 +601,9 @@ export class Channel {
   /** @param {string} status @param {unknown} response @internal */
   _warnOfFailure(status, response) {
     const { socket, topic } = this;
-    if (this._hasWarned || this._joinPush._handlesFailure || !this.isErrored() || socket._connector.isStopped()) return;
+    // Without `connect()`, a join can only time out, so a callback for errors would never show that mistake.
+    const isHandled = this._joinPush._handlesTimeout || (this._joinPush._handlesError && socket._connector._wanted);
+    if (this._hasWarned || isHandled || !this.isErrored() || socket._connector.isStopped()) return;
     this._hasWarned = true;
     const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
     console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);

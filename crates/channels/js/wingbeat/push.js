@@ -35,8 +35,10 @@ export class Push {
   _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
-  /** Whether the application listens for an error or a timeout. @internal */
-  _handlesFailure = false;
+  /** Whether the application listens for an error. @internal */
+  _handlesError = false;
+  /** Whether the application listens for a timeout. @internal */
+  _handlesTimeout = false;
   /** @internal */ _deadline = new Deadline();
   /** @type {ReturnType<typeof setTimeout> | undefined} ends after half of the timeout @internal */
   _halfTime;
@@ -66,7 +68,8 @@ export class Push {
    * @param {(response: S extends keyof E ? E[S] : any) => void} callback
    */
   receive(status, callback) {
-    this._handlesFailure ||= status === "error" || status === "timeout";
+    this._handlesError ||= status === "error";
+    this._handlesTimeout ||= status === "timeout";
     return this.whenAnswered((answer) => {
       if (answer.status === status) callback(answer.response);
     });
@@ -78,7 +81,8 @@ export class Push {
    * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
    */
   answer() {
-    this._handlesFailure = true;
+    this._handlesError = true;
+    this._handlesTimeout = true;
     return new Promise((resolve, reject) => {
       this.whenAnswered((answer) => (answer.status === "ok" ? resolve(answer.response) : reject(answer)));
     });
