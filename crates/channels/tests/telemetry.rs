@@ -466,12 +466,16 @@ async fn a_logged_reason_is_short_text_without_secrets() {
     for (why, expected) in [
         ("the token has expired", "the token has expired"),
         ("two\nlines", "two\nlines"),
+        ("oauth2_token_expired", "oauth2_token_expired"),
+        ("key_live_a7x9k2m4", "[FILTERED]"),
         ("hunter2 is wrong", "[FILTERED]"),
+        ("sesame1 is wrong", "[FILTERED]"),
         ("no user has password=abc", "[FILTERED]"),
         ("the cookie 'SFMyNTY.g2gDYQdu.c2ln' is old", "the cookie '[FILTERED]' is old"),
         (&long, &long[2..]),
     ] {
-        endpoint.connect::<UserSocket>(json!({ "why": why, "token": "hunter2" })).await.expect_err("refused");
+        let params = json!({ "why": why, "password": "hunter2", "token": "Bearer sesame1" });
+        endpoint.connect::<UserSocket>(params).await.expect_err("refused");
         let line = log.take().pop().expect("a line");
         assert!(line.contains(&format!(" reason={expected:?} ")), "{line}");
     }

@@ -61,10 +61,17 @@ fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
     let ends_word = |letter: char| !letter.is_ascii_alphanumeric() && !"-_.+/=%".contains(letter);
     let pieces = text.split_inclusive(ends_word).flat_map(|piece| {
         let (word, end) = piece.split_at(piece.trim_end_matches(ends_word).len());
-        let may_be_token = word.len() >= 32 || word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit());
-        [if may_be_token { FILTERED } else { word }, end]
+        [if may_be_token(word) { FILTERED } else { word }, end]
     });
     pieces.flat_map(str::chars).take(MAX_REASON_CHARACTERS).collect()
+}
+
+/// Whether `word` is long enough for a token, and is no name such as `oauth2_token_expired`.
+fn may_be_token(word: &str) -> bool {
+    let is_long = word.len() >= 32 || word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit());
+    let is_readable =
+        |part: &str| part.len() < 16 && part.bytes().filter(|byte| !byte.is_ascii_lowercase()).count() <= 1;
+    is_long && !word.split('_').all(is_readable)
 }
 
 /// Whether `text` contains a secret part of `value`. If `is_secret` is set, all parts are secret.
@@ -75,7 +82,7 @@ fn quotes_secret(text: &str, value: &Value, is_secret: bool, redaction: &Redacti
             .iter()
             .any(|(name, value)| quotes_secret(text, value, is_secret || redaction.is_secret(name), redaction)),
         Value::Array(items) => items.iter().any(|item| quotes_secret(text, item, is_secret, redaction)),
-        Value::String(part) => quotes(part),
+        Value::String(part) => quotes(part.strip_prefix("Bearer ").unwrap_or(part)),
         Value::Number(number) => quotes(&number.to_string()),
         Value::Null | Value::Bool(_) => false,
     }
