@@ -19,9 +19,13 @@ fn call(server: &Program, key: &str, route: &str, body: &str) -> String {
     ask_to_end(server.address(), &format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
 }
 
-fn log_in(server: &Program, claims: &str) -> String {
+fn path_with_token(claims: &str) -> String {
     let token = run(&["token", "jwt", "--jwt-secret", &KEY.repeat(2), claims], b"").stdout;
-    ask(server.address(), &upgrade(&format!("/socket/websocket?token={}", token.trim()), "h", ""))
+    format!("/socket/websocket?vsn=2.0.0&token={}", token.trim())
+}
+
+fn log_in(server: &Program, claims: &str) -> String {
+    ask(server.address(), &upgrade(&path_with_token(claims), "h", ""))
 }
 
 /// Waits for the first line of the log that contains `text`.
@@ -78,6 +82,7 @@ fn the_api_reads_the_nil_of_go_as_empty_except_in_a_revocation() {
     for (route, body, expected) in [
         ("broadcast", r#"{"topic":"t","event":"e","payload":null}"#, r#"{"sent":1}"#),
         ("broadcast", r#"{"topic":"t","topics":null,"event":"e"}"#, r#"{"sent":1}"#),
+        ("broadcast", r#"{"topic":null,"topics":["t"],"event":"e"}"#, r#"{"sent":1}"#),
         ("broadcast", r#"{"topics": null ,"event":"e"}"#, r#"{"sent":0}"#),
         ("batch", r#"{"messages":null}"#, r#"{"sent":0}"#),
         ("revoke", r#"{"ids":null}"#, "found null"),
@@ -114,6 +119,22 @@ fn the_log_names_iat_if_a_revoked_token_has_none() {
     call(&server, KEY, "revoke", r#"{"id":7}"#);
     assert!(log_in(&server, r#"{"sub":"7","iat":null}"#).starts_with("HTTP/1.1 403"));
     assert!(line_with(&mut server, "refused a").contains("give tokens an iat"));
+}
+
+#[test]
+fn the_log_names_iat_if_a_token_that_is_revoked_for_a_topic_has_none() {
+    let mut server = standalone(&["--allow", "doc:*"]);
+    call(&server, KEY, "revoke", r#"{"id":7,"topic":"doc:1"}"#);
+    let mut client = Peer::open(server.address(), &path_with_token(r#"{"sub":"7","iat":null}"#));
+    client.send_text(r#"["1","1","doc:1","phx_join",{}]"#);
+    assert!(line_with(&mut server, "refused a join").contains("give tokens an iat"));
+}
+
+#[test]
+fn the_log_has_the_reason_for_refusing_a_supabase_client() {
+    let mut server = standalone(&["--supabase"]);
+    assert!(ask(server.address(), &upgrade("/realtime/v1/websocket", "h", "")).starts_with("HTTP/1.1 4"));
+    assert!(line_with(&mut server, "REFUSED CONNECTION").contains(" reason="));
 }
 
 #[test]

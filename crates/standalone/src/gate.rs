@@ -78,8 +78,12 @@ impl AccessRules {
             "right": "join",
             "patterns": Vec::from_iter(rules().map(|(rule, _)| rule.pattern()).filter(|pattern| seen.insert(*pattern))),
         });
-        if let Some((name, _)) = stale {
+        if let Some((name, claims)) = stale {
             payload["stale"] = name.into();
+            if let Some(claims) = claims.filter(|claims| claims.issued_at.is_none()) {
+                let advice = "give tokens an iat: without it, new tokens are revoked, too";
+                wingbeat_base::log_throttled!(info, id = &*claims.sub, topic, advice, "refused a join");
+            }
         }
         Refusal::with(payload)
     }

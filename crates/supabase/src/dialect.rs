@@ -274,7 +274,8 @@ struct RefusalPayload {
 
 impl From<Denied> for Refusal {
     fn from(denied: Denied) -> Self {
-        Self::with(json!({ "status": denied.status.as_u16(), "error": denied.error }))
+        // The client gets `error`, and the log shows `reason`.
+        Self::with(json!({ "status": denied.status.as_u16(), "error": denied.error, "reason": denied.error }))
     }
 }
 

@@ -86,6 +86,7 @@ pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>
         return Ok(vec![message]);
     }
     let [topic, topics, event, payload] = fields(&text, "", ["topic", "topics", "event", "payload"])?;
+    let topic = if topics.null_as("").is_given() { topic.null_as("") } else { topic };
     let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
     let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
     let event = event.name(check_event)?;
