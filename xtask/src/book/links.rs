@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::sources::COPIES;
 use crate::html;
 
-/// The wrong links of `pages`, which has the HTML of each page by its file name.
+/// The wrong links of `pages`, which has the HTML of each page by its file name. The step `documents` checks the
+/// anchors in the other files of the repository.
 pub(super) fn faults(pages: &BTreeMap<String, String>, has_file: impl Fn(&str) -> bool) -> Vec<String> {
     let mut faults = Vec::new();
     for (name, page) in pages {
@@ -15,7 +17,7 @@ pub(super) fn faults(pages: &BTreeMap<String, String>, has_file: impl Fn(&str) -
             let has_anchor = |page: &String| html::attributes(page, "id").any(|id| id == anchor);
             if file.starts_with('/') || file.contains("../") || !has_file(file) {
                 faults.push(format!("{name}: expected a link to a file of the book, found {link}"));
-            } else if !anchor.is_empty() && !pages.get(file).is_some_and(has_anchor) {
+            } else if !anchor.is_empty() && !file.starts_with(COPIES) && !pages.get(file).is_some_and(has_anchor) {
                 faults.push(format!("{name}: expected a heading of {file}, found #{anchor}"));
             }
         }

@@ -4,9 +4,12 @@
 use std::fs;
 use std::path::Path;
 
-use crate::documents::{GUIDE, resolve};
+use crate::documents::{GUIDE, anchors, resolve};
 use crate::html;
 use crate::workspace::{Failure, Workspace};
+
+/// The folder of the book that has the copies.
+pub(super) const COPIES: &str = "repository/";
 
 /// Returns the page with mended links. Without a `source_url`, it writes a copy of each linked file to `book`.
 pub(super) fn mend_links(
@@ -22,7 +25,7 @@ pub(super) fn mend_links(
         let Some(path) = source(&workspace.root, file) else { continue };
         let target = match source_url {
             Some(url) => format!("{}/{path}{anchor}", url.trim_end_matches('/')),
-            None => write_copy(workspace, &path, book)?,
+            None => write_copy(workspace, &path, book)? + anchor,
         };
         mended = mended.replace(&format!("<a href=\"{link}\""), &format!("<a href=\"{target}\""));
     }
@@ -44,17 +47,32 @@ fn write_copy(workspace: &Workspace, path: &str, book: &Path) -> Result<String, 
     } else {
         fs::read(source)?
     };
-    let text = html::escape(&String::from_utf8_lossy(&text));
+    let text = String::from_utf8_lossy(&text);
+    let text = if path.ends_with(".md") { escape_with_anchors(&text) } else { html::escape(&text) };
     let head = "<!DOCTYPE html><meta charset=\"utf-8\"><meta name=\"color-scheme\" content=\"light dark\">";
-    let copy = format!("repository/{path}.html");
+    let copy = format!("{COPIES}{path}.html");
     fs::create_dir_all(book.join(&copy).parent().expect("the copy is in a folder"))?;
     fs::write(book.join(&copy), format!("{head}<title>{path}</title><h1>{path}</h1><pre>{text}</pre>"))?;
     Ok(copy)
 }
 
+/// Escapes a Markdown text, and gives its headings the anchors that they have on a code host.
+fn escape_with_anchors(markdown: &str) -> String {
+    let mut lines = Vec::from_iter(markdown.lines().map(html::escape));
+    for (anchor, line) in anchors(markdown) {
+        lines[line - 1].insert_str(0, &format!("<a id=\"{anchor}\"></a>"));
+    }
+    lines.join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_copy_of_a_heading_has_its_anchor() {
+        assert_eq!(escape_with_anchors("a < b\n\n## Two words"), "a &lt; b\n\n<a id=\"two-words\"></a>## Two words");
+    }
 
     #[test]
     fn links_lead_to_the_code_host_or_to_a_copy() {
@@ -63,7 +81,7 @@ mod tests {
         let page = |link| format!("<a href=\"{link}\">text</a>");
         for (link, published, local) in [
             ("README.html#a", "index.html#a", "index.html#a"),
-            ("../../README.html#a", "https://host/README.md#a", "repository/README.md.html"),
+            ("../../README.html#a", "https://host/README.md#a", "repository/README.md.html#a"),
             ("../openapi.yaml", "https://host/docs/openapi.yaml", "repository/docs/openapi.yaml.html"),
             ("../../xtask/", "https://host/xtask", "repository/xtask.html"),
             ("../none.html", "../none.html", "../none.html"),

@@ -1,6 +1,6 @@
 //! Reads the headings, the references and the Rust code of a Markdown file.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use pulldown_cmark::{BrokenLink, CodeBlockKind, Event, LinkType, Options, Parser, Tag, TagEnd};
 
@@ -10,8 +10,8 @@ const SHELLS: &[&str] = &["", "sh", "bash", "console"];
 /// A Markdown file: the anchors that others can link to, and its own references.
 #[derive(Default)]
 pub(super) struct Document {
-    /// The anchors that GitHub gives its headings, and those written as `<a id="..">`.
-    pub(super) anchors: BTreeSet<String>,
+    /// The anchors that GitHub gives its headings, and those written as `<a id="..">`. Each has its line.
+    pub(super) anchors: BTreeMap<String, usize>,
     /// Each reference with its line.
     pub(super) references: Vec<(usize, Reference)>,
     pub(super) rust_blocks: Vec<RustBlock>,
@@ -56,7 +56,7 @@ impl Document {
             let line = line_of(range.start);
             match event {
                 Event::Start(Tag::Heading { .. }) => heading.clear(),
-                Event::End(TagEnd::Heading(_)) => document.add_anchor(&heading),
+                Event::End(TagEnd::Heading(_)) => document.add_anchor(&heading, line),
                 Event::Start(Tag::CodeBlock(kind)) => {
                     is_in_block = true;
                     is_shell = match kind {
@@ -75,7 +75,7 @@ impl Document {
                 Event::Text(text) => heading.push_str(&text),
                 Event::InlineHtml(tag) => {
                     let id = tag.strip_prefix("<a id=\"").and_then(|rest| rest.strip_suffix("\">"));
-                    document.anchors.extend(id.map(str::to_owned));
+                    document.anchors.extend(id.map(|id| (id.to_owned(), line)));
                 }
                 Event::Code(code) => {
                     heading.push_str(&code);
@@ -89,13 +89,18 @@ impl Document {
     }
 
     /// GitHub keeps letters, digits, `-` and `_`, makes spaces `-`, and numbers repetitions.
-    fn add_anchor(&mut self, heading: &str) {
+    fn add_anchor(&mut self, heading: &str, line: usize) {
         let heading = heading.to_lowercase().replace(' ', "-");
         let anchor: String = heading.chars().filter(|char| char.is_alphanumeric() || "-_".contains(*char)).collect();
         let numbered = (1..).map(|number| format!("{anchor}-{number}"));
-        let free = std::iter::once(anchor.clone()).chain(numbered).find(|anchor| !self.anchors.contains(anchor));
-        self.anchors.extend(free);
+        let free = std::iter::once(anchor.clone()).chain(numbered).find(|anchor| !self.anchors.contains_key(anchor));
+        self.anchors.extend(free.map(|anchor| (anchor, line)));
     }
+}
+
+/// The anchors of a Markdown text, each with its line.
+pub(crate) fn anchors(text: &str) -> BTreeMap<String, usize> {
+    Document::parse(text).anchors
 }
 
 fn rust_blocks(text: &str) -> Vec<RustBlock> {

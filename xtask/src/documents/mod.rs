@@ -19,6 +19,7 @@ use cargo_metadata::{Metadata, MetadataCommand};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use api::Api;
+pub(crate) use markdown::anchors;
 use markdown::{Document, Reference};
 pub(crate) use paths::resolve;
 use usage::Usage;

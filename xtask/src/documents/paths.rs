@@ -13,9 +13,9 @@ impl Project<'_> {
         let Some(path) = path.filter(|path| self.exists(path)) else {
             return fault("a link to a file of the repository", target);
         };
-        let is_missing = |document: &Document| !anchor.is_empty() && !document.anchors.contains(anchor);
+        let is_missing = |document: &Document| !anchor.is_empty() && !document.anchors.contains_key(anchor);
         let document = self.documents.get(&path).filter(|document| is_missing(document))?;
-        fault(&format!("a heading of {path} ({})", list(&document.anchors)), &format!("#{anchor}"))
+        fault(&format!("a heading of {path} ({})", list(document.anchors.keys())), &format!("#{anchor}"))
     }
 
     /// Whether the project has this file or folder.
