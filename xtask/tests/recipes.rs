@@ -1,9 +1,8 @@
-//! The recipes for rooms quote the JavaScript of the packages in `examples`, which is tested. Their Rust blocks are
-//! doctests.
+//! Code that a page quotes must be the code of a place where it is tested.
 
 use crate::sources::read;
 
-/// The files that the recipes quote.
+/// The files that the recipes for rooms quote. Their Rust blocks are doctests.
 const SOURCES: [&str; 2] = ["assistant/src/page/assistant.js", "editor/page/editor.js"];
 
 fn without_indentation(code: &str) -> String {
@@ -20,4 +19,11 @@ fn the_javascript_of_the_recipes_is_in_the_examples() {
     for (_, code) in quotes {
         assert!(sources.iter().any(|source| source.contains(&without_indentation(code))), "no example has:\n{code}");
     }
+}
+
+#[test]
+fn the_plain_websocket_of_the_readme_is_in_a_doctest() {
+    let readme = read("README.md");
+    let code = readme.split("```").find_map(|block| block.strip_prefix("rust\n")).expect("a Rust block");
+    assert!(read("docs/guide/coming-from-axum.md").contains(code), "the page on axum lacks:\n{code}");
 }
