@@ -270,7 +270,9 @@ impl<E: Engine> Calls<E> {
         F: Future<Output = Result<T, Fault>> + Send + 'static,
     {
         self.while_connected(|OpenConnection { connection, runtime }| {
-            let mut task = AbortOnDrop(runtime.spawn(call(Arc::unwrap_or_clone(connection))));
+            // With the box, calls with the same type of result share the code of tokio's task.
+            let call: BoxFuture<'static, _> = Box::pin(call(Arc::unwrap_or_clone(connection)));
+            let mut task = AbortOnDrop(runtime.spawn(call));
             async move { (&mut task.0).await.map_err(|_| self.no_connection())?.map_err(to_adapter_error) }
         })
         .await

@@ -26,7 +26,7 @@ use super::shard::{NewPresence, PresenceShard, ShardContext};
 use super::state::PresenceSet;
 use super::tracked::Tracked;
 use crate::delivery::MemberId;
-use crate::pubsub::PubSub;
+use crate::pubsub::{BoxFuture, PubSub};
 use crate::worker::post;
 
 /// The default number of shards: groups of topics with a lock each. Most machines have fewer cores than this, and the
@@ -342,15 +342,15 @@ impl PresenceService {
     /// topic or tracker, so these tasks do not count towards the limit of the worker's inbox. Before the workers have
     /// started, the task runs on the caller's runtime, or is dropped if the caller has no runtime.
     pub(super) fn spawn(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
-        self.start_task(index, task, |task, _| drop(tokio::spawn(task)));
+        self.start_task(index, Box::pin(task), |task, _| drop(tokio::spawn(task)));
     }
 
     /// As [`spawn`](Self::spawn), for a task that ends by itself. A shutdown waits for it.
     pub(super) fn spawn_guarded(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
-        self.start_task(index, task, |task, guard| guard.spawn(task));
+        self.start_task(index, Box::pin(task), |task, guard| guard.spawn(task));
     }
 
-    fn start_task<F: Future<Output = ()> + Send + 'static>(&self, index: usize, task: F, spawn: fn(F, TaskGuard)) {
+    fn start_task(&self, index: usize, task: BoxFuture<'static, ()>, spawn: fn(BoxFuture<'static, ()>, TaskGuard)) {
         let Some(workers) = self.pubsub.workers() else {
             if let Ok(runtime) = Handle::try_current() {
                 runtime.spawn(task);

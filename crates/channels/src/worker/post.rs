@@ -22,6 +22,7 @@ use super::deliveries::Deliveries;
 use super::event::{LastItem, WorkerEvent};
 use crate::delivery::WorkerSet;
 use crate::history::{Feed, Serial};
+use crate::pubsub::BoxFuture;
 
 /// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
@@ -205,6 +206,8 @@ pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Se
 
 /// Starts a task on `worker`, as a [`job`]. A worker that has ended drops the task.
 pub(crate) fn task(workers: &Workers, worker: WorkerId, task: impl Future<Output = ()> + Send + 'static) {
+    // With the box, all callers share the code of tokio's task.
+    let task: BoxFuture<'static, ()> = Box::pin(task);
     let _ = job(workers, worker, move |_| drop(tokio::spawn(task)));
 }
 
