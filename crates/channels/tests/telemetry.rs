@@ -467,7 +467,7 @@ async fn a_logged_reason_is_short_text_without_secrets() {
         ("the token has expired", "the token has expired"),
         ("two\nlines", "two\nlines"),
         ("oauth2_token_expired", "oauth2_token_expired"),
-        ("key_live_a7x9k2m4", "[FILTERED]"),
+        ("sess_kqzvbn4xwpme", "[FILTERED]"),
         ("hunter2 is wrong", "[FILTERED]"),
         ("sesame1 is wrong", "[FILTERED]"),
         ("no user has password=abc", "[FILTERED]"),

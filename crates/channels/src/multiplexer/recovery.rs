@@ -45,7 +45,7 @@ impl OpenSocket<'_> {
                 let _client = self.client.name_in_log();
                 warn_throttled!(
                     topic = topic.as_str(),
-                    "a client asks for the history of a topic that has none; see Endpoint::with_history"
+                    "a client asks for the history of a topic that has none; see --history or Endpoint::with_history"
                 );
             }
             let index = Deliveries::of(cx.turn()).add_member(topic, member, interest);

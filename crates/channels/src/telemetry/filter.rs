@@ -69,8 +69,11 @@ fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
 /// Whether `word` is long enough for a token, and is no name such as `oauth2_token_expired`.
 fn may_be_token(word: &str) -> bool {
     let is_long = word.len() >= 32 || word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit());
-    let is_readable =
-        |part: &str| part.len() < 16 && part.bytes().filter(|byte| !byte.is_ascii_lowercase()).count() <= 1;
+    let is_readable = |part: &str| match part.bytes().filter(|byte| !byte.is_ascii_lowercase()).count() {
+        0 => part.len() < 16,
+        1 => part.len() <= "oauth2".len(),
+        _ => false,
+    };
     is_long && !word.split('_').all(is_readable)
 }
 
