@@ -315,6 +315,7 @@ components:
       required: [topics, event]
       additionalProperties: false
       properties:
+        topic: { type: "null" }
         topics:
           type: [array, "null"]
           maxItems: 1000
