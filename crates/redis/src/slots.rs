@@ -4,13 +4,15 @@
 
 use std::net::IpAddr;
 
-use redis::cluster_routing::Slot;
 use redis::{ConnectionAddr, Value};
 use wingbeat_engine::ConnectError;
 
 use crate::address::ServerAddress;
 use crate::dial::connect_error;
 use crate::server_connection::ServerConnection;
+
+/// The number of hash slots in a Redis Cluster.
+const SLOTS: u16 = 16_384;
 
 /// Returns the primary that has `key`, and all servers of the Cluster. `connection` is connected to `address`. All
 /// returned addresses get the credentials and TLS settings of `address`.
@@ -21,10 +23,12 @@ pub(crate) async fn owner(
 ) -> Result<(ServerAddress, Vec<ServerAddress>), ConnectError> {
     let command = redis::cmd("CLUSTER").arg("SLOTS").query_async(connection).await;
     let ranges: Vec<Vec<Value>> = command.map_err(connect_error)?;
-    let (slot, mut owner, mut all) = (Some(Slot::for_key(key)), None, Vec::<ServerAddress>::new());
+    let slot = i64::from(slot(key));
+    let mut owner = None;
+    let mut all = Vec::<ServerAddress>::new();
     for range in &ranges {
         let [Value::Int(first), Value::Int(last), primary, ..] = &range[..] else { continue };
-        if (*first..=*last).map_while(|number| number.try_into().ok()).any(|number| Slot::new(number) == slot) {
+        if (*first..=*last).contains(&slot) {
             owner = server(address, primary);
         }
         for new in range[2..].iter().filter_map(|listed| server(address, listed)) {
@@ -35,6 +39,16 @@ pub(crate) async fn owner(
     }
     let owner = owner.ok_or_else(|| ConnectError::Unreachable(format!("no server has the slot of {key}").into()))?;
     Ok((owner, all))
+}
+
+/// The hash slot of `key`, as the Redis Cluster specification defines it under "Hash tags". The Redis library offers this
+/// only together with its Cluster client, which takes long to compile.
+fn slot(key: &str) -> u16 {
+    let hashed = match key.split_once('{').and_then(|(_, rest)| rest.split_once('}')) {
+        None | Some(("", _)) => key,
+        Some((tag, _)) => tag,
+    };
+    crc16::State::<crc16::XMODEM>::calculate(hashed.as_bytes()) % SLOTS
 }
 
 /// Reads the address of one server in the answer of `from` to `CLUSTER SLOTS`. Returns `None` for the host `?`, which
@@ -66,6 +80,13 @@ mod tests {
     use redis::IntoConnectionInfo as _;
 
     use super::*;
+
+    /// The numbers are the answers of Redis to `CLUSTER KEYSLOT`.
+    #[test]
+    fn only_the_first_tag_of_a_key_counts_unless_it_is_empty() {
+        let keys = ["foo", "a:{foo}:{b}", "a{}{foo}", "{{foo}}", "}{foo", "{é}"];
+        assert_eq!(keys.map(slot), [12182, 12182, 700, 13308, 3840, 10180]);
+    }
 
     #[test]
     fn a_server_without_a_host_has_that_of_the_one_that_lists_it() {
