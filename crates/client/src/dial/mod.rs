@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::net::TcpStream;
 use wingbeat_base::grace::timeout;
 use wingbeat_websocket::handshake::WebSocketUri;
@@ -198,7 +199,18 @@ pub(crate) struct Dialed {
 
 /// Connects to the server at `uri`, and offers `protocols` in the TLS handshake. Calls `on_step` at the beginning of
 /// each step. Cancel-safe: dropping the future closes the connection.
-pub(crate) async fn dial(
+///
+/// The future is boxed, because each crate that awaits an `async fn` compiles it again.
+pub(crate) fn dial<'a>(
+    uri: &'a WebSocketUri,
+    options: &'a DialOptions,
+    protocols: &'a [&[u8]],
+    on_step: &'a (dyn Fn(Step) + Send + Sync),
+) -> BoxFuture<'a, Result<Dialed, ConnectError>> {
+    Box::pin(run_steps(uri, options, protocols, on_step))
+}
+
+async fn run_steps(
     uri: &WebSocketUri,
     options: &DialOptions,
     protocols: &[&[u8]],
