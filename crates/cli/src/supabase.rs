@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use serde_json::json;
 use wingbeat::Endpoint;
-use wingbeat::supabase::{Grants, KeyError, Keys, SharedKeys, Supabase as Dialect, policy_fn, sign};
+use wingbeat::supabase::{Grants, KeyError, Keys, SharedKeys, Supabase as Dialect, hooks, policy_fn, sign};
 use wingbeat_base::setting::secret;
 
 use crate::files;
@@ -135,7 +135,7 @@ fn anon_key(secret: &str) -> Result<String, Box<dyn std::error::Error>> {
 
 impl Realtime {
     pub(crate) fn mount(self, endpoint: Endpoint) -> (Endpoint, Option<ClientExample>, Option<JwksFile>) {
-        (self.dialect.mount(endpoint), Some(self.example), self.jwks)
+        (hooks::mount(self.dialect, endpoint), Some(self.example), self.jwks)
     }
 }
 

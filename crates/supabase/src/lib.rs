@@ -28,6 +28,8 @@ mod channel;
 mod claims;
 mod dialect;
 mod flag;
+#[doc(hidden)]
+pub mod hooks;
 mod http;
 mod join;
 mod keys;
