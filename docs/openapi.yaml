@@ -315,7 +315,6 @@ components:
       required: [topics, event]
       additionalProperties: false
       properties:
-        topic: { type: "null" }
         topics:
           type: [array, "null"]
           maxItems: 1000
