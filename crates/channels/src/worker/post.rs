@@ -11,6 +11,7 @@
 #![expect(clippy::disallowed_methods, reason = "this file decides how work reaches a worker")]
 
 use std::any::Any;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::thread::{self, ThreadId};
@@ -22,7 +23,6 @@ use super::deliveries::Deliveries;
 use super::event::{LastItem, WorkerEvent};
 use crate::delivery::WorkerSet;
 use crate::history::{Feed, Serial};
-use crate::pubsub::BoxFuture;
 
 /// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
@@ -207,7 +207,7 @@ pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Se
 /// Starts a task on `worker`, as a [`job`]. A worker that has ended drops the task.
 pub(crate) fn task(workers: &Workers, worker: WorkerId, task: impl Future<Output = ()> + Send + 'static) {
     // With the box, all callers share the code of tokio's task.
-    let task: BoxFuture<'static, ()> = Box::pin(task);
+    let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
     let _ = job(workers, worker, move |_| drop(tokio::spawn(task)));
 }
 
