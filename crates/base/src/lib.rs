@@ -19,6 +19,7 @@ pub mod escaped;
 #[cfg(feature = "runtime")]
 pub mod grace;
 pub mod grace_period;
+pub mod link;
 #[cfg(feature = "runtime")]
 mod log_throttle;
 #[cfg(feature = "runtime")]

@@ -19,7 +19,7 @@ mod this;
 #[cfg(not(any(unix, windows)))]
 compile_error!("the server needs Unix or Windows; in a browser, depend only on `wingbeat-channels-client`");
 
-use std::time::Duration;
+pub(crate) use wingbeat_base::link::DeliveryProgress;
 
 pub(crate) use self::input::ReadOutcome;
 pub(crate) use self::memory_limit::{machine_memory, memory_limit};
@@ -42,18 +42,6 @@ pub(crate) struct ReadinessEvent {
     /// The peer has closed its sending side, or the socket has failed. A short read does not reveal that, so the worker
     /// must read again.
     pub(crate) has_ended: bool,
-}
-
-/// The progress of the delivery to a peer. After the last write, megabytes may still wait in the send buffer, and no
-/// event reports when they are delivered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DeliveryProgress {
-    /// Bytes that the peer has not acknowledged.
-    pub(crate) waiting: u32,
-    /// A count of bytes that changes when the peer acknowledges some.
-    pub(crate) acknowledged: u64,
-    /// Time since the peer's last acknowledgement, even if that acknowledged nothing new. Zero if it is not known.
-    pub(crate) silence: Duration,
 }
 
 /// How much a stream has sent. Unlike [`DeliveryProgress`], this takes at most one system call.

@@ -3,8 +3,6 @@
 mod acceptor;
 mod poller;
 mod send_queue;
-#[cfg(target_os = "linux")]
-mod sock_diag;
 mod socket;
 
 use std::io;

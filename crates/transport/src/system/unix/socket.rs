@@ -112,10 +112,9 @@ impl Socket {
         if !self.is_tcp {
             return None;
         }
-        #[cfg(target_os = "linux")]
         if super::is_linux()
             && let Some(local) = SockRef::from(self).local_addr().ok()?.as_socket()
-            && let Some(delivery) = super::sock_diag::delivery(local, self.peer_addr()?)
+            && let Some(delivery) = wingbeat_base::link::delivery(local, self.peer_addr()?)
         {
             return Some(delivery);
         }
@@ -127,7 +126,7 @@ impl Socket {
         Some(DeliveryProgress {
             waiting,
             acknowledged: self.written.wrapping_sub(waiting).into(),
-            silence: Duration::ZERO,
+            ..DeliveryProgress::default()
         })
     }
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
-use crate::system::DeliveryProgress;
+use crate::link::DeliveryProgress;
 
 /// Asks the kernel how much output the peer has acknowledged. `local` and `peer` together identify the TCP connection.
-pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<DeliveryProgress> {
+pub fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<DeliveryProgress> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG)).ok()?;
     send(&socket, &request(local, peer), SendFlags::empty()).ok()?;
@@ -71,9 +71,6 @@ fn octets(address: IpAddr) -> [u8; 16] {
 }
 
 fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
-    let u16_at = |bytes: &[u8], at: usize| Some(u16::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
-    let u32_at = |bytes: &[u8], at: usize| Some(u32::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
-    let u64_at = |bytes: &[u8], at: usize| Some(u64::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
     if u16_at(answer, 4)? != SOCK_DIAG_BY_FAMILY {
         return None;
     }
@@ -83,19 +80,43 @@ fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
     loop {
         let (length, kind) = (usize::from(u16_at(attributes, 0)?), u16_at(attributes, 2)?);
         if kind == INET_DIAG_INFO {
-            let info = attributes.get(4..length)?;
-            // The fields `tcpi_last_ack_recv` (milliseconds since the last acknowledgement) and `tcpi_bytes_acked`,
-            // which exists since Linux 4.1.
-            let silence = Duration::from_millis(u32_at(info, 56)?.into());
-            return Some(DeliveryProgress { waiting, acknowledged: u64_at(info, 120)?, silence });
+            return parse_info(attributes.get(4..length)?, waiting);
         }
         attributes = attributes.get(length.next_multiple_of(4).max(4)..)?;
     }
 }
 
+/// Reads a `struct tcp_info`. The variables have the names of its fields.
+fn parse_info(info: &[u8], waiting: u32) -> Option<DeliveryProgress> {
+    let snd_mss = u32_at(info, 16)?;
+    let last_data_recv = u32_at(info, 52)?;
+    let last_ack_recv = u32_at(info, 56)?;
+    // These fields exist since Linux 4.1 and 5.4.
+    let bytes_acked = u64::from_ne_bytes(*info.get(120..)?.first_chunk()?);
+    let snd_wnd = u32_at(info, 228);
+    Some(DeliveryProgress {
+        waiting,
+        acknowledged: bytes_acked,
+        silence: Duration::from_millis(last_ack_recv.into()),
+        input_silence: Duration::from_millis(last_data_recv.into()),
+        // A full receiver may go on offering a few bytes, because it rounds its window up (RFC 7323 §2.4).
+        is_window_open: snd_wnd.is_some_and(|window| window >= snd_mss),
+    })
+}
+
+fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
+    Some(u16::from_ne_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+    Some(u32::from_ne_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
     use std::net::{TcpListener, TcpStream};
+    use std::time::Instant;
 
     use super::*;
 
@@ -110,5 +131,21 @@ mod tests {
         }
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
         assert_eq!(delivery(nowhere, nowhere), None);
+    }
+
+    #[test]
+    fn the_window_closes_if_the_peer_does_not_read() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let local = listener.local_addr().expect("bound");
+        let _peer = TcpStream::connect(local).expect("it listens");
+        let (mut stream, from) = listener.accept().expect("one");
+        stream.set_nonblocking(true).expect("an option");
+        let is_window_open = || delivery(local, from).expect("the kernel knows it").is_window_open;
+        assert!(is_window_open());
+        let begun = Instant::now();
+        while is_window_open() {
+            assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", delivery(local, from));
+            let _ = stream.write(&[7; 1 << 16]);
+        }
     }
 }
