@@ -106,7 +106,7 @@ impl ClientTls {
 
     fn verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, Error> {
         let trust = match &self.trust {
-            Trust::Platform => return system::verifier(),
+            Trust::Platform => return system::verifier(&self.provider),
             Trust::System => Some(TrustedRoots::public(system::roots())),
             Trust::Private(file) => Some(TrustedRoots::private(file.to_vec(), self.checks_roots)),
             Trust::Any => None,

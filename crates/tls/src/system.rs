@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 
 /// Whether one of the system's files with authorities cannot be read.
@@ -18,12 +18,12 @@ pub(crate) fn roots() -> Vec<CertificateDer<'static>> {
 }
 
 /// The certificates are loaded once: some systems store them in hundreds of files. After a failure, such as too many
-/// open files, the next call loads them again.
-pub(crate) fn verifier() -> Result<Arc<dyn ServerCertVerifier>, rustls::Error> {
+/// open files, the next call loads them again. The verifier keeps the `provider` with which it was loaded.
+pub(crate) fn verifier(provider: &Arc<CryptoProvider>) -> Result<Arc<dyn ServerCertVerifier>, rustls::Error> {
     static VERIFIER: OnceLock<Arc<dyn ServerCertVerifier>> = OnceLock::new();
     if let Some(verifier) = VERIFIER.get() {
         return Ok(verifier.clone());
     }
-    let verifier = rustls_platform_verifier::Verifier::new(Arc::new(ring::default_provider()))?;
+    let verifier = rustls_platform_verifier::Verifier::new(provider.clone())?;
     Ok(VERIFIER.get_or_init(|| Arc::new(verifier)).clone())
 }

@@ -6,7 +6,6 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use rustls::ClientConfig;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -18,7 +17,10 @@ use super::tls_failure::add_hint;
 wingbeat_base::debug_as_sentence!(TlsOptionsError);
 
 /// TLS settings: which server certificates to trust, and which client certificate to send. By default a client trusts
-/// the authorities of the operating system and has no certificate. Supports TLS 1.2 and 1.3, with rustls and ring.
+/// the authorities of the operating system and has no certificate. Supports TLS 1.2 and 1.3, with rustls.
+///
+/// The client uses the [crypto provider](rustls::crypto::CryptoProvider::install_default) that the process has installed
+/// before its first connection, or else ring.
 ///
 /// Connections that use clones of the same `TlsOptions` share a cache for resuming TLS sessions. All connections with
 /// the default settings share one, too.
@@ -157,8 +159,7 @@ impl TlsOptions {
             return Ok(config.clone());
         }
         // An error is not stored, so the next connection tries again.
-        let tls = ClientTls { provider: Arc::new(ring::default_provider()), ..ClientTls::new(trust) };
-        let mut config = tls.config().map_err(io::Error::other)?;
+        let mut config = ClientTls::new(trust).config().map_err(io::Error::other)?;
         if let Some(identity) = &self.identity {
             identity.add_to(&mut config).map_err(|error| io::Error::other(TlsOptionsError::Config(error)))?;
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::RwLock;
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ProducesTickets;
@@ -19,9 +19,12 @@ use wingbeat_base::pem;
 
 /// The certificate and key of a listener. All clones share them, so [`reload`](Self::reload) on one clone changes all.
 ///
-/// Supports TLS 1.2 and 1.3, with rustls and ring. Clients resume sessions with tickets, which take no memory on the
-/// server. An idle connection takes 3.8 KB with TLS. The server buffers at most 80 KiB of input and 33 KiB of output
-/// for it.
+/// Supports TLS 1.2 and 1.3, with rustls. An idle connection takes 3.8 KB with TLS. The server buffers at most 80 KiB
+/// of input and 33 KiB of output for it.
+///
+/// The server uses the [crypto provider](CryptoProvider::install_default) that the process has installed when the
+/// certificate is loaded, or else ring. Clients resume sessions with tickets, which take no memory on the server. A
+/// provider cannot make tickets, so ring always encrypts them; [`from_rustls`](Self::from_rustls) lets you choose.
 #[derive(Clone)]
 pub struct TlsConfig {
     inner: Arc<SharedTls>,
@@ -160,7 +163,8 @@ impl LoadedTls {
     fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Arc<dyn ProducesTickets>) -> Result<Self, TlsError> {
         let (chain, key) = (parse_chain(chain.place, chain.text)?, parse_key(key.place, key.text)?);
         let validity = chain.first().and_then(|own| Validity::of(own));
-        let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
+        let builder = ServerConfig::builder_with_provider(provider);
         let builder = builder.with_protocol_versions(VERSIONS).map_err(TlsError::Unusable)?;
         let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(TlsError::Unusable)?;
         config.ticketer = tickets;
