@@ -66,9 +66,14 @@ pub fn extend<A: Send + Sync + 'static, E: Extension>(
     endpoint: &mut Endpoint<A>,
     new: impl FnOnce(EndpointHandle) -> E,
 ) -> (Arc<E>, Arc<dyn AsRef<A> + Send + Sync>) {
-    let handle = endpoint.handle();
+    let handle = inner_handle(endpoint);
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
+}
+
+/// A handle for a part of the endpoint itself, such as a mount. It does not keep the workers of a service running.
+pub fn inner_handle<A>(endpoint: &Endpoint<A>) -> EndpointHandle {
+    endpoint.shared.handle.clone()
 }
 
 /// The memory of the endpoint's server.

@@ -44,7 +44,7 @@ impl Tap {
     /// recorded connections. After the first call the inspector can also send messages to clients. Cancel-safe.
     pub async fn refresh(&self, endpoint: &EndpointHandle) {
         if let Some(workers) = endpoint.workers() {
-            self.0.workers.get_or_init(|| workers.clone());
+            self.0.workers.get_or_init(|| workers.without_hold());
         }
         for socket in endpoint.list_sockets().await {
             if let Some(tape) = self.tape(socket.connection) {

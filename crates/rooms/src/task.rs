@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
+use wingbeat_transport::hooks::OwnTask;
 
 use crate::audience::Audience;
 use crate::context::RoomContext;
@@ -98,7 +99,7 @@ where
     let task = task(RoomHandle { address: address.clone(), is_cancelled: is_cancelled.clone(), room: PhantomData });
     let notice = EndNotice { address, id, end: TaskEnd::Normal };
     let lease = audience.cluster.as_ref().map(|(lease, _)| lease.clone());
-    let running = tokio::spawn(async move {
+    let running = tokio::spawn(OwnTask::new(async move {
         let mut notice = notice;
         let Some(lease) = lease else { return task.await };
         // The task watches the lease itself. The runner cannot cancel the task while the runner waits for `load` or
@@ -108,7 +109,7 @@ where
             () = lease.lost() => notice.end = TaskEnd::LeaseLost,
             () = task => {}
         }
-    });
+    }));
     audience.agenda().tasks.insert(id, running.abort_handle());
     RoomTask { abort: running.abort_handle(), is_cancelled }
 }

@@ -167,7 +167,7 @@ impl Supabase {
     pub fn mount<A: Send + Sync + 'static>(self, endpoint: Endpoint<A>) -> Endpoint<A> {
         let Self { dialect, path, check_origin, histories } = self;
         let dialect = Arc::new(dialect);
-        let handle = endpoint.handle();
+        let handle = wingbeat_channels::hooks::inner_handle(&endpoint);
         let options = dialect.mount_options(check_origin).with_value(dialect.clone());
         let limits = &dialect.limits;
         let keep = |endpoint: Endpoint<A>, (pattern, history): (String, _)| endpoint.with_history(&pattern, history);

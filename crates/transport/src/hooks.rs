@@ -9,6 +9,7 @@ pub use crate::observer::limits::{count_limit, note_limit};
 use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
 use crate::worker::held_output::Holds;
+pub use crate::worker::own_task::OwnTask;
 use crate::worker::watchdog::WorkerActivity;
 use crate::{
     ConnectionHandle, Context, EncodedMessage, MemoryClient, Redaction, Request, SendError, Server, SocketOptions,
@@ -80,6 +81,14 @@ impl ConnectionHandle {
 
 #[doc(hidden)]
 impl Workers {
+    /// A clone that does not keep the workers of a service running, for everything that the workers themselves own.
+    #[must_use]
+    pub fn without_hold(&self) -> Self {
+        let mut workers = self.clone();
+        workers.hold = None;
+        workers
+    }
+
     /// For long polling: counts the memory of `client` in the server's budgets. If the client holds too much, `end` is
     /// called with the name of the limit, and must free the client's messages at once.
     pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {

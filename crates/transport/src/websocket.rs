@@ -25,6 +25,7 @@ use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
 use crate::worker::direct_send::{replace_buffer, write_after};
 use crate::worker::inbox::Command;
+use crate::worker::own_task::OwnTask;
 use crate::worker::task_guard::TaskGuard;
 
 /// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
@@ -235,7 +236,7 @@ where
         let handle = cx.handle();
         let guard = TaskGuard::new(handle.inbox.tasks());
         let serving = serve(WebSocket { handle, queue, stage: WebSocketState::Open(None), subprotocol });
-        spawn_loop(Box::pin(serving), guard);
+        spawn_loop(Box::pin(OwnTask::new(serving)), guard);
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, RwLock};
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::Workers;
 use wingbeat_transport::hooks::note_endless_wait;
 
 use super::broadcast::{Broadcast, SubscriberId};
@@ -40,6 +41,8 @@ pub struct Subscription {
     topic: Topic,
     id: u64,
     queue: Arc<SubscriptionQueue>,
+    /// A subscription keeps the workers of a service running if its `EndpointHandle` does.
+    _hold: Option<Arc<OnceLock<Workers>>>,
 }
 
 /// This many broadcasts were dropped before the next one, because the subscription did not keep up.
@@ -51,7 +54,12 @@ impl Subscription {
     pub(crate) fn new(subscribers: Arc<Subscribers>, topic: Topic, metadata: Option<Metadata>) -> Self {
         let queue = Arc::new(SubscriptionQueue { waiting: Mutex::default(), metadata });
         let id = subscribers.insert(&topic, queue.clone());
-        Self { subscribers, topic, id, queue }
+        Self { subscribers, topic, id, queue, _hold: None }
+    }
+
+    pub(crate) fn with_hold(mut self, hold: Option<Arc<OnceLock<Workers>>>) -> Self {
+        self._hold = hold;
+        self
     }
 
     /// The topic of the subscription.

@@ -22,7 +22,7 @@ use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
 use crate::config::Config;
 use crate::error::Error;
-use crate::handle::{EndpointHandle, EndpointState};
+use crate::handle::{EndpointHandle, EndpointState, WorkersHold};
 use crate::history::{History, Revocation};
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
@@ -47,6 +47,7 @@ use crate::token::{SecretError, Tokens};
 pub struct Endpoint<A = ()> {
     server: Server,
     pub(crate) shared: Arc<EndpointState<A>>,
+    hold: WorkersHold,
     /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need not return a
     /// `Result`.
     pub(crate) faults: Vec<Error>,
@@ -108,6 +109,7 @@ impl Endpoint {
         Self {
             server,
             shared,
+            hold: WorkersHold::default(),
             faults,
             observers: Vec::new(),
             sockets: Vec::new(),
@@ -144,6 +146,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Endpoint {
             server: self.server,
             shared,
+            hold: self.hold,
             faults: self.faults,
             observers: self.observers,
             sockets: self.sockets,
@@ -326,7 +329,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             // history for all topics would also keep the revocations.
             self.histories.insert(0, Revocation::history(lasting));
         }
-        match api::mounts(options, self.handle(), &self.shared.rate_limits) {
+        match api::mounts(options, self.shared.handle.clone(), &self.shared.rate_limits) {
             Ok(mounts) => {
                 self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it));
             }
@@ -387,7 +390,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # }
     /// ```
     pub fn handle(&self) -> EndpointHandle {
-        self.shared.handle.clone()
+        self.shared.handle.with_hold(self.hold.clone())
     }
 
     /// Listens, starts the workers, and returns. `app` handles all other HTTP requests, for example an axum router.
@@ -425,6 +428,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Starts the workers without a listener, for use in an existing server; see [`Server::into_service`]. The returned
     /// [`Running`] shuts the workers and their connections down.
     ///
+    /// The workers also end by themselves once nothing can reach them. Each result of [`handle`](Self::handle) keeps
+    /// them running, and so do its clones and subscriptions. The handle that callbacks get from `cx.endpoint()` does not.
+    ///
     /// # Errors
     /// The secret is too short, a path cannot be mounted, the adapter cannot start, or the build has `panic = "abort"`.
     pub fn into_service(mut self) -> Result<(Mounted, Running), Error> {
@@ -432,7 +438,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let handle = self.shared.handle.clone();
         let (mounted, running) =
             handle.pubsub().with_adapter_started(secret, || self.server.into_service().map_err(Error::from))?;
-        handle.serve_from(running.workers(), true);
+        self.hold.get_or_init(|| running.workers().clone());
+        handle.serve_from(&running.workers().without_hold(), true);
         Ok((mounted, running))
     }
 

@@ -9,7 +9,7 @@ impl EndpointHandle {
     /// The server runs it after the workers have ended, when no callback or room can broadcast any more. Until then the
     /// task holds only a weak reference to the endpoint, so it does not keep the adapter running.
     pub(crate) fn leave_cluster(&self) -> impl Future<Output = ()> + Send + use<> {
-        let endpoint = Arc::downgrade(&self.0);
+        let endpoint = Arc::downgrade(&self.services);
         async move {
             let Some(endpoint) = endpoint.upgrade() else { return };
             let mut flush = FlushGuard { is_done: false };

@@ -1,5 +1,5 @@
-//! A handle to the endpoint, for HTTP routes, background jobs and channels. Handles do not keep the server running, but
-//! an adapter to other nodes stops only when the last one is dropped.
+//! A handle to the endpoint, for HTTP routes, background jobs and channels. Handles do not delay a shutdown, but an
+//! adapter to other nodes stops only when the last one is dropped.
 
 mod behind;
 mod leaving;
@@ -37,7 +37,7 @@ pub(crate) struct EndpointState<A> {
 }
 
 /// A handle to the endpoint, for use in any task: it broadcasts, subscribes, disconnects clients and lists presences.
-/// Cloning is cheap, and a handle does not keep the server running. It can be the state of an axum router.
+/// Cloning is cheap, and a handle does not delay a shutdown. It can be the state of an axum router.
 ///
 /// ```
 /// # use serde_json::json;
@@ -61,7 +61,14 @@ pub(crate) struct EndpointState<A> {
 ///
 /// The table [Ways to send](crate::Context#ways-to-send) compares its methods with those of channels and rooms.
 #[derive(Clone, Debug)]
-pub struct EndpointHandle(Arc<EndpointServices>);
+pub struct EndpointHandle {
+    services: Arc<EndpointServices>,
+    /// `None` in the handles that the workers own, which must not keep them running.
+    hold: Option<WorkersHold>,
+}
+
+/// Keeps the workers of [`Endpoint::into_service`](crate::Endpoint::into_service) running, once they have started.
+pub(crate) type WorkersHold = Arc<OnceLock<Workers>>;
 
 #[derive(Debug)]
 struct EndpointServices {
@@ -79,7 +86,7 @@ impl EndpointHandle {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry), memory));
         let presence = Arc::new(PresenceService::new(pubsub.clone()));
         let (online, listing, tasks) = Default::default();
-        Self(Arc::new(EndpointServices {
+        let services = Arc::new(EndpointServices {
             pubsub,
             presence,
             online,
@@ -87,11 +94,17 @@ impl EndpointHandle {
             listing,
             tasks,
             ready_checks: ReadyChecks::default(),
-        }))
+        });
+        Self { services, hold: None }
+    }
+
+    /// A clone for the application.
+    pub(crate) fn with_hold(&self, hold: WorkersHold) -> Self {
+        Self { services: self.services.clone(), hold: Some(hold) }
     }
 
     pub(crate) fn ready_checks(&self) -> &ReadyChecks {
-        &self.0.ready_checks
+        &self.services.ready_checks
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
@@ -99,7 +112,7 @@ impl EndpointHandle {
     }
 
     pub(crate) fn listing(&self) -> &SocketListers {
-        &self.0.listing
+        &self.services.listing
     }
 
     /// Lists all connected clients. This asks every worker, so use it to inspect the server, not in every request.
@@ -119,7 +132,7 @@ impl EndpointHandle {
     /// The workers that run the connections. With [`Workers::handle`] you can send to a connection directly, without a
     /// channel. `None` before the endpoint has started.
     pub fn workers(&self) -> Option<&Workers> {
-        self.pubsub().workers()
+        self.hold.as_ref().and_then(|hold| hold.get()).or_else(|| self.pubsub().workers())
     }
 
     /// Starts a task that a [drain](crate::Running::drain) or shutdown waits for, such as a write to a database. If the
@@ -138,7 +151,7 @@ impl EndpointHandle {
     /// # }
     /// ```
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.tasks.spawn(task, self.pubsub());
+        self.services.tasks.spawn(task, self.pubsub());
     }
 
     /// Statistics of the endpoint's sockets and channels.
@@ -147,21 +160,21 @@ impl EndpointHandle {
     }
 
     pub(crate) fn pubsub(&self) -> &Arc<PubSub> {
-        &self.0.pubsub
+        &self.services.pubsub
     }
 
     /// Starts everything that needs the workers: broadcasts, rooms, and the exchange of presences with other nodes.
     pub(crate) fn serve_from(&self, workers: &Workers, has_threads: bool) {
         self.pubsub().start(workers);
         self.close_clients_when_behind(workers);
-        self.0.tasks.start(workers);
-        self.0.presence.flush_at_shutdown(workers);
-        self.0.presence.start_replication();
+        self.services.tasks.start(workers);
+        self.services.presence.flush_at_shutdown(workers);
+        self.services.presence.start_replication();
         if let Some(online) = self.online() {
             online.clone().start(
                 self.telemetry().clone(),
                 self.pubsub().memory(),
-                self.0.presence.replica(),
+                self.services.presence.replica(),
                 workers,
                 has_threads,
             );
@@ -170,23 +183,23 @@ impl EndpointHandle {
             extension.start(workers, has_threads);
         }
         #[cfg(feature = "metrics")]
-        self.0.pubsub.start_reporting(workers, has_threads);
+        self.services.pubsub.start_reporting(workers, has_threads);
     }
 
     #[track_caller]
     pub(crate) fn set_online(&self, online: OnlineService) {
         assert!(
-            self.0.online.set(Arc::new(online)).is_ok(),
+            self.services.online.set(Arc::new(online)).is_ok(),
             "an endpoint has one reporter, and this one has it already"
         );
     }
 
     pub(crate) fn online(&self) -> Option<&Arc<OnlineService>> {
-        self.0.online.get()
+        self.services.online.get()
     }
 
     pub(crate) fn presence_service(&self) -> &Arc<PresenceService> {
-        &self.0.presence
+        &self.services.presence
     }
 
     /// Signs and verifies tokens with the endpoint's secret.
@@ -199,7 +212,7 @@ impl EndpointHandle {
     /// # Ok::<_, Box<dyn std::error::Error>>(())
     /// ```
     pub fn tokens(&self) -> &Tokens {
-        &self.0.tokens
+        &self.services.tokens
     }
 
     /// The name of this node, as the adapter knows it. Without an adapter it is random.
@@ -304,7 +317,7 @@ impl EndpointHandle {
     /// presences of other nodes. Returns at once if it has no shared log.
     pub async fn ready(&self) {
         if self.pubsub().ready().await {
-            self.0.presence.greeted().await;
+            self.services.presence.greeted().await;
         }
     }
 
@@ -418,14 +431,14 @@ impl EndpointHandle {
     /// ```
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe(&self, topic: impl Into<Topic>) -> Subscription {
-        self.pubsub().subscribe(topic.into(), None)
+        self.pubsub().subscribe(topic.into(), None).with_hold(self.hold.clone())
     }
 
     /// As [`subscribe`](Self::subscribe), with metadata that [`local_broadcast_to`](Self::local_broadcast_to) can
     /// filter by.
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe_with<M: Send + Sync + 'static>(&self, topic: impl Into<Topic>, metadata: M) -> Subscription {
-        self.pubsub().subscribe(topic.into(), Some(Box::new(metadata)))
+        self.pubsub().subscribe(topic.into(), Some(Box::new(metadata))).with_hold(self.hold.clone())
     }
 
     /// Closes all connections whose [`Socket::id`](crate::Socket::id) is `id` with 1001, on all nodes. Clients then

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::hooks::OwnTask;
 use wingbeat_transport::{ConnectionId, Turn};
 
 use super::dismissals::Dismissals;
@@ -155,10 +156,10 @@ impl Deliveries {
         let Some(at) = self.progress.take_timer() else { return };
         let (timeout, workers, worker) =
             (WorkerEvent::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());
-        tokio::spawn(async move {
+        tokio::spawn(OwnTask::new(async move {
             sleep_until(at.into()).await;
             // An error only means that the worker has ended.
             let _ = post::event(&workers, worker, timeout);
-        });
+        }));
     }
 }

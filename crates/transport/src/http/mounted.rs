@@ -27,6 +27,7 @@ use crate::mount::refusal::{GOING_DOWN, refuse};
 use crate::mount::request::RequestSource;
 use crate::server::Server;
 use crate::server::running::Running;
+use crate::server::service_hold::ServiceHold;
 use crate::server::state::ServerState;
 use crate::worker::workers::Workers;
 
@@ -39,6 +40,8 @@ use crate::worker::workers::Workers;
 #[derive(Clone, Debug)]
 pub struct Mounted {
     pub(super) server: Arc<ServerState>,
+    /// Unlike the workers in `server`, this handle keeps the service running.
+    workers: Workers,
     paths: Arc<[String]>,
     next: Arc<AtomicUsize>,
     stopped: watch::Receiver<bool>,
@@ -53,11 +56,14 @@ impl Server {
     ///
     /// When the other server shuts down, shut down the returned [`Running`], too. This closes the WebSockets.
     ///
+    /// The workers also end by themselves, with a default [drain](Running::drain), once the `Running`, every `Mounted`
+    /// with its routers, all clones of their [`Workers`], and all connections are gone. So a test needs no clean-up.
+    ///
     /// # Errors
     /// A path cannot be mounted, or a worker cannot be started.
     pub fn into_service(self) -> Result<(Mounted, Running), Error> {
         let paths = self.paths();
-        let (running, stopped) = self.start_workers(Vec::new(), |_, _, _| {
+        let (mut running, stopped) = self.start_workers(Vec::new(), |_, _, _| {
             // The function that passes a connection to hyper can be empty, because these workers get only open
             // WebSockets.
             Box::new(|_, _, _, _| {})
@@ -65,7 +71,9 @@ impl Server {
         let source =
             RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
         let server = running.server.clone();
-        Ok((Mounted { server, paths, next: Arc::default(), stopped, source }, running))
+        running.workers.hold = Some(Arc::new(ServiceHold(Arc::downgrade(&server))));
+        let workers = running.workers.clone();
+        Ok((Mounted { server, workers, paths, next: Arc::default(), stopped, source }, running))
     }
 }
 
@@ -90,7 +98,7 @@ impl Mounted {
     /// The workers that run the connections.
     #[must_use]
     pub fn workers(&self) -> &Workers {
-        &self.server.workers
+        &self.workers
     }
 
     /// The paths of all mounts, as they were given, to register them with a router.

@@ -285,6 +285,7 @@ impl EventLoop {
         }
         self.turn.watchdog.end();
         self.publisher.publish_in_time(&mut self.turn);
+        self.shutdown.handle_turn_end(&self.turn);
         Ok(())
     }
 

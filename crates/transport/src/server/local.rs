@@ -38,7 +38,7 @@ impl Server {
     /// A path cannot be mounted, or the system has no file descriptor left.
     pub fn into_local(mut self) -> Result<(LocalWorker, Running), Error> {
         self.config.threads = 1;
-        let (server, receivers) = self.into_state(Vec::new())?;
+        let (server, receivers) = self.into_state(Vec::new(), None)?;
         let (stop, _) = watch::channel(false);
         let (done, all_done) = mpsc::channel::<()>(1);
         let (Some(id), Some(receiver)) = (server.workers.ids().next(), receivers.into_iter().next()) else {
@@ -57,7 +57,11 @@ impl Server {
             }
             Ok(())
         };
-        Ok((LocalWorker(Box::pin(run)), Running { local_addrs: Vec::new(), server, distributor: None, stop, all_done }))
+        let workers = server.workers.clone();
+        Ok((
+            LocalWorker(Box::pin(run)),
+            Running { local_addrs: Vec::new(), server, workers, distributor: None, stop, all_done },
+        ))
     }
 }
 

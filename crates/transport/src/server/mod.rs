@@ -7,6 +7,7 @@ pub(crate) mod distributor;
 pub(crate) mod event_loop;
 mod failure;
 pub(crate) mod handshake;
+pub(crate) mod kept_runtimes;
 pub(crate) mod last_task;
 pub(crate) mod listener;
 #[cfg(feature = "testing")]
@@ -18,10 +19,12 @@ mod read_queues;
 pub(crate) mod reports;
 mod reserve;
 pub(crate) mod running;
+pub(crate) mod service_hold;
 pub(crate) mod shutdown;
 pub(crate) mod spin;
 pub(crate) mod state;
 pub(crate) mod tls;
+mod worker_thread;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -46,17 +49,18 @@ use crate::options::{DEFLATE_BUDGET, SocketOptions};
 use crate::server::binding::bind;
 use crate::server::descriptors::Descriptors;
 use crate::server::distributor::Distributor;
-use crate::server::event_loop::EventLoop;
 use crate::server::handshake::{Handshakes, ServeHttp};
+use crate::server::kept_runtimes::KeptRuntimes;
 use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
 use crate::server::reserve::ListenerReserve;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
+use crate::server::worker_thread::spawn_worker;
 use crate::system::{self, Acceptor};
 use crate::websocket::WebSocket;
 use crate::worker::inbox::{Inbox, InboxReceiver};
-use crate::worker::watchdog::{Watchdog, checks};
+use crate::worker::watchdog::checks;
 use crate::worker::workers::Workers;
 
 /// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
@@ -215,7 +219,8 @@ impl Server {
         let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
-        let (server, receivers) = self.into_state(listeners)?;
+        let kept_runtimes = listeners.is_empty().then(|| Arc::new(KeptRuntimes::new(self.config.threads.max(1))));
+        let (server, receivers) = self.into_state(listeners, kept_runtimes)?;
         server.config.report_memory(server.workers.memory());
         let watchdogs = checks::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
@@ -228,7 +233,8 @@ impl Server {
         }
         let distributor = distributed.map(|set| Distributor::start(set, server.clone()));
         let distributor = distributor.transpose().map_err(Error::Worker)?;
-        Ok((Running { local_addrs, server, distributor, stop, all_done }, stopped))
+        let workers = server.workers.clone();
+        Ok((Running { local_addrs, server, workers, distributor, stop, all_done }, stopped))
     }
 
     /// The paths of all mounts.
@@ -236,7 +242,11 @@ impl Server {
         self.mounts.iter().map(|(path, _)| path.clone()).collect()
     }
 
-    fn into_state(self, listeners: Vec<Listener>) -> Result<(Arc<ServerState>, Vec<InboxReceiver>), Error> {
+    fn into_state(
+        self,
+        listeners: Vec<Listener>,
+        kept_runtimes: Option<Arc<KeptRuntimes>>,
+    ) -> Result<(Arc<ServerState>, Vec<InboxReceiver>), Error> {
         let reserves = ListenerReserve::of_each(&listeners, &self.mounts);
         let mut routes = MountTable::default();
         for (path, mount) in self.mounts {
@@ -265,6 +275,7 @@ impl Server {
             reserves,
             _withheld: DEFLATE_BUDGET.take(DEFLATE_BUDGET.free_bytes().saturating_sub(self.memory.compression_bytes())),
             descriptors: Descriptors::new(),
+            kept_runtimes,
             listeners,
             observer: self.observer,
             last_task: self.last_task,
@@ -293,46 +304,6 @@ fn bind_all(
         sets.iter_mut().zip(acceptors).for_each(|(set, acceptor)| set.push(acceptor));
     }
     Ok((sets, local_addrs))
-}
-
-/// Starts a thread with its own runtime, which runs the worker and all its tasks.
-fn spawn_worker(
-    id: WorkerId,
-    handshakes: Handshakes,
-    acceptors: Vec<Acceptor>,
-    inbox: InboxReceiver,
-    watchdog: Watchdog,
-    done: mpsc::Sender<()>,
-) -> Result<(), Error> {
-    let (started, is_started) = std::sync::mpsc::channel();
-    let run = move || {
-        // `Running::wait` returns when every worker has dropped its clone of `done`.
-        let _done = done;
-        let server = handshakes.server.clone();
-        let new_builder = tokio::runtime::Builder::new_current_thread;
-        let mut builder = new_builder();
-        watchdog.observe(&mut builder);
-        let worker = EventLoop::new(id, handshakes, acceptors, inbox, watchdog);
-        match builder.enable_all().build().and_then(|runtime| Ok((runtime, worker?))) {
-            Ok((runtime, worker)) => {
-                let _ = started.send(Ok(()));
-                failure::run_or_exit(|| runtime.block_on(worker.run()));
-                // Drop the runtime before the last task runs. That drops the worker's remaining tasks, whose
-                // destructors may leave work for the last task.
-                drop(runtime);
-                if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
-                    match new_builder().enable_all().build() {
-                        Ok(runtime) => runtime.block_on(last_task),
-                        Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),
-                    }
-                }
-            }
-            Err(error) => drop(started.send(Err(error))),
-        }
-    };
-    std::thread::Builder::new().name(format!("wingbeat-{}", id.index())).spawn(run).map_err(Error::Worker)?;
-    let lost = |_| std::io::Error::other("the worker's thread ended at once");
-    is_started.recv().map_err(lost).flatten().map_err(Error::Worker)
 }
 
 impl std::fmt::Debug for Server {

@@ -4,26 +4,24 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
-use crate::clock::{self, timeout};
+use crate::clock::timeout;
 use crate::error::Error;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
 use crate::server::distributor::Distributor;
 use crate::server::listener::{BindTarget, Listener};
-use crate::server::shutdown::ShutdownOrder;
 use crate::server::state::ServerState;
 use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
 use crate::worker::workers::Workers;
 
 /// How long a worker may take to drop its remaining connections and end, after the deadline of a drain or shutdown.
-const END_TIME: Duration = Duration::from_secs(2);
+pub(crate) const END_TIME: Duration = Duration::from_secs(2);
 
 /// An address that a server listens on. It is displayed as `127.0.0.1:4000` or `unix:/run/wingbeat/http.sock`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -45,10 +43,13 @@ impl fmt::Display for ListenAddress {
 }
 
 /// A running server. Dropping this value does not stop it; call [`drain`](Self::drain) or [`shutdown`](Self::shutdown).
+/// Only the workers of [`into_service`](crate::Server::into_service) also end once nothing can reach them any more.
 #[derive(Debug)]
 pub struct Running {
     pub(crate) local_addrs: Vec<SocketAddr>,
     pub(crate) server: Arc<ServerState>,
+    /// Unlike the workers in `server`, this handle keeps a service running.
+    pub(crate) workers: Workers,
     pub(crate) distributor: Option<Distributor>,
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) all_done: mpsc::Receiver<()>,
@@ -92,7 +93,7 @@ impl Running {
     /// The workers of the server.
     #[must_use]
     pub fn workers(&self) -> &Workers {
-        &self.server.workers
+        &self.workers
     }
 
     /// Statistics of the server since it started.
@@ -113,9 +114,10 @@ impl Running {
     /// future after it was polled, the server still shuts down. As in a [drain](Self::drain), sending the last
     /// broadcasts to a broker may take 1 s more.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
-        let by = clock::now() + within;
-        self.server.last_task.handle_shutdown(by);
-        self.order(&ShutdownOrder::Stop { code, reason: reason.into(), by });
+        if let Some(runtimes) = &self.server.kept_runtimes {
+            runtimes.release();
+        }
+        self.order(|server| server.begin_shutdown(code, reason, within));
         self.wait().await;
     }
 
@@ -136,16 +138,17 @@ impl Running {
     /// If you drop the future after it was polled, the server continues to drain. [`shutdown`](Self::shutdown) then
     /// closes the remaining connections at once.
     pub async fn drain(&mut self, drain: Drain) {
-        let by = clock::now() + drain.within;
-        self.server.last_task.handle_drain(by);
-        let listening = Arc::new(AtomicUsize::new(self.workers().len()));
-        self.order(&ShutdownOrder::Drain { drain, listening, by });
+        self.order(|server| server.begin_drain(drain));
         self.wait().await;
     }
 
     /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
     /// [drains](Self::drain) the server. A second signal closes the remaining connections at once. If a worker is
     /// blocked, the future stops waiting for it 2 s after the second signal or after the drain's deadline.
+    ///
+    /// With [`into_service`](crate::Server::into_service), the sockets that your callbacks have opened, and the tasks
+    /// that they have started with `tokio::spawn`, keep working after this drain, until your own runtime ends. A second
+    /// signal during the drain ends them, too. If Wingbeat listens, they end with the drain.
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
@@ -171,6 +174,9 @@ impl Running {
             }
             tracing::info!(connections = self.connections(), "shutting down: closing all connections");
             let (code, reason, within) = (drain.code, drain.reason.clone(), drain.within);
+            if let Some(runtimes) = &self.server.kept_runtimes {
+                runtimes.keep(within);
+            }
             let ended = tokio::select! {
                 ended = timeout(within.saturating_add(END_TIME), self.drain(drain)) => ended,
                 _ = signals.recv() => timeout(END_TIME, self.shutdown(code, &reason, Duration::ZERO)).await,
@@ -188,11 +194,11 @@ impl Running {
         let _ = self.all_done.recv().await;
     }
 
-    fn order(&mut self, order: &ShutdownOrder) {
+    fn order(&mut self, begin: impl FnOnce(&ServerState)) {
         // First stop the thread that accepts connections for the workers. A worker without connections ends as soon as
         // it gets the order to shut down, so that thread must pass on its last connections before.
         self.distributor.take().into_iter().for_each(Distributor::stop);
-        order.post(self.workers());
+        begin(&self.server);
         let _ = self.stop.send(true);
     }
 }

@@ -21,6 +21,8 @@ use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
 use crate::options::drain::{Drain, DrainRound, Drainer};
 use crate::server::opening::respond;
+use crate::server::service_hold::PendingDrain;
+use crate::server::state::ServerState;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 use crate::worker::workers::Workers;
@@ -41,9 +43,26 @@ pub(crate) enum ShutdownOrder {
     Drain { drain: Drain, listening: Arc<AtomicUsize>, by: Instant },
 }
 
+impl ServerState {
+    /// Tells all workers to drain. Does nothing if a drain or shutdown has begun.
+    pub(crate) fn begin_drain(&self, drain: Drain) {
+        let by = clock::now() + drain.within;
+        self.last_task.handle_drain(by);
+        let listening = Arc::new(AtomicUsize::new(self.workers.len()));
+        ShutdownOrder::Drain { drain, listening, by }.post(&self.workers);
+    }
+
+    /// Tells all workers to close their connections at once.
+    pub(crate) fn begin_shutdown(&self, code: CloseCode, reason: &str, within: Duration) {
+        let by = clock::now() + within;
+        self.last_task.handle_shutdown(by);
+        ShutdownOrder::Stop { code, reason: reason.into(), by }.post(&self.workers);
+    }
+}
+
 impl ShutdownOrder {
     /// Sends the order to all workers.
-    pub(crate) fn post(&self, workers: &Workers) {
+    fn post(&self, workers: &Workers) {
         for worker in workers.ids() {
             let order = self.clone();
             let job = move |turn: &mut Turn| *turn.local::<Shutdown>().order.borrow_mut() = Some(order);
@@ -60,6 +79,8 @@ pub(crate) struct Shutdown {
     progress: RefCell<Option<ShutdownProgress>>,
     /// Whether this worker has reported to the other workers that it has no open connection.
     has_closed: Cell<bool>,
+    /// Set if only connections keep the server running, and this worker still has some.
+    pending_drain: RefCell<Option<Arc<PendingDrain>>>,
 }
 
 struct ShutdownProgress {
@@ -126,13 +147,24 @@ impl Shutdown {
             .min()
     }
 
+    /// Holds back `drain` for as long as this worker has connections.
+    pub(crate) fn drain_when_empty(&self, drain: Arc<PendingDrain>) {
+        self.pending_drain.replace(Some(drain));
+    }
+
+    /// Call this at the end of each turn, when no further connection can end in it.
+    pub(crate) fn handle_turn_end(&self, turn: &Turn) {
+        if has_no_connections(turn) {
+            self.pending_drain.take();
+        }
+    }
+
     /// Whether the worker can end: the server shuts down, and nothing is left to wait for or the time is over.
     pub(crate) fn is_done(&self, turn: &Turn) -> bool {
-        let is_empty = || turn.slots.is_empty() && turn.workers.inbox(turn.worker()).http().open() == 0;
         let progress = self.progress.borrow();
-        progress
-            .as_ref()
-            .is_some_and(|progress| is_empty() && turn.workers.are_finished() || clock::now() >= progress.by)
+        progress.as_ref().is_some_and(|progress| {
+            has_no_connections(turn) && turn.workers.are_finished() || clock::now() >= progress.by
+        })
     }
 
     /// Reports to the other workers that this worker has no open connection. Only the first call has an effect.
@@ -245,6 +277,10 @@ impl ShutdownProgress {
         cx.connection().close(Cause::Shutdown, code, reason);
         refuse_undecided(cx);
     }
+}
+
+fn has_no_connections(turn: &Turn) -> bool {
+    turn.slots.is_empty() && turn.workers.inbox(turn.worker()).http().open() == 0
 }
 
 fn refuse_undecided(cx: &mut Context<'_>) {

@@ -11,6 +11,7 @@ use crate::mount::{AnyMount, MountTable, PathParams, Request};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::descriptors::Descriptors;
+use crate::server::kept_runtimes::KeptRuntimes;
 use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
 use crate::server::reserve::ListenerReserve;
@@ -34,6 +35,8 @@ pub(crate) struct ServerState {
     pub(crate) descriptors: Descriptors,
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,
+    /// `None` if Wingbeat listens.
+    pub(crate) kept_runtimes: Option<Arc<KeptRuntimes>>,
 }
 
 impl ServerState {

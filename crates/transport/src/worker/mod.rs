@@ -9,6 +9,7 @@ pub(crate) mod http_count;
 pub(crate) mod inbox;
 mod input_budget;
 pub(crate) mod messages;
+pub(crate) mod own_task;
 pub(crate) mod task_guard;
 pub(crate) mod turn;
 pub(crate) mod watchdog;

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 
+use crate::worker::own_task::OwnTask;
+
 /// Stands for one unfinished task; see [`Workers::task_guard`](crate::Workers::task_guard). A drain or shutdown waits,
 /// within its time, until the guard and all its clones are dropped.
 #[derive(Clone, Debug)]
@@ -41,11 +43,11 @@ impl TaskGuard {
         if is_late {
             tracing::warn!("a task starts after the server has ended, so nothing waits for it");
         }
-        tokio::spawn(async move {
+        tokio::spawn(OwnTask::new(async move {
             let mut task = pin!(task);
             // Check for cancellation at each poll, because a worker that ends drops only the tasks of its own runtime.
             poll_fn(|cx| if !is_late && self.is_cancelled() { Poll::Ready(()) } else { task.as_mut().poll(cx) }).await;
-        });
+        }));
     }
 
     fn is_cancelled(&self) -> bool {

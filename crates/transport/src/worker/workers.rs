@@ -11,11 +11,15 @@ use crate::handle::ConnectionHandle;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
+use crate::server::service_hold::ServiceHold;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
 
 /// All workers of a server, for any thread. Cloning is cheap.
+///
+/// A clone from [`Running`](crate::Running) or [`Mounted`](crate::Mounted) keeps the workers of
+/// [`into_service`](crate::Server::into_service) running. A clone that a callback has taken from its arguments does not.
 #[derive(Clone, Debug)]
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
@@ -24,6 +28,7 @@ pub struct Workers {
     /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
     /// `catch_unwind`.
     pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
+    pub(crate) hold: Option<Arc<ServiceHold>>,
 }
 
 /// How far a shutdown has come.
@@ -47,6 +52,7 @@ impl Workers {
             inboxes: inboxes.into(),
             budgets: Arc::new(InputBudgets::new(quota.memory())),
             quota: Arc::new(quota),
+            hold: None,
         }
     }
 

@@ -1,0 +1,36 @@
+//! Drains a service that nothing can reach any more: first the application drops its last handle, and then each worker
+//! loses its last connection.
+
+use std::sync::{Arc, Weak};
+
+use crate::options::drain::Drain;
+use crate::server::shutdown::Shutdown;
+use crate::server::state::ServerState;
+
+/// Keeps the workers of a service running. All handles of the application share one. The workers and their tasks must
+/// never have it, because they would keep themselves running.
+#[derive(Debug)]
+pub(crate) struct ServiceHold(pub(crate) Weak<ServerState>);
+
+impl Drop for ServiceHold {
+    fn drop(&mut self) {
+        let Some(server) = self.0.upgrade() else { return };
+        let drain = Arc::new(PendingDrain(self.0.clone()));
+        for worker in server.workers.ids() {
+            let drain = drain.clone();
+            // An error only means that the worker has ended.
+            let _ = server.workers.run_always(worker, |turn| turn.local::<Shutdown>().drain_when_empty(drain));
+        }
+    }
+}
+
+/// Begins a drain when it is dropped. The workers that still have connections share it.
+pub(crate) struct PendingDrain(Weak<ServerState>);
+
+impl Drop for PendingDrain {
+    fn drop(&mut self) {
+        if let Some(server) = self.0.upgrade() {
+            server.begin_drain(Drain::default());
+        }
+    }
+}

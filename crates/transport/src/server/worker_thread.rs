@@ -1,0 +1,82 @@
+//! The thread of a worker, from the start of its runtime to the end.
+
+use std::sync::Arc;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc;
+
+use crate::error::Error;
+use crate::id::WorkerId;
+use crate::server::event_loop::EventLoop;
+use crate::server::failure;
+use crate::server::handshake::Handshakes;
+use crate::server::state::ServerState;
+use crate::system::Acceptor;
+use crate::worker::inbox::InboxReceiver;
+use crate::worker::own_task;
+use crate::worker::watchdog::Watchdog;
+
+/// Starts a thread with its own runtime, which runs the worker and all its tasks. `Running::wait` returns when every
+/// worker has dropped its clone of `done`.
+pub(super) fn spawn_worker(
+    id: WorkerId,
+    handshakes: Handshakes,
+    acceptors: Vec<Acceptor>,
+    inbox: InboxReceiver,
+    watchdog: Watchdog,
+    done: mpsc::Sender<()>,
+) -> Result<(), Error> {
+    let (started, is_started) = std::sync::mpsc::channel();
+    let run = move || {
+        let server = handshakes.server.clone();
+        let mut builder = Builder::new_current_thread();
+        watchdog.observe(&mut builder);
+        let worker = EventLoop::new(id, handshakes, acceptors, inbox, watchdog);
+        match builder.enable_all().build().and_then(|runtime| Ok((runtime, worker?))) {
+            Ok((runtime, worker)) => {
+                let _ = started.send(Ok(()));
+                if server.kept_runtimes.is_some() {
+                    own_task::track();
+                }
+                failure::run_or_exit(|| runtime.block_on(worker.run()));
+                end(runtime, server, done);
+            }
+            Err(error) => drop(started.send(Err(error))),
+        }
+    };
+    std::thread::Builder::new().name(format!("wingbeat-{}", id.index())).spawn(run).map_err(Error::Worker)?;
+    let lost = |_| std::io::Error::other("the worker's thread ended at once");
+    is_started.recv().map_err(lost).flatten().map_err(Error::Worker)
+}
+
+/// Ends a worker whose loop is over. Its tasks are dropped before the last task runs, because their destructors may
+/// leave work for it.
+fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
+    let kept_runtimes = server.kept_runtimes.clone();
+    if let Some(runtimes) = &kept_runtimes
+        && runtimes.are_kept()
+    {
+        runtime.block_on(async {
+            own_task::cancel_all().await;
+            if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
+                last_task.await;
+            }
+        });
+        drop(server);
+        drop(done);
+        runtime.block_on(runtimes.released());
+        drop(runtime);
+    } else {
+        drop(runtime);
+        if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
+            match Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => runtime.block_on(last_task),
+                Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),
+            }
+        }
+        drop(server);
+    }
+    if let Some(runtimes) = kept_runtimes {
+        runtimes.handle_runtime_end();
+    }
+}

@@ -1,0 +1,97 @@
+//! Tells Wingbeat's tasks on a worker from those of the application. Wingbeat's tasks end with the worker, also if its
+//! runtime [is kept](crate::server::kept_runtimes) for the application.
+
+use std::cell::{Cell, RefCell};
+use std::num::NonZeroUsize;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use slab::Slab;
+
+#[derive(Clone, Copy)]
+enum TrackingPhase {
+    /// The tasks of this thread end with its runtime.
+    Off,
+    Serving,
+    Cancelling,
+}
+
+thread_local! {
+    static PHASE: Cell<TrackingPhase> = const { Cell::new(TrackingPhase::Off) };
+    /// One waker for each unfinished [`OwnTask`] that this thread has polled.
+    static WAKERS: RefCell<Slab<Waker>> = const { RefCell::new(Slab::new()) };
+}
+
+pin_project_lite::pin_project! {
+    /// The future of a task that must end with the worker on which it runs. A task does not need this wrapper if a
+    /// connection or the worker owns it, and aborts it when dropped.
+    #[derive(Debug)]
+    pub struct OwnTask<F> {
+        #[pin]
+        task: F,
+        entry: Option<WakerEntry>,
+    }
+}
+
+impl<F> OwnTask<F> {
+    /// Wraps `task`. Spawn the result on any runtime.
+    pub fn new(task: F) -> Self {
+        Self { task, entry: None }
+    }
+}
+
+impl<F: Future<Output = ()>> Future for OwnTask<F> {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let this = self.project();
+        match PHASE.get() {
+            TrackingPhase::Cancelling => return Poll::Ready(()),
+            TrackingPhase::Serving if this.entry.is_none() => *this.entry = Some(WakerEntry::new(cx.waker())),
+            TrackingPhase::Serving | TrackingPhase::Off => {}
+        }
+        this.task.poll(cx)
+    }
+}
+
+/// A key of `WAKERS`, plus one. A worker's runtime has one thread, so it drops a task where it has polled it.
+#[derive(Debug)]
+struct WakerEntry(NonZeroUsize);
+
+impl WakerEntry {
+    fn new(waker: &Waker) -> Self {
+        let key = WAKERS.with_borrow_mut(|wakers| wakers.insert(waker.clone()));
+        Self(NonZeroUsize::MIN.saturating_add(key))
+    }
+}
+
+impl Drop for WakerEntry {
+    fn drop(&mut self) {
+        WAKERS.with_borrow_mut(|wakers| wakers.remove(self.0.get() - 1));
+    }
+}
+
+/// Lets this thread remember each [`OwnTask`] from now on.
+pub(crate) fn track() {
+    PHASE.set(TrackingPhase::Serving);
+}
+
+/// Drops each [`OwnTask`] of this thread, and the tasks that were aborted.
+pub(crate) async fn cancel_all() {
+    PHASE.set(TrackingPhase::Cancelling);
+    WAKERS.with_borrow(|wakers| wakers.iter().for_each(|(_, waker)| waker.wake_by_ref()));
+    loop {
+        run_ready_tasks().await;
+        if WAKERS.with_borrow(Slab::is_empty) {
+            break;
+        }
+    }
+    // The destructors of these tasks may have started or aborted others.
+    run_ready_tasks().await;
+    PHASE.set(TrackingPhase::Off);
+}
+
+/// A runtime with one thread runs its tasks in the order in which they became ready.
+async fn run_ready_tasks() {
+    let _ = tokio::spawn(async {}).await;
+}
