@@ -48,6 +48,7 @@ mod spin;
 mod stats;
 mod streaming;
 mod trust;
+mod unused_service;
 mod unusual_clients;
 mod uploads;
 mod websocket_loop;

@@ -1,0 +1,181 @@
+//! The workers of `into_service` end when nothing can reach them any more, so a test of a handler needs no clean-up.
+
+use std::any::Any;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak, mpsc};
+use std::time::Duration;
+
+use axum::Router;
+use axum::routing::any;
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
+use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
+use wingbeat_transport::{Drain, Message, Mounted, Running, Server, WebSocket, WebSocketUpgrade, Workers, not_found};
+
+use crate::support::{config, options};
+
+async fn echo(mut socket: WebSocket) {
+    while let Some(message) = socket.recv().await {
+        let _ = socket.send(message.as_message()).await;
+    }
+}
+
+fn service() -> (Mounted, Running) {
+    Server::new(config().with_threads(2)).socket("/mount", options(), echo).into_service().expect("workers")
+}
+
+fn application() -> Router {
+    Router::new().route("/", any(async |upgrade: WebSocketUpgrade| upgrade.on_upgrade(echo)))
+}
+
+async fn serve(app: Router) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
+    let address = listener.local_addr().expect("an address");
+    tokio::spawn(axum::serve(listener, app).into_future());
+    address
+}
+
+/// Watches workers without keeping them running.
+struct WorkerWatch {
+    workers: Workers,
+    /// An endless task on each worker's runtime has the value.
+    runtimes: Weak<()>,
+}
+
+impl WorkerWatch {
+    fn of(running: &Running) -> Self {
+        let alive = Arc::new(());
+        let runtimes = Arc::downgrade(&alive);
+        let start = move |_: &mut _| {
+            let alive = alive.clone();
+            tokio::spawn(async move {
+                let _alive = alive;
+                pending::<()>().await;
+            });
+        };
+        running.workers().run_everywhere(start).expect("workers");
+        Self { workers: running.workers().without_hold(), runtimes }
+    }
+
+    /// A drain begins two turns after its cause, so this gives each worker more turns than that.
+    #[track_caller]
+    fn expect_serving(&self) {
+        for _ in 0..4 {
+            let (sender, turns) = mpsc::channel();
+            self.workers.run_everywhere(move |_| _ = sender.send(())).expect("the workers run");
+            assert_eq!(turns.iter().count(), self.workers.len());
+        }
+        assert_eq!(self.workers.time_left(), None, "a drain has begun");
+    }
+
+    #[track_caller]
+    fn expect_end(&self) {
+        eventually("the runtimes end", || self.runtimes.strong_count() == 0);
+    }
+}
+
+#[test]
+fn each_handle_alone_keeps_the_workers_until_it_is_dropped() {
+    let handles: [fn(Mounted, Running) -> Box<dyn Any>; 6] = [
+        |_, running| Box::new(running),
+        |_, running| Box::new(running.workers().clone()),
+        |mounted, _| Box::new(mounted),
+        |mounted, _| Box::new(mounted.workers().clone()),
+        |mounted, _| Box::new(mounted.router::<()>()),
+        |mounted, _| Box::new(mounted.attach(application())),
+    ];
+    for keep in handles {
+        let (mounted, running) = service();
+        let watch = WorkerWatch::of(&running);
+        let handle = keep(mounted, running);
+        watch.expect_serving();
+        drop(handle);
+        watch.expect_end();
+    }
+}
+
+#[test]
+fn the_last_connection_keeps_all_workers() {
+    let (mounted, running) = service();
+    let watch = WorkerWatch::of(&running);
+    drop(running);
+    let talk = |peer: &mut Peer| {
+        peer.send_text("hello");
+        assert_eq!(peer.recv_text(), "hello");
+    };
+    let peers = block_on(async move {
+        let address = serve(mounted.attach(application()).merge(mounted.router())).await;
+        let open = move |path| {
+            let mut peer = Peer::open(address, path);
+            talk(&mut peer);
+            peer
+        };
+        spawn_blocking(move || ["/", "/mount"].map(open)).await.expect("two WebSockets")
+    });
+    for mut peer in peers {
+        watch.expect_serving();
+        talk(&mut peer);
+    }
+    watch.expect_end();
+}
+
+#[test]
+fn the_end_is_a_drain_that_waits_for_guarded_tasks() {
+    let (_, running) = service();
+    let watch = WorkerWatch::of(&running);
+    let (sender, finished) = mpsc::channel();
+    let workers = watch.workers.clone();
+    let worker = workers.ids().next().expect("a worker");
+    let guard = workers.task_guard(worker);
+    let task = async move {
+        workers.closed().await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        sender.send(()).expect("the test waits");
+    };
+    running.workers().run(worker, |_| guard.spawn(task)).expect("a worker");
+    drop(running);
+    assert_eq!(finished.recv_timeout(PATIENCE), Ok(()));
+    watch.expect_end();
+}
+
+#[test]
+fn a_drain_without_a_signal_ends_the_tasks_of_the_application() {
+    let (_mounted, mut running) = service();
+    let watch = WorkerWatch::of(&running);
+    block_on(running.drain(Drain::default()));
+    assert_eq!(watch.runtimes.strong_count(), 0);
+}
+
+#[test]
+fn a_server_that_listens_needs_no_handle() {
+    let watch = WorkerWatch::of(&Server::new(config().with_threads(1)).start(not_found()).expect("a loopback port"));
+    watch.expect_serving();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loop_on_the_runtime_of_a_test_follows_its_paused_clock() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let (opened, mut sockets) = tokio::sync::mpsc::unbounded_channel();
+    let handler = async move |upgrade: WebSocketUpgrade| {
+        let runtime = Handle::current();
+        upgrade.on_upgrade(async move |socket| {
+            let remind = async move {
+                opened.send(()).expect("the test waits");
+                tokio::time::sleep(HOUR).await;
+                let _ = socket.send(Message::Text("an hour has passed")).await;
+            };
+            let _ = runtime.spawn(remind).await;
+        })
+    };
+    let address = serve(service().0.attach(Router::new().route("/", any(handler)))).await;
+    let (sender, mut text) = oneshot::channel();
+    // This blocking task also keeps the clock from jumping.
+    spawn_blocking(move || sender.send(Peer::open(address, "/").recv_text()));
+    sockets.recv().await.expect("a socket");
+    assert!(text.try_recv().is_err());
+    tokio::time::advance(HOUR).await;
+    assert_eq!(text.await.expect("a message"), "an hour has passed");
+}
