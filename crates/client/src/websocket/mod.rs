@@ -3,15 +3,16 @@
 
 pub(crate) mod buffer;
 mod connecting;
-mod deadlines;
 mod deflate_pools;
 mod duplex;
 pub(crate) mod end;
+mod life;
 pub(crate) mod opening;
 pub(crate) mod options;
 mod polling;
 pub(crate) mod protocol_state;
 pub(crate) mod shared_connection;
+mod timer;
 mod unread;
 
 use std::fmt;
@@ -26,12 +27,12 @@ use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received,
 
 use self::buffer::{InputBuffer, OutputBuffer};
 pub use self::connecting::ConnectEvent;
-use self::deadlines::Deadlines;
 use self::end::WebSocketEnd;
+use self::life::{CloseAnswer, Deadlines, Phase};
 use self::options::WebSocketOptions;
-use self::polling::CloseAnswer;
-use self::protocol_state::{CloseState, ProtocolState};
+use self::protocol_state::ProtocolState;
 use self::shared_connection::SharedConnection;
+use self::timer::{DeadlineTimer, Instant};
 use self::unread::UnreadMessages;
 use crate::dial::Io;
 use crate::error::ClientSendError;
@@ -85,12 +86,8 @@ pub struct WebSocket {
     /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
     /// Pings. If not, the next flush also reads the waiting input, to answer them.
     is_reading: bool,
-    close_answer: CloseAnswer,
-    /// Whether the server has closed its side after the closing handshake.
-    has_input_ended: bool,
-    is_shut_down: bool,
     pub(crate) state: ProtocolState,
-    closed: Option<WebSocketEnd>,
+    timer: DeadlineTimer,
     subprotocol: Option<String>,
     pub(crate) response: Box<Response<()>>,
     /// The link to the `Connection` that opened this WebSocket. `None` if the WebSocket was opened without a
@@ -122,8 +119,9 @@ impl WebSocket {
             protocol,
             deflate: accepted.deflate.map(|_| options.request.deflate.unwrap_or_default()),
             output: OutputBuffer::default(),
-            deadlines: Deadlines::new(options),
-            close_state: CloseState::default(),
+            deadlines: Deadlines::new(options, Instant::now()),
+            phase: Phase::Open(CloseAnswer::ByFlush),
+            is_close_requested: false,
             max_output_bytes: options.max_output_bytes,
         };
         Self {
@@ -131,11 +129,8 @@ impl WebSocket {
             input: InputBuffer::new(early),
             unread: UnreadMessages::default(),
             is_reading: false,
-            close_answer: CloseAnswer::ByFlush,
-            has_input_ended: false,
-            is_shut_down: false,
             state,
-            closed: None,
+            timer: DeadlineTimer::default(),
             subprotocol: accepted.subprotocol,
             response: Box::new(accepted.response),
             shared_connection: None,
@@ -204,7 +199,7 @@ impl WebSocket {
     pub fn take_received(&mut self) -> Option<Received<'_>> {
         self.is_reading = true;
         let received = self.unread.pop().or_else(|| self.state.take(&mut self.input))?;
-        self.close_answer = CloseAnswer::ByReceiver;
+        self.state.phase.handle_received();
         Some(received)
     }
 
@@ -274,7 +269,7 @@ impl WebSocket {
     /// [`ClientSendError::Closed`] if the connection had already ended, [`ClientSendError::Lost`] if it ended before
     /// all output was written, or because the server did not answer a Ping.
     pub async fn flush(&mut self) -> Result<(), ClientSendError> {
-        if self.closed.is_some() {
+        if self.state.phase.has_ended() {
             return Err(ClientSendError::Closed);
         }
         let until = self.state.fed_until();
@@ -295,7 +290,9 @@ impl WebSocket {
     /// connection is closing. The channels client promises that any input does so.
     #[doc(hidden)]
     pub fn restart_write_timeout(&mut self) {
-        self.state.deadlines.restart_write_timeout();
+        if self.state.deadlines.is_blocked() {
+            self.state.deadlines.restart_write_timeout(&self.state.phase, Instant::now());
+        }
     }
 
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
@@ -314,7 +311,7 @@ impl WebSocket {
     /// still be received after the end.
     #[must_use]
     pub fn outcome(&self) -> Option<&WebSocketEnd> {
-        self.closed.as_ref()
+        self.state.phase.outcome()
     }
 
     /// Waits until input has arrived or, if `until` is given, until all output up to this
@@ -330,7 +327,7 @@ impl WebSocket {
 impl Drop for WebSocket {
     /// `drop` cannot wait, but it can try once to write the Close frame.
     fn drop(&mut self) {
-        if self.closed.is_none() {
+        if !self.state.phase.has_ended() {
             let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::GOING_AWAY };
             self.close_without_waiting(code, "");
         }
@@ -340,7 +337,7 @@ impl Drop for WebSocket {
 impl fmt::Debug for WebSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut socket = f.debug_struct("WebSocket");
-        socket.field("subprotocol", &self.subprotocol().map(redact::subprotocol)).field("closed", &self.closed);
+        socket.field("subprotocol", &self.subprotocol().map(redact::subprotocol)).field("closed", &self.outcome());
         socket.field("waiting_bytes", &self.waiting_bytes()).finish_non_exhaustive()
     }
 }

@@ -3,15 +3,14 @@
 use std::io::ErrorKind;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
 
 use http::StatusCode;
 use tokio::io::AsyncWrite as _;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::Instant;
-use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
+use wingbeat_websocket::{CloseCode, CloseFrame, OwnedMessage, Received};
 
-use super::deadlines::DueDeadline;
+use super::life::{Due, Ending, OutputState, Timeout};
 use super::protocol_state::ProtocolState;
 use super::unread::UnreadMessages;
 use super::{Progress, WebSocket};
@@ -26,26 +25,13 @@ const MAX_ANSWER_BYTES: usize = 64 << 10;
 /// a server that sends without a pause could keep the flush from returning.
 const MAX_READS_AHEAD: usize = 16;
 
-/// How long the server's Close frame waits for an application that goes on sending, and receives nothing.
-const MAX_CLOSE_DELAY: Duration = Duration::from_secs(1);
-
-/// Who answers a Close frame that a flush finds. Nothing can be sent after that answer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CloseAnswer {
-    /// The flush answers, because the application does not receive, or has nothing to answer.
-    ByFlush,
-    /// The application reaches the frame itself, so that it can first answer the earlier messages.
-    ByReceiver,
-    /// The same, but the application has only sent since a flush found the frame at this time.
-    DelayedSince(Instant),
-}
-
 impl WebSocket {
     pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
         // Send a Ping if one is due. A slow application can take minutes to receive the messages of one read, and the
         // server may close a connection on which the client sends nothing for that long.
-        if self.closed.is_none() && self.state.deadlines.has_been_silent() {
-            self.handle_due(DueDeadline::Ping);
+        let ProtocolState { deadlines, phase, .. } = &self.state;
+        if deadlines.may_ping(phase) && deadlines.has_been_silent(phase, Instant::now()) {
+            self.state.ping();
             self.write(cx);
             self.leave_flush();
         }
@@ -65,7 +51,7 @@ impl WebSocket {
 
     pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, until: Option<u64>) -> Poll<Progress> {
         loop {
-            if self.closed.is_some() {
+            if self.state.phase.has_ended() {
                 return Poll::Ready(if self.input.needs_more { Progress::Closed } else { Progress::Received });
             }
             self.write(cx);
@@ -77,11 +63,11 @@ impl WebSocket {
                 self.leave_flush();
                 return Poll::Ready(Progress::Received);
             }
-            if self.is_shutdown_due() && self.poll_shutdown(cx).is_ready() && self.has_input_ended {
-                self.end(EndCause::Lost);
+            if self.is_shutdown_due() && self.poll_shutdown(cx).is_ready() && self.state.phase.has_input_ended() {
+                self.end(Ending::EndOfStream);
                 continue;
             }
-            if !self.has_input_ended && self.read(cx) {
+            if !self.state.phase.has_input_ended() && self.read(cx) {
                 continue;
             }
             if let Some(shared_connection) = &mut self.shared_connection
@@ -101,7 +87,10 @@ impl WebSocket {
     /// not detect a dead server. Returns false while the input buffer holds messages for the application: the client
     /// cannot read the answer to a Ping then, and so cannot tell whether the server is silent.
     fn must_check_server(&self) -> bool {
-        self.input.needs_more && self.state.deadlines.is_ping_or_answer_due()
+        let ProtocolState { deadlines, phase, .. } = &self.state;
+        self.input.needs_more
+            && deadlines.may_ping(phase)
+            && deadlines.next(phase).is_some_and(|deadline| deadline.at <= Instant::now())
     }
 
     /// Waits like [`poll_progress`](Self::poll_progress) until the output up to `until` is written. Messages that
@@ -109,7 +98,7 @@ impl WebSocket {
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
         loop {
             let progress = self.poll_progress(cx, Some(until));
-            if self.state.output.write_error().is_some() || self.closed.is_some() {
+            if self.state.output.write_error().is_some() || self.state.phase.has_ended() {
                 return Poll::Ready(Err(ClientSendError::Lost));
             }
             match ready!(progress) {
@@ -122,7 +111,7 @@ impl WebSocket {
                 Progress::Closed => return Poll::Ready(Err(ClientSendError::Lost)),
                 Progress::Received if self.holds_close() => ready!(self.poll_deadlines(cx)),
                 Progress::Received if self.unread.is_full() => {
-                    self.state.deadlines.handle_paused_input();
+                    self.state.deadlines.handle_paused_input(Instant::now());
                     ready!(self.poll_deadlines(cx));
                 }
                 // Keep reading during the flush, because a server may stop reading until the client has read the
@@ -138,22 +127,16 @@ impl WebSocket {
         for _ in 0..MAX_READS_AHEAD {
             // Stop reading once the closing handshake has begun. A later call, such as `recv`, then finds the end of
             // the stream and reports it.
-            if !(self.input.needs_more && self.state.can_send() && self.closed.is_none() && self.read(cx)) {
+            if !(self.input.needs_more && self.state.can_send() && self.read(cx)) {
                 break;
             }
             self.keep_input();
         }
         if self.holds_close() {
-            match self.close_answer {
-                CloseAnswer::DelayedSince(since) if since.elapsed() < MAX_CLOSE_DELAY => {}
-                CloseAnswer::DelayedSince(_) => {
-                    self.close_answer = CloseAnswer::ByFlush;
-                    self.keep_input();
-                }
-                _ => self.close_answer = CloseAnswer::DelayedSince(Instant::now()),
-            }
+            self.state.phase.handle_held_close(Instant::now());
+            self.keep_input();
         }
-        if self.closed.is_none() && self.waiting_bytes() > 0 {
+        if !self.state.phase.has_ended() && self.waiting_bytes() > 0 {
             self.write(cx);
             self.leave_flush();
         }
@@ -161,7 +144,7 @@ impl WebSocket {
 
     /// Whether the next input is a Close frame that a flush must leave to the application.
     fn holds_close(&self) -> bool {
-        self.close_answer != CloseAnswer::ByFlush && self.state.is_close_next(&self.input)
+        self.state.phase.holds_close() && self.state.is_close_next(&self.input)
     }
 
     /// Moves received messages from the input buffer to the queue `unread`, until that queue is full.
@@ -171,7 +154,7 @@ impl WebSocket {
             && let Some(received) = self.state.take(&mut self.input)
         {
             if matches!(received, Received::Text(_) | Received::Binary(_)) {
-                self.close_answer = CloseAnswer::ByReceiver;
+                self.state.phase.handle_received();
             }
             self.unread.push(received);
         }
@@ -185,27 +168,32 @@ impl WebSocket {
         let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return false };
         match read {
             Ok(0) => self.handle_end_of_input(),
-            // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
-            Ok(_) => {
-                if let Some(due) = self.state.deadlines.handle_input() {
-                    self.handle_due(due);
-                }
-            }
+            Ok(_) => self.handle_input(),
             // Some servers close the TCP connection without a TLS close_notify. Handle this like an ordinary end of the
             // stream.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.handle_end_of_input(),
-            Err(error) => self.end(EndCause::Io(error.kind())),
+            Err(error) => self.end(Ending::ReadError(error.kind())),
         }
         true
     }
 
-    /// Handles the end of the server's input. After the server's Close frame, the connection stays until the client
-    /// has written its output and shut down its side. Otherwise the connection is lost.
+    fn handle_input(&mut self) {
+        let now = Instant::now();
+        let ProtocolState { deadlines, phase, .. } = &mut self.state;
+        deadlines.handle_input(phase, now);
+        // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
+        if let Some(deadline) = deadlines.write_or_close_deadline(phase)
+            && self.timer.has_passed(deadline, now)
+        {
+            self.handle_due(deadline.due);
+        } else if deadlines.has_been_silent(phase, now) {
+            self.state.ping();
+        }
+    }
+
     fn handle_end_of_input(&mut self) {
-        if self.state.has_received_close() {
-            self.has_input_ended = true;
-        } else {
-            self.end(EndCause::Lost);
+        if let Some(ending) = self.state.phase.handle_end_of_input() {
+            self.end(ending);
         }
     }
 
@@ -213,14 +201,14 @@ impl WebSocket {
     /// HTTP/2 (RFC 8441 §5). The shutdown follows the closing handshake. Over HTTP/1.1 it also waits until the server
     /// has closed its side (RFC 6455 §7.1.1); over HTTP/2 it need not wait.
     fn is_shutdown_due(&self) -> bool {
-        self.state.has_received_close()
-            && (self.has_input_ended || self.response.status() != StatusCode::SWITCHING_PROTOCOLS)
+        self.state.phase.has_received_close()
+            && (self.state.phase.has_input_ended() || self.response.status() != StatusCode::SWITCHING_PROTOCOLS)
     }
 
     /// Shuts the stream down once it has accepted all output. Ignores an error, which means that the server has already
     /// closed the connection.
     pub(super) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.is_shut_down || self.state.output.write_error().is_some() {
+        if self.state.phase.is_shut_down() || self.state.output.write_error().is_some() {
             return Poll::Ready(());
         }
         if self.waiting_bytes() > 0 {
@@ -230,24 +218,32 @@ impl WebSocket {
         if ready!(Pin::new(&mut self.stream).poll_shutdown(cx)).is_ok() {
             self.state.output.handle_flushed();
         }
-        self.is_shut_down = true;
+        self.state.phase.handle_shutdown();
         Poll::Ready(())
     }
 
     fn poll_deadlines(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let due = ready!(self.state.deadlines.poll(cx));
-        self.handle_due(due);
+        let Some(deadline) = self.state.deadlines.next(&self.state.phase) else { return Poll::Pending };
+        ready!(self.timer.poll(deadline, cx));
+        self.handle_due(deadline.due);
         Poll::Ready(())
     }
 
-    fn handle_due(&mut self, due: DueDeadline) {
-        if let Some(cause) = self.state.handle_due(due) {
-            if cause == EndCause::Silent {
-                // Try once to write the Close frame that names the timeout.
-                self.write(&mut Context::from_waker(Waker::noop()));
-            }
-            self.end(cause);
+    fn handle_due(&mut self, due: Due) {
+        match due {
+            Due::Ping => self.state.ping(),
+            Due::Timeout(timeout) => self.handle_timeout(timeout),
         }
+    }
+
+    fn handle_timeout(&mut self, timeout: Timeout) {
+        if timeout == Timeout::Silent {
+            // Try once to write a Close frame that names the timeout.
+            let frame = CloseFrame::new(CloseCode::GOING_AWAY, "keep_alive: no answer to a Ping");
+            self.state.protocol.close(Some(frame), &mut self.state.output.bytes);
+            self.write(&mut Context::from_waker(Waker::noop()));
+        }
+        self.end(Ending::Timeout(timeout));
     }
 
     /// Stops the write timeout if the stream is still flushing, but only Pings and Pongs are left in it. Call this
@@ -255,20 +251,23 @@ impl WebSocket {
     /// would expire because the client cannot notice that the flush has ended.
     fn leave_flush(&mut self) {
         if self.state.output.has_written_messages() {
-            self.state.deadlines.forget_flush();
+            self.state.deadlines.forget_flush(&self.state.phase);
         }
     }
 
     /// Writes as much output as the socket accepts.
     fn write(&mut self, cx: &mut Context<'_>) {
-        let ProtocolState { output, deadlines, .. } = &mut self.state;
+        let ProtocolState { output, deadlines, phase, .. } = &mut self.state;
         let before = output.waiting_bytes();
         let had_messages = output.has_waiting_messages();
         match output.poll_write(&mut self.stream, cx) {
             Ok(is_written) => {
                 // A blocked TLS stream still takes each Pong into its own buffer, which is no progress.
-                if output.waiting_bytes() < before && (had_messages || is_written || !deadlines.is_blocked()) {
-                    deadlines.handle_progress();
+                let has_accepted = output.waiting_bytes() < before && (had_messages || !deadlines.is_blocked());
+                // Such a stream may also have been blocked only while flushing, and then accepts no new bytes.
+                let is_unblocked = is_written && deadlines.is_blocked();
+                if has_accepted || is_unblocked {
+                    deadlines.handle_progress(phase, Instant::now());
                 }
                 if is_written {
                     deadlines.handle_written();
@@ -276,7 +275,7 @@ impl WebSocket {
                     // Count the socket as blocked only if the task has cooperative budget left. Without budget, tokio
                     // returns `Pending` just to make the task yield, and the next successful write would wrongly count
                     // as a sign that the server reads.
-                    deadlines.handle_blocked(output.waiting_bytes() == 0);
+                    deadlines.handle_blocked(output.waiting_bytes() == 0, Instant::now());
                 }
             }
             Err(error) => self.state.handle_write_error(error.kind()),
@@ -288,9 +287,9 @@ impl WebSocket {
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
         self.unread = UnreadMessages::default();
         self.input.needs_more = true;
-        if self.closed.is_none() {
+        if !self.state.phase.has_ended() {
             self.close_without_waiting(code, reason);
-            self.end(EndCause::Local);
+            self.end(Ending::Abandoned);
         }
     }
 
@@ -303,21 +302,24 @@ impl WebSocket {
     }
 
     /// Ends the connection: records how, and drops the stream.
-    fn end(&mut self, cause: EndCause) {
+    fn end(&mut self, ending: Ending) {
         // After a closing handshake, try once to shut down the client's side of the stream. The shutdown is still
         // missing if the server kept its side open until the close timeout.
-        if self.state.has_received_close() {
+        if self.state.phase.has_received_close() {
             let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }
-        let closed = self.state.end(cause);
+        let ProtocolState { output, phase, .. } = &mut self.state;
+        let output =
+            OutputState { has_written_messages: output.has_written_messages(), write_error: output.write_error() };
+        phase.end(ending, output);
+        let closed = phase.outcome().expect("the connection has just ended");
         tracing::debug!(code = closed.code.value(), cause = ?closed.cause, "a WebSocket has ended");
         if let (Some(option), EndCause::Local | EndCause::Peer) = (closed.timeout, closed.cause) {
             tracing::warn!(option, "a WebSocket timed out while closing; its last messages may be missing");
         }
         self.stream = Box::new(tokio::io::empty());
         if let Some(shared_connection) = self.shared_connection.take() {
-            shared_connection.handle_end(&closed);
+            shared_connection.handle_end(closed);
         }
-        self.closed = Some(closed);
     }
 }

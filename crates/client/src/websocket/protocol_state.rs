@@ -1,5 +1,5 @@
-//! Everything of a WebSocket except its input buffer and stream: the protocol state, the output, the deadlines and how
-//! the connection ends.
+//! Everything of a WebSocket except its input buffer and stream: the protocol state, the output, the deadlines and the
+//! phase.
 //!
 //! It is separate from the input buffer because a received message borrows that buffer, and a callback must be able to
 //! answer while it holds the message.
@@ -11,10 +11,10 @@ use wingbeat_websocket::deflate::{Compression, DeflateConfig};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Message, Received};
 
 use super::buffer::{InputBuffer, OutputBuffer};
-use super::deadlines::{CloseKind, Deadlines, DueDeadline};
 use super::deflate_pools::with_pool;
+use super::life::{Deadlines, Phase};
+use super::timer::Instant;
 use crate::error::ClientSendError;
-use crate::websocket::end::{EndCause, WebSocketEnd};
 
 pub(crate) struct ProtocolState {
     pub(super) protocol: Connection,
@@ -22,25 +22,9 @@ pub(crate) struct ProtocolState {
     pub(super) deflate: Option<DeflateConfig>,
     pub(super) output: OutputBuffer,
     pub(super) deadlines: Deadlines,
-    pub(super) close_state: CloseState,
+    pub(super) phase: Phase,
+    pub(super) is_close_requested: bool,
     pub(crate) max_output_bytes: usize,
-}
-
-/// What is already known about how the connection will end.
-#[derive(Default)]
-pub(super) struct CloseState {
-    cause: Option<EndCause>,
-    /// The first Close frame received; `Some(None)` if it had no code.
-    received: Option<Option<CloseFrame>>,
-    /// The code in the Close frame that this side sent first.
-    sent: Option<CloseCode>,
-    /// Whether the stream had accepted all messages when the server's Close frame arrived.
-    is_clean: bool,
-    /// The option whose timeout has cut off input or output.
-    timeout: Option<&'static str>,
-    /// Whether the application has called `close`, even if the connection was already ending.
-    is_requested: bool,
-    has_ended: bool,
 }
 
 impl ProtocolState {
@@ -70,28 +54,20 @@ impl ProtocolState {
                     None => *needs_more = true,
                     Some(Received::Pong(payload)) => self.deadlines.handle_pong(payload),
                     Some(Received::Close(frame)) => {
-                        self.close_state.cause.get_or_insert(EndCause::Peer);
-                        if self.close_state.received.is_none() {
-                            self.close_state.received = Some(frame.clone());
-                            self.close_state.is_clean = !self.output.has_waiting_messages();
-                        }
-                        self.deadlines.handle_final_input(CloseKind::Orderly);
+                        let is_clean = !self.output.has_waiting_messages();
+                        self.phase.handle_close_frame(frame.clone(), is_clean, Instant::now());
                     }
-                    Some(Received::Text(_) | Received::Binary(_)) if self.deadlines.is_input_late() => {
-                        self.close_state.timeout = Some("close_timeout");
-                        return None;
-                    }
+                    Some(Received::Text(_) | Received::Binary(_)) if !self.phase.admit_message() => return None,
                     Some(Received::Text(_) | Received::Binary(_) | Received::Ping(_)) => {}
                 }
                 received
             }
             Err(error) => {
                 self.protocol.fail(&error, output);
-                self.close_state.cause.get_or_insert(EndCause::Protocol(error));
-                self.close_state.sent.get_or_insert(error.close_code());
-                self.deadlines.handle_final_input(CloseKind::Failure);
+                self.phase.handle_protocol_error(error, Instant::now());
                 // Bytes after a protocol error are ignored (§7.1.7).
-                (*processed, *needs_more) = (*filled, true);
+                *processed = *filled;
+                *needs_more = true;
                 None
             }
         }
@@ -150,24 +126,16 @@ impl ProtocolState {
     }
 
     pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {
-        self.close_state.is_requested = true;
-        if self.protocol.can_send() && !self.close_state.has_ended {
+        self.is_close_requested = true;
+        if self.phase.close(code, Instant::now()) {
             self.protocol.close(Some(CloseFrame::new(code, reason)), &mut self.output.bytes);
-            self.close_state.cause.get_or_insert(EndCause::Local);
-            self.close_state.sent = Some(code);
-            let kind = if code == CloseCode::NORMAL { CloseKind::Orderly } else { CloseKind::Dismissal };
-            self.deadlines.handle_closing(kind);
         }
     }
 
     /// Whether the application has called [`close`](Self::close). The `EndCause` does not always show this, because it
     /// records only the first cause.
     pub(crate) const fn is_close_requested(&self) -> bool {
-        self.close_state.is_requested
-    }
-
-    pub(super) const fn has_received_close(&self) -> bool {
-        self.close_state.received.is_some()
+        self.is_close_requested
     }
 
     /// Whether [`take`](Self::take) would now answer the server's Close frame, after which nothing can be sent.
@@ -177,14 +145,14 @@ impl ProtocolState {
 
     /// Whether messages can still be sent.
     pub(crate) fn can_send(&self) -> bool {
-        self.protocol.can_send() && self.output.write_error().is_none() && !self.close_state.has_ended
+        self.phase.is_open()
     }
 
     /// Call this when writing has failed. The client still reads what the server has sent: it may contain a Close
     /// frame.
     pub(super) fn handle_write_error(&mut self, kind: ErrorKind) {
         self.output.handle_write_error(kind);
-        self.deadlines.handle_write_error();
+        self.deadlines.handle_write_error(&mut self.phase, Instant::now());
     }
 
     /// The round-trip time of the latest answered Ping.
@@ -202,56 +170,10 @@ impl ProtocolState {
         self.output.has_written(until)
     }
 
-    /// Handles a deadline that has passed. Returns the cause if it ends the connection.
-    pub(super) fn handle_due(&mut self, due: DueDeadline) -> Option<EndCause> {
-        let (cause, option) = match due {
-            DueDeadline::Ping => {
-                let payload = self.deadlines.ping();
-                // This cannot fail: the payload is short, and no Ping is due after a Close.
-                let _ = self.protocol.send_ping(&payload, &mut self.output.bytes);
-                return None;
-            }
-            DueDeadline::Silent => {
-                let frame = CloseFrame::new(CloseCode::GOING_AWAY, "keep_alive: no answer to a Ping");
-                self.protocol.close(Some(frame), &mut self.output.bytes);
-                (EndCause::Silent, "keep_alive")
-            }
-            DueDeadline::SilentAndStalled => (EndCause::Stalled, "keep_alive"),
-            DueDeadline::Stalled => (EndCause::Stalled, "write_timeout"),
-            DueDeadline::Close => (EndCause::Lost, "close_timeout"),
-            DueDeadline::Delivery => (EndCause::Lost, "delivery_timeout"),
-        };
-        // A timeout cuts nothing off if the client only waits for the end of the stream.
-        if !(self.protocol.is_done() && self.output.has_written_messages()) {
-            self.close_state.timeout = Some(option);
-        }
-        Some(cause)
-    }
-
-    /// How the connection ended. `cause` is why the stream ended; an earlier cause takes precedence.
-    pub(super) fn end(&mut self, cause: EndCause) -> WebSocketEnd {
-        self.close_state.has_ended = true;
-        let CloseState { cause: first, sent, is_clean, timeout, .. } = self.close_state;
-        let received = self.close_state.received.take();
-        let is_clean = is_clean && self.output.has_written_messages();
-        let code = match (&received, first) {
-            (Some(_), _) => CloseCode::NO_STATUS,
-            // The server broke the protocol and sent no Close frame. Report the code that the client sent for this
-            // error.
-            (None, Some(EndCause::Protocol(_))) => sent.unwrap_or(CloseCode::ABNORMAL),
-            (None, _) => CloseCode::ABNORMAL,
-        };
-        // After a write error, reading reports a normal end of the stream. Report the write error instead, which is
-        // more specific.
-        let cause = match (cause, self.output.write_error()) {
-            (EndCause::Lost, Some(kind)) if kind != ErrorKind::BrokenPipe => EndCause::Io(kind),
-            _ => cause,
-        };
-        WebSocketEnd {
-            sent,
-            is_clean,
-            timeout,
-            ..WebSocketEnd::new(first.unwrap_or(cause), received.flatten().as_ref(), code)
-        }
+    /// Queues an automatic Ping.
+    pub(super) fn ping(&mut self) {
+        let payload = self.deadlines.ping(Instant::now());
+        // This cannot fail: the payload is short, and no Ping is due after a Close.
+        let _ = self.protocol.send_ping(&payload, &mut self.output.bytes);
     }
 }

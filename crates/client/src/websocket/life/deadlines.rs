@@ -1,0 +1,341 @@
+//! Records what the server does, and says what is due next. With the default options, the connection ends after:
+//!
+//! | phase | all output is written | output is blocked |
+//! |---|---|---|
+//! | open | 300 s of silence, with a Ping every 30 s | 300 s of silence, or 600 s without a write |
+//! | closed with 1000, no answer yet | 300 s of silence | the same |
+//! | orderly, after the server's Close | 5 s | the same |
+//! | dismissal or failure | 5 s of silence, or 5 s after the final input | 15 s without a write |
+//!
+//! No close takes longer than 600 s in all.
+
+use std::time::Duration;
+
+use wingbeat_base::grace::deadline_after;
+
+use super::phase::{CloseKind, Closing, Phase, Timeout};
+use crate::websocket::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
+use crate::websocket::timer::Instant;
+
+/// The start of the payload of automatic Pings; a counter follows.
+const PING_PREFIX: [u8; 2] = *b"ka";
+const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
+
+/// The default write timeout during a close that is not orderly. Blocked output also gets this long if the Pings have a
+/// shorter timeout, because TCP shows a reader's progress only in large steps.
+const SHORT_WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The factor by which `longest_block` is multiplied to estimate how long a slow server needs to read all data in the
+/// kernel's buffers. A blocked socket becomes writable again when the server has read a third of the buffer, so reading
+/// all of it takes about three times as long as one blocked write.
+const BUFFERED_WAITS: u32 = 4;
+
+/// A flush counts as blocked by the server only if it takes at least this long. Over HTTP/2, every flush waits briefly
+/// for the connection's task, so the end of a short wait does not show that the server reads.
+const MIN_BLOCKED_FLUSH: Duration = Duration::from_millis(100);
+
+pub(crate) struct Deadlines {
+    limits: TimeLimits,
+    /// When the server last sent something, or read output that was blocked.
+    last_activity: Instant,
+    pings: Pings,
+    writes: Writes,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    pub(crate) at: Instant,
+    pub(crate) due: Due,
+}
+
+/// What the caller must do at a deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Due {
+    /// Send the payload of [`Deadlines::ping`].
+    Ping,
+    /// End the connection.
+    Timeout(Timeout),
+}
+
+/// The times of the options.
+struct TimeLimits {
+    /// By default, an interval of 30 s and a timeout of 270 s.
+    keep_alive: Option<PingOptions>,
+    /// The write timeout, if the application has chosen it. Otherwise [`WRITE_TIMEOUT`] applies, which is 600 s.
+    own_write_timeout: Option<Duration>,
+    /// By default 5 s.
+    close_timeout: Duration,
+    has_own_close_timeout: bool,
+    /// By default 600 s.
+    delivery_timeout: Duration,
+}
+
+/// The automatic Pings.
+#[derive(Default)]
+struct Pings {
+    count: u32,
+    last_sent: Option<Instant>,
+    /// When the first Ping after the server's last activity was sent.
+    unanswered_since: Option<Instant>,
+    rtt: Option<Duration>,
+}
+
+/// How the stream accepts output.
+struct Writes {
+    /// When the client last sent something.
+    last_sent: Instant,
+    /// `None` while the stream accepts output.
+    block: Option<Block>,
+    /// The longest time that the socket accepted no output. It shows how slowly the server reads, and extends short
+    /// timeouts: the server needs a few times as long to read the data in the kernel's buffers, and the client cannot
+    /// observe that progress. It is reset by the answer to an automatic Ping, and by the first blocked write after all
+    /// earlier output was written.
+    longest_block: Duration,
+    /// Whether all output was written since the socket was last blocked.
+    has_caught_up: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Block {
+    since: Instant,
+    /// Whether the stream has accepted all output, but has not finished flushing it.
+    is_flushing: bool,
+}
+
+/// What is due.
+impl Deadlines {
+    /// The earliest deadline.
+    pub(crate) fn next(&self, phase: &Phase) -> Option<Deadline> {
+        match self.ping_options(phase) {
+            Some(options) => Some(self.ping_deadline(options)),
+            None => self.write_or_close_deadline(phase),
+        }
+    }
+
+    /// The earliest of the timeouts that can expire although the server is sending.
+    pub(crate) fn write_or_close_deadline(&self, phase: &Phase) -> Option<Deadline> {
+        match phase {
+            Phase::Open(_) => Some(self.write_deadline(self.writes.block?.since, None)),
+            Phase::Closing(closing) => {
+                let delivery = Deadline::timeout(closing.started_at, self.limits.delivery_timeout, Timeout::Delivery);
+                let progress = match self.writes.block {
+                    Some(block) => Some(self.write_deadline(block.since, Some(closing.kind))),
+                    None => self.close_deadline(closing),
+                };
+                Some(progress.map_or(delivery, |progress| progress.or_earlier(delivery)))
+            }
+            Phase::Ended { .. } => None,
+        }
+    }
+
+    /// The deadline of an open connection whose output is written.
+    fn ping_deadline(&self, PingOptions { interval, timeout }: PingOptions) -> Deadline {
+        let Some(pinged_at) = self.pings.unanswered_since else {
+            return Deadline::after(self.writes.last_sent.min(self.last_activity), interval, Due::Ping);
+        };
+        // The client may have sent the Ping only because it had sent nothing itself. The server still gets the whole
+        // `interval` after its last activity before `timeout` starts.
+        let since = pinged_at.max(deadline_after(self.last_activity, interval));
+        let silent = Deadline::timeout(since, self.silence_limit(timeout), Timeout::Silent);
+        // Further Pings keep a proxy from closing the connection while the server is busy.
+        let again = Deadline::after(self.writes.last_sent, interval.max(PingOptions::DEFAULT.interval), Due::Ping);
+        silent.or_earlier(again)
+    }
+
+    /// The deadline for output that has been blocked `since` that time. `close` is `None` while the connection is open.
+    fn write_deadline(&self, since: Instant, close: Option<CloseKind>) -> Deadline {
+        let stalled = |limit| Deadline::timeout(since, limit, Timeout::Stalled);
+        if let Some(limit) = self.limits.own_write_timeout {
+            return stalled(limit);
+        }
+        let (silence, timeout) = match close {
+            Some(CloseKind::Dismissal(_) | CloseKind::Failure) => return stalled(SHORT_WRITE_TIMEOUT),
+            Some(CloseKind::Orderly) if self.limits.has_own_close_timeout => {
+                (Some(self.limits.close_timeout), Timeout::Close)
+            }
+            Some(CloseKind::Orderly) | None => (self.longest_silence(), Timeout::SilentAndStalled),
+        };
+        let Some(silence) = silence else { return stalled(WRITE_TIMEOUT) };
+        let dead = Deadline::timeout(since.max(self.last_activity), silence.max(SHORT_WRITE_TIMEOUT), timeout);
+        stalled(WRITE_TIMEOUT).or_earlier(dead)
+    }
+
+    /// The deadline of a closing handshake whose output is written.
+    fn close_deadline(&self, closing: &Closing) -> Option<Deadline> {
+        // Until the server answers, it may still be reading from the kernel's buffers. If the client dropped the socket
+        // now, the server's next message would reset the connection and destroy what is left in them.
+        let is_delivering = closing.kind == CloseKind::Orderly && closing.expects_input();
+        let (limit, timeout) = if is_delivering && !self.limits.has_own_close_timeout {
+            (self.longest_silence()?.max(self.limits.close_timeout), Timeout::Silent)
+        } else {
+            (self.limits.close_timeout, Timeout::Close)
+        };
+        Some(Deadline::timeout(closing.last_progress, self.silence_limit(limit), timeout))
+    }
+
+    /// How long a server may neither send nor read; `None` without Pings.
+    fn longest_silence(&self) -> Option<Duration> {
+        self.limits.keep_alive.map(|options| options.interval.saturating_add(options.timeout))
+    }
+
+    /// How long the server may be silent: `limit`, or longer if it reads slowly.
+    fn silence_limit(&self, limit: Duration) -> Duration {
+        limit.max(self.writes.longest_block.saturating_mul(BUFFERED_WAITS))
+    }
+
+    /// The options for Pings; `None` if no Ping may be sent now. That is so during the closing handshake, and while
+    /// output is blocked, because a Ping would only wait behind that output.
+    fn ping_options(&self, phase: &Phase) -> Option<PingOptions> {
+        if phase.is_open() && !self.is_blocked() { self.limits.keep_alive } else { None }
+    }
+
+    pub(crate) fn may_ping(&self, phase: &Phase) -> bool {
+        self.ping_options(phase).is_some()
+    }
+
+    /// Whether a Ping is due because the client has sent nothing.
+    pub(crate) fn has_been_silent(&self, phase: &Phase, now: Instant) -> bool {
+        self.ping_options(phase).is_some_and(|options| now - self.writes.last_sent >= options.interval)
+    }
+
+    pub(crate) const fn is_blocked(&self) -> bool {
+        self.writes.block.is_some()
+    }
+
+    pub(crate) const fn rtt(&self) -> Option<Duration> {
+        self.pings.rtt
+    }
+}
+
+/// Events.
+impl Deadlines {
+    pub(crate) fn new(options: &WebSocketOptions, now: Instant) -> Self {
+        Self {
+            limits: TimeLimits {
+                keep_alive: options.keep_alive,
+                own_write_timeout: options.own_write_timeout(),
+                close_timeout: options.close_timeout,
+                has_own_close_timeout: options.has_own_close_timeout(),
+                delivery_timeout: options.delivery_timeout.unwrap_or(Duration::MAX),
+            },
+            last_activity: now,
+            pings: Pings::default(),
+            writes: Writes { last_sent: now, block: None, longest_block: Duration::ZERO, has_caught_up: true },
+        }
+    }
+
+    /// Bytes have arrived.
+    pub(crate) fn handle_input(&mut self, phase: &mut Phase, now: Instant) {
+        self.handle_activity(now);
+        phase.handle_input(self.limits.close_timeout, now);
+    }
+
+    /// Input waits for the application. The client does not read then, so it cannot tell whether the server is silent.
+    pub(crate) fn handle_paused_input(&mut self, now: Instant) {
+        self.handle_activity(now);
+    }
+
+    fn handle_activity(&mut self, now: Instant) {
+        self.last_activity = now;
+        self.pings.unanswered_since = None;
+    }
+
+    /// A Pong has arrived. If it answers the latest automatic Ping, it gives the round-trip time.
+    pub(crate) fn handle_pong(&mut self, payload: &[u8]) {
+        if let Some(pinged_at) = self.pings.last_sent
+            && *payload == self.pings.payload()
+        {
+            self.pings.rtt = Some(self.last_activity - pinged_at);
+            // The Pong shows that the server has read everything before the Ping, so the timeouts need no more extra
+            // time for a slow server.
+            self.writes.longest_block = Duration::ZERO;
+        }
+    }
+
+    /// The stream has accepted output, or has finished a blocked flush. If it was blocked before, the server has read
+    /// something, which shows that it is alive.
+    pub(crate) fn handle_progress(&mut self, phase: &mut Phase, now: Instant) {
+        self.writes.last_sent = now;
+        if let Some(Block { since, is_flushing }) = self.writes.block.take()
+            && (!is_flushing || now - since >= MIN_BLOCKED_FLUSH)
+        {
+            self.handle_activity(now);
+            // The time has a limit, because a long one may mean that this process was paused.
+            let limit = self.limits.own_write_timeout.unwrap_or(SHORT_WRITE_TIMEOUT);
+            self.writes.longest_block = self.writes.longest_block.max((now - since).min(limit));
+        }
+        phase.handle_progress(now);
+    }
+
+    /// All output is written.
+    pub(crate) fn handle_written(&mut self) {
+        debug_assert!(!self.is_blocked(), "the end of a block is progress");
+        self.writes.has_caught_up = true;
+    }
+
+    /// The stream accepts no more output, or cannot flush it yet.
+    pub(crate) fn handle_blocked(&mut self, is_flushing: bool, now: Instant) {
+        if !is_flushing && std::mem::take(&mut self.writes.has_caught_up) {
+            self.writes.longest_block = Duration::ZERO;
+        }
+        let since = self.writes.block.map_or(now, |block| block.since);
+        self.writes.block = Some(Block { since, is_flushing });
+    }
+
+    /// Writing has failed. No output waits any more, so only the rest of the input has a deadline.
+    pub(crate) fn handle_write_error(&mut self, phase: &mut Phase, now: Instant) {
+        self.writes.block = None;
+        phase.handle_write_error(now);
+    }
+
+    /// Stops counting an unfinished flush as blocked output, until the flush is polled again. The write timeout then
+    /// does not run while nobody polls.
+    pub(crate) fn forget_flush(&mut self, phase: &Phase) {
+        if phase.is_open() {
+            self.writes.block.take_if(|block| block.is_flushing);
+        }
+    }
+
+    /// Restarts a write timeout that the application has chosen, unless the connection is closing.
+    pub(crate) fn restart_write_timeout(&mut self, phase: &Phase, now: Instant) {
+        if phase.is_open()
+            && self.limits.own_write_timeout.is_some()
+            && let Some(block) = &mut self.writes.block
+        {
+            block.since = now;
+        }
+    }
+
+    /// Records that a Ping is sent, and returns its payload.
+    pub(crate) fn ping(&mut self, now: Instant) -> [u8; PAYLOAD_BYTES] {
+        self.writes.last_sent = now;
+        self.pings.last_sent = Some(now);
+        self.pings.unanswered_since.get_or_insert(now);
+        self.pings.count = self.pings.count.wrapping_add(1);
+        self.pings.payload()
+    }
+}
+
+impl Pings {
+    fn payload(&self) -> [u8; PAYLOAD_BYTES] {
+        let mut payload = [0; PAYLOAD_BYTES];
+        payload[..PING_PREFIX.len()].copy_from_slice(&PING_PREFIX);
+        payload[PING_PREFIX.len()..].copy_from_slice(&self.count.to_be_bytes());
+        payload
+    }
+}
+
+impl Deadline {
+    fn after(since: Instant, wait: Duration, due: Due) -> Self {
+        Self { at: deadline_after(since, wait), due }
+    }
+
+    fn timeout(since: Instant, limit: Duration, timeout: Timeout) -> Self {
+        Self::after(since, limit, Due::Timeout(timeout))
+    }
+
+    /// This deadline, or `other` if that is earlier.
+    fn or_earlier(self, other: Self) -> Self {
+        if other.at < self.at { other } else { self }
+    }
+}

@@ -1,0 +1,22 @@
+//! The life of a WebSocket: its phases, and when and how it ends. This folder does no IO.
+//!
+//! ```text
+//!        `close`, the server's Close frame,              the end of the stream,
+//!        a protocol error, or a failed write             a failed read, or a timeout
+//! Open ───────────────────────────────────────► Closing ─────────────────────────────► Ended
+//!   └──────────────── the end of the stream, a failed read, or a timeout ────────────────┘
+//! ```
+//!
+//! - `phase.rs` has every change of phase, and says what the application learns about the end.
+//! - `deadlines.rs` records what the server does, and says what is due next in a phase.
+//! - `tests.rs` has the table of phase, event and result.
+//!
+//! The caller reports each event with its time, and sleeps until [`Deadlines::next`].
+
+mod deadlines;
+mod phase;
+#[cfg(test)]
+mod tests;
+
+pub(super) use self::deadlines::{Deadline, Deadlines, Due};
+pub(super) use self::phase::{CloseAnswer, Ending, OutputState, Phase, Timeout};

@@ -1,0 +1,320 @@
+//! The table of phase, event and result. A phase is given by the events that lead to it, at second 0. The event of a
+//! row happens at second 1. After it, only time passes.
+
+use std::io::ErrorKind::ConnectionReset;
+use std::time::Duration;
+
+use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
+
+use self::Event::{
+    Abandon, Block, Close, CloseFrameArrives, EndOfStream, Feed, Garbage, Nothing, ReadError, Unblock, WriteError,
+};
+use super::{CloseAnswer, Deadlines, Due, Ending, OutputState, Phase};
+use crate::websocket::end::EndCause::{self, Local, Lost, Peer, Silent, Stalled};
+use crate::websocket::options::{PingOptions, WebSocketOptions};
+use crate::websocket::timer::Instant;
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    Nothing,
+    /// The application closes with this code.
+    Close(u16),
+    /// The application drops the connection.
+    Abandon,
+    /// The server sends a Close frame with 4000.
+    CloseFrameArrives,
+    /// The server breaks the protocol.
+    Garbage,
+    /// The server sends a message each second from now on.
+    Feed,
+    /// The stream stops accepting a message.
+    Block,
+    /// The stream accepts all output again.
+    Unblock,
+    WriteError,
+    ReadError,
+    EndOfStream,
+}
+
+/// The second of the end, and the outcome's `cause`, `code` and `timeout`. `None` if the connection lasts an hour.
+type Expected = Option<(u64, EndCause, u16, Option<&'static str>)>;
+type Row = (Event, Expected);
+
+const SECOND: Duration = Duration::from_secs(1);
+const RESET: EndCause = EndCause::Io(ConnectionReset);
+const BROKEN: EndCause = EndCause::Protocol(ProtocolError::Masked);
+const KEEP_ALIVE: Option<&str> = Some("keep_alive");
+const WRITE: Option<&str> = Some("write_timeout");
+const CLOSE: Option<&str> = Some("close_timeout");
+const DELIVERY: Option<&str> = Some("delivery_timeout");
+
+#[rustfmt::skip]
+const TABLE: &[(&[Event], &[Row])] = &[
+    // Open.
+    (&[], &[
+        (Nothing,           Some((300, Silent, 1006, KEEP_ALIVE))),
+        (Feed,              None),
+        (Close(1000),       Some((301, Local, 1006, KEEP_ALIVE))),
+        (Close(1001),       Some((6, Local, 1006, CLOSE))),
+        (CloseFrameArrives, Some((6, Peer, 4000, None))),
+        (Garbage,           Some((6, BROKEN, 1002, None))),
+        (WriteError,        Some((6, RESET, 1006, CLOSE))),
+        (ReadError,         Some((1, RESET, 1006, None))),
+        (EndOfStream,       Some((1, Lost, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+    ]),
+    // Open, with blocked output.
+    (&[Block], &[
+        (Nothing,           Some((300, Stalled, 1006, KEEP_ALIVE))),
+        (Feed,              Some((600, Stalled, 1006, WRITE))),
+        (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
+        (Close(1001),       Some((15, Local, 1006, WRITE))),
+        (CloseFrameArrives, Some((301, Peer, 4000, KEEP_ALIVE))),
+        (Garbage,           Some((15, BROKEN, 1002, WRITE))),
+        (WriteError,        Some((6, RESET, 1006, CLOSE))),
+        (ReadError,         Some((1, RESET, 1006, None))),
+        (EndOfStream,       Some((1, Lost, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+        (Unblock,           Some((301, Silent, 1006, KEEP_ALIVE))),
+    ]),
+    // Closing in order.
+    (&[Close(1000)], &[
+        (Nothing,           Some((300, Local, 1006, KEEP_ALIVE))),
+        (Feed,              Some((600, Local, 1006, DELIVERY))),
+        (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
+        (Close(1001),       Some((300, Local, 1006, KEEP_ALIVE))),
+        (CloseFrameArrives, Some((6, Local, 4000, None))),
+        (Garbage,           Some((6, Local, 1006, None))),
+        (WriteError,        Some((300, Local, 1006, KEEP_ALIVE))),
+        (ReadError,         Some((1, Local, 1006, None))),
+        (EndOfStream,       Some((1, Local, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+    ]),
+    // Closing in order, with blocked output.
+    (&[Block, Close(1000)], &[
+        (Nothing,           Some((300, Local, 1006, KEEP_ALIVE))),
+        (Feed,              Some((600, Local, 1006, WRITE))),
+        (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
+        (Close(1001),       Some((300, Local, 1006, KEEP_ALIVE))),
+        (CloseFrameArrives, Some((301, Local, 4000, KEEP_ALIVE))),
+        (Garbage,           Some((301, Local, 1006, KEEP_ALIVE))),
+        (WriteError,        Some((300, Local, 1006, KEEP_ALIVE))),
+        (ReadError,         Some((1, Local, 1006, None))),
+        (EndOfStream,       Some((1, Local, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+        (Unblock,           Some((301, Local, 1006, KEEP_ALIVE))),
+    ]),
+    // Closing after a dismissal.
+    (&[Close(1001)], &[
+        (Nothing,           Some((5, Local, 1006, CLOSE))),
+        (Feed,              Some((600, Local, 1006, DELIVERY))),
+        (Close(1000),       Some((5, Local, 1006, CLOSE))),
+        (Close(1001),       Some((5, Local, 1006, CLOSE))),
+        (CloseFrameArrives, Some((6, Local, 4000, None))),
+        (Garbage,           Some((6, Local, 1006, None))),
+        (WriteError,        Some((5, Local, 1006, CLOSE))),
+        (ReadError,         Some((1, Local, 1006, None))),
+        (EndOfStream,       Some((1, Local, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+    ]),
+    // Closing after a dismissal, with blocked output.
+    (&[Block, Close(1001)], &[
+        (Nothing,           Some((15, Local, 1006, WRITE))),
+        (Feed,              Some((15, Local, 1006, WRITE))),
+        (Close(1000),       Some((15, Local, 1006, WRITE))),
+        (Close(1001),       Some((15, Local, 1006, WRITE))),
+        (CloseFrameArrives, Some((15, Local, 4000, WRITE))),
+        (Garbage,           Some((15, Local, 1006, WRITE))),
+        (WriteError,        Some((5, Local, 1006, CLOSE))),
+        (ReadError,         Some((1, Local, 1006, None))),
+        (EndOfStream,       Some((1, Local, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+        (Unblock,           Some((6, Local, 1006, CLOSE))),
+    ]),
+    // The server has closed first. The client parses no further frames.
+    (&[CloseFrameArrives], &[
+        (Nothing,           Some((5, Peer, 4000, None))),
+        (Feed,              Some((5, Peer, 4000, None))),
+        (Close(1000),       Some((5, Peer, 4000, None))),
+        (Close(1001),       Some((5, Peer, 4000, None))),
+        (WriteError,        Some((5, Peer, 4000, None))),
+        (ReadError,         Some((1, Peer, 4000, None))),
+        (EndOfStream,       Some((1, Peer, 4000, None))),
+        (Abandon,           Some((1, Peer, 4000, None))),
+    ]),
+    // The server has closed first, with blocked output.
+    (&[Block, CloseFrameArrives], &[
+        (Nothing,           Some((300, Peer, 4000, KEEP_ALIVE))),
+        (Feed,              Some((600, Peer, 4000, WRITE))),
+        (Close(1000),       Some((300, Peer, 4000, KEEP_ALIVE))),
+        (Close(1001),       Some((300, Peer, 4000, KEEP_ALIVE))),
+        (WriteError,        Some((5, Peer, 4000, CLOSE))),
+        (ReadError,         Some((1, Peer, 4000, None))),
+        (EndOfStream,       Some((300, Peer, 4000, KEEP_ALIVE))),
+        (Abandon,           Some((1, Peer, 4000, None))),
+        (Unblock,           Some((6, Peer, 4000, None))),
+    ]),
+    // The server has broken the protocol. The client parses no further frames.
+    (&[Garbage], &[
+        (Nothing,           Some((5, BROKEN, 1002, None))),
+        (Feed,              Some((5, BROKEN, 1002, None))),
+        (Close(1000),       Some((5, BROKEN, 1002, None))),
+        (Close(1001),       Some((5, BROKEN, 1002, None))),
+        (WriteError,        Some((5, BROKEN, 1002, None))),
+        (ReadError,         Some((1, BROKEN, 1002, None))),
+        (EndOfStream,       Some((1, BROKEN, 1002, None))),
+        (Abandon,           Some((1, BROKEN, 1002, None))),
+    ]),
+    // A write has failed.
+    (&[WriteError], &[
+        (Nothing,           Some((5, RESET, 1006, CLOSE))),
+        (Feed,              Some((600, RESET, 1006, DELIVERY))),
+        (Close(1000),       Some((5, Local, 1006, CLOSE))),
+        (Close(1001),       Some((5, Local, 1006, CLOSE))),
+        (CloseFrameArrives, Some((6, Peer, 4000, None))),
+        (Garbage,           Some((6, BROKEN, 1002, None))),
+        (ReadError,         Some((1, RESET, 1006, None))),
+        (EndOfStream,       Some((1, RESET, 1006, None))),
+        (Abandon,           Some((1, Local, 1006, None))),
+    ]),
+    // Ended: no event changes the outcome.
+    (&[EndOfStream], &[
+        (Close(1000),       Some((1, Lost, 1006, None))),
+        (Close(1001),       Some((1, Lost, 1006, None))),
+        (CloseFrameArrives, Some((1, Lost, 1006, None))),
+        (Garbage,           Some((1, Lost, 1006, None))),
+        (Abandon,           Some((1, Lost, 1006, None))),
+    ]),
+];
+
+#[test]
+fn each_event_in_each_phase_has_its_result() {
+    for (phase, rows) in TABLE {
+        for (event, expected) in *rows {
+            assert_eq!(run(&WebSocketOptions::default(), phase, *event), *expected, "{event:?} after {phase:?}");
+        }
+    }
+}
+
+#[test]
+fn a_timeout_that_was_set_keeps_its_time() {
+    let pings = WebSocketOptions::default().with_keep_alive(Some(PingOptions::new(10 * SECOND, 190 * SECOND)));
+    let no_pings = WebSocketOptions::default().with_keep_alive(None);
+    let write = WebSocketOptions::default().with_write_timeout(400 * SECOND);
+    let close = WebSocketOptions::default().with_close_timeout(100 * SECOND);
+    for (options, phase, expected) in [
+        (&pings, &[][..], Some((200, Silent, 1006, KEEP_ALIVE))),
+        (&pings, &[Block], Some((200, Stalled, 1006, KEEP_ALIVE))),
+        (&pings, &[Close(1000)], Some((200, Local, 1006, KEEP_ALIVE))),
+        (&no_pings, &[], None),
+        (&no_pings, &[Block], Some((600, Stalled, 1006, WRITE))),
+        (&no_pings, &[Close(1000)], Some((600, Local, 1006, DELIVERY))),
+        (&write, &[Block], Some((400, Stalled, 1006, WRITE))),
+        (&write, &[Block, Close(1001)], Some((400, Local, 1006, WRITE))),
+        (&close, &[Close(1000)], Some((100, Local, 1006, CLOSE))),
+        (&close, &[Block, Close(1000)], Some((100, Local, 1006, CLOSE))),
+    ] {
+        assert_eq!(run(options, phase, Nothing), expected, "{phase:?}");
+    }
+}
+
+#[test]
+fn a_flush_holds_the_close_frame_for_a_second_after_the_application_has_received() {
+    let begin = Instant::now();
+    let mut phase = Phase::Open(CloseAnswer::ByFlush);
+    assert!(!phase.holds_close());
+    phase.handle_received();
+    for (after, holds) in [(Duration::ZERO, true), (SECOND / 2, true), (SECOND, false)] {
+        phase.handle_held_close(begin + after);
+        assert_eq!(phase.holds_close(), holds, "{after:?}");
+    }
+}
+
+fn run(options: &WebSocketOptions, phase: &[Event], event: Event) -> Expected {
+    let now = Instant::now();
+    let mut case = Case {
+        phase: Phase::Open(CloseAnswer::ByFlush),
+        deadlines: Deadlines::new(options, now),
+        output: OutputState { has_written_messages: true, write_error: None },
+        has_feed: false,
+        now,
+    };
+    for event in phase {
+        case.handle_event(*event);
+    }
+    for second in 1..3600 {
+        case.now += SECOND;
+        if second == 1 {
+            case.handle_event(event);
+        }
+        case.handle_second();
+        if let Some(end) = case.phase.outcome() {
+            return Some((second, end.cause, end.code.value(), end.timeout));
+        }
+    }
+    None
+}
+
+struct Case {
+    phase: Phase,
+    deadlines: Deadlines,
+    output: OutputState,
+    has_feed: bool,
+    now: Instant,
+}
+
+impl Case {
+    fn handle_event(&mut self, event: Event) {
+        let now = self.now;
+        let Self { phase, deadlines, output, .. } = self;
+        match event {
+            Nothing => {}
+            Close(code) => _ = phase.close(CloseCode::new(code).unwrap(), now),
+            Abandon => phase.end(Ending::Abandoned, *output),
+            CloseFrameArrives => {
+                deadlines.handle_input(phase, now);
+                let frame = CloseFrame::new(CloseCode::new(4000).unwrap(), "");
+                phase.handle_close_frame(Some(frame), output.has_written_messages, now);
+            }
+            Garbage => {
+                deadlines.handle_input(phase, now);
+                phase.handle_protocol_error(ProtocolError::Masked, now);
+            }
+            Feed => self.has_feed = true,
+            Block => {
+                output.has_written_messages = false;
+                deadlines.handle_blocked(false, now);
+            }
+            Unblock => {
+                output.has_written_messages = true;
+                deadlines.handle_progress(phase, now);
+                deadlines.handle_written();
+            }
+            WriteError => {
+                output.write_error = Some(ConnectionReset);
+                deadlines.handle_write_error(phase, now);
+            }
+            ReadError => phase.end(Ending::ReadError(ConnectionReset), *output),
+            EndOfStream => {
+                // Without blocked output, the client's shutdown follows at once.
+                if phase.handle_end_of_input().is_some() || (phase.has_input_ended() && !deadlines.is_blocked()) {
+                    phase.end(Ending::EndOfStream, *output);
+                }
+            }
+        }
+    }
+
+    fn handle_second(&mut self) {
+        if self.has_feed {
+            self.deadlines.handle_input(&mut self.phase, self.now);
+        }
+        while let Some(deadline) = self.deadlines.next(&self.phase)
+            && deadline.at <= self.now
+        {
+            match deadline.due {
+                Due::Ping => _ = self.deadlines.ping(self.now),
+                Due::Timeout(timeout) => self.phase.end(Ending::Timeout(timeout), self.output),
+            }
+        }
+    }
+}
