@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use serde_json::json;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use wingbeat_channels_client::{Channel, PushError, Socket};
 
@@ -108,6 +109,55 @@ async fn disconnect_ends_at_its_timeout_and_no_attempt_follows() {
         })
         .await;
         assert!(timeout(200 * SECOND, server.next_stream()).await.is_err(), "{state:?}");
+    }
+}
+
+/// Drops the last handles, and returns after how many seconds the socket's task has ended.
+async fn drop_handles(socket: Socket, room: Channel) -> u64 {
+    // The task drops its callbacks when it ends.
+    let (alive, ended) = oneshot::channel::<()>();
+    socket.on_open(move || assert!(!alive.is_closed()));
+    let begin = Instant::now();
+    drop((socket, room));
+    timeout(1000 * SECOND, ended).await.expect("the task ends").unwrap_err();
+    begin.elapsed().as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropping_the_last_handle_takes_as_long_as_disconnect() {
+    for (state, seconds) in STATES {
+        let (mut server, options) = Server::start();
+        let socket = connect(options);
+        let room = socket.channel("room:1", json!({}));
+        drop(room.join());
+        let dropping = async {
+            sleep(SECOND * 7 / 10).await;
+            drop_handles(socket, room).await
+        };
+        tokio::select! {
+            biased;
+            took = dropping => assert_eq!(took, seconds, "{state:?}"),
+            () = serve(state, &mut server) => unreachable!(),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocked_output_delays_the_end_by_15_s_even_after_the_servers_close() {
+    for server_closes in [false, true] {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = socket.channel("room:1", json!({}));
+        tokio::join!(room.join(), client.accept_join()).0.unwrap();
+        drop(room.push("say", json!({ "text": "x".repeat(2 << 20) })));
+        sleep(SECOND / 10).await;
+        // The 15 s count from the server's last input.
+        if server_closes {
+            client.0.close(1012, "").await;
+        } else {
+            client.send(json!([null, null, "room:1", "news", {}])).await;
+        }
+        sleep(SECOND).await;
+        assert_eq!(drop_handles(socket, room).await, 14, "the server closes: {server_closes}");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use wingbeat::client::{CloseCode, ConnectError, EndCause, WebSocketEnd};
 use wingbeat_base::escaped::Escaped;
@@ -20,6 +21,9 @@ pub(crate) const STATUSES: &str = "Exit status:
   6    the server closed the connection with an error: a code other than 1000
        and 1001
   130  interrupted by Ctrl-C";
+
+/// How long the closing handshake may take after Ctrl-C, or after the reader of standard output has exited.
+pub(crate) const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Any error of a command that has no exit statuses of its own.
 pub(crate) type BoxError = Box<dyn std::error::Error>;
@@ -67,6 +71,10 @@ impl Failure {
     /// Ctrl-C was pressed. The status follows the convention of shells: 128 plus the number of the signal.
     pub(crate) fn interrupted() -> Self {
         Self { status: 130, message: "interrupted".to_owned() }
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.status == Self::interrupted().status
     }
 
     pub(crate) fn status(&self) -> ExitCode {

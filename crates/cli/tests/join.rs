@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use crate::support::reference::Reference;
 use crate::support::screen::Screen;
-use crate::support::{Ended, Peer, listen, run, wingbeat};
+use crate::support::{Ended, Peer, accept, listen, run, wingbeat};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
 use wingbeat_engine::hooks::HeldPort;
-use wingbeat_testkit::signal;
+use wingbeat_testkit::{Program, signal};
 
 /// The lines without their times, sorted, because replies and events can arrive in any order.
 fn sorted(stdout: &str) -> Vec<String> {
@@ -274,5 +274,33 @@ fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() 
     std::thread::scope(|scope| {
         scope.spawn(|| check("phx_join"));
         check("phx_leave");
+    });
+}
+
+#[test]
+fn ctrl_c_does_not_wait_for_a_server_that_keeps_sending() {
+    let check = |is_closing: bool| {
+        let (listener, url) = listen();
+        let mut program = Program::start(&mut wingbeat(&["join", &url, "room:1", "--timeout", "1h"]));
+        let mut stream = accept(&listener);
+        let mut peer = Peer::accept(stream.try_clone().expect("a second handle"), None);
+        let [join_ref, message_ref, topic, ..]: [Value; 5] = serde_json::from_str(&peer.recv_text()).expect("a join");
+        if is_closing {
+            let refusal = json!([join_ref, message_ref, topic, "phx_reply", { "status": "error", "response": {} }]);
+            peer.send_text(&refusal.to_string());
+            while !matches!(peer.recv_without_reply().expect("a Close"), Received::Close(_)) {}
+        }
+        // Each Pong restarts the close timeout.
+        std::thread::spawn(move || {
+            while stream.write_all(b"\x8a\x00").is_ok() {
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        });
+        program.signal("INT");
+        assert_eq!(program.wait().code(), Some(130), "closing: {is_closing}");
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| check(false));
+        check(true);
     });
 }

@@ -183,7 +183,7 @@ impl PersistentWebSocket {
     }
 
     /// Starts the closing handshake, or cancels the attempt to connect. No other attempt follows. Then call
-    /// [`recv`](Self::recv) until it returns `None`.
+    /// [`recv`](Self::recv) until it returns `None`. [`WebSocket::close`] says how long that can take.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.is_closed = true;
         match &mut self.state {

@@ -13,15 +13,13 @@ use wingbeat_base::grace::Grace;
 use super::transcript::MessageFormatter;
 use super::typed::{HELP, TypedLine};
 use crate::console::{Console, ConsoleInput, MessageDelimiter};
-use crate::exit::{Failure, check_end};
+use crate::exit::{Failure, QUIT_TIMEOUT, check_end};
 use crate::notation;
 use crate::record::Direction;
 use crate::seconds::until;
 
 /// Maximum size of the output to the server, in bytes. Above it, no more input is read.
 const MAX_WAITING_BYTES: usize = 1 << 20;
-/// How long the closing handshake may take after Ctrl-C, or after the reader of standard output has exited.
-const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How the input of a pipe becomes messages.
 #[derive(Clone, Copy, Debug)]

@@ -131,8 +131,7 @@ impl Join {
         let form = OutputFormat::choose(self.json, &console);
         let mut session = JoinSession::new(console, EventFormatter { form }, &self);
         let ended = session.run(&socket, &channel).await;
-        socket.disconnect().await;
-        ended
+        session.disconnect(&socket, ended).await
     }
 
     /// The request for the topic's history. `None` without `--last` and `--since`.

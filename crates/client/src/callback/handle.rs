@@ -99,9 +99,13 @@ impl<I> Handle<I> {
 
     /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
     ///
-    /// Without an open connection, the waiting infos are discarded. Otherwise they are delivered first, but the client
-    /// waits only [briefly](crate::WebSocketOptions::close_timeout) for a server that makes no progress, and then
-    /// discards its output. To finish an upload, call [`close`](Self::close) with 1000 instead.
+    /// Without a connection, the client ends at once, and discards the waiting infos. An open connection gets them
+    /// first. By default, the client then gives up a server that reads none of the waiting output for 15 s, or is
+    /// [silent for 5 s](crate::WebSocketOptions::close_timeout) after that output. Any other server has until the
+    /// [`delivery_timeout`](crate::WebSocketOptions::delivery_timeout).
+    ///
+    /// These times also apply if the connection was already closing. So to finish an upload, call
+    /// [`close`](Self::close) with 1000 instead, and await [`ended`](Self::ended) before you drop a [`Linked`].
     pub fn stop(&self) {
         self.post_command(HandleCommand::Stop);
     }

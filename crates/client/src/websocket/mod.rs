@@ -281,7 +281,8 @@ impl WebSocket {
     /// end, the server may lose your last messages.
     ///
     /// With the code 1000, a slow server has up to [`delivery_timeout`](WebSocketOptions::delivery_timeout) to read
-    /// them. With other codes, [`close_timeout`](WebSocketOptions::close_timeout) applies.
+    /// them. With other codes, [`close_timeout`](WebSocketOptions::close_timeout) applies, even if the connection was
+    /// already closing. So a second call can end the wait for a slow server, although it sends no second Close frame.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.state.close(code, reason);
     }

@@ -70,7 +70,9 @@ impl WebSocket {
             if !self.state.phase.has_input_ended() && self.read(cx) {
                 continue;
             }
+            // A close that has already begun keeps its times. The `Connection` limits it with timeouts of its own.
             if let Some(shared_connection) = &mut self.shared_connection
+                && self.state.phase.is_open()
                 && shared_connection.poll_closing(cx).is_ready()
             {
                 self.close(CloseCode::GOING_AWAY, "");

@@ -38,6 +38,8 @@ enum State {
     Blocked,
     /// The server has sent a Close with 1012, and keeps its side open.
     ServerCloses,
+    /// The same, and the operating system does not accept the answer.
+    BlockedServerCloses,
 }
 
 /// Each row has a state and two times in seconds: when the client ends if it calls `close` after 1 s, and when it gives
@@ -61,12 +63,16 @@ async fn serve(state: State, mut listener: Listener, gauge: &Gauge) {
             read_request(&mut stream).await;
             stream.write_all(b"HTTP/1.1 503 Later\r\nRetry-After: 60\r\nContent-Length: 0\r\n\r\n").await.unwrap();
         }
-        State::Open | State::Silent | State::Blocked | State::ServerCloses => {
+        State::Open | State::Silent | State::Blocked | State::ServerCloses | State::BlockedServerCloses => {
             let mut peer = listener.accept().await;
             sleep(SECOND / 10).await;
             match state {
                 State::Blocked => gauge.set_blocked(true),
                 State::ServerCloses => peer.close(1012, "").await,
+                State::BlockedServerCloses => {
+                    gauge.set_blocked(true);
+                    peer.close(1012, "").await;
+                }
                 // Answer a Close within the first 2 s. The client sends nothing else that early: its first Ping comes
                 // after 30 s.
                 State::Open if matches!(timeout(2 * SECOND, peer.recv()).await, Ok(Some(Received::Close(_)))) => {
@@ -147,16 +153,15 @@ async fn wait(kind: Kind, route: &Route) {
 }
 
 /// Returns the second in which the client has ended, and whether it has connected only once.
-async fn run(link: Link, kind: Kind, state: State, closes: bool) -> (u64, bool) {
+async fn run(link: Link, state: State, client: impl AsyncFnOnce(&Route)) -> (u64, bool) {
     let ((mut route, listener, gauge), begin) = (link.start(), Instant::now());
     if state == State::Dialing {
         let dial = &mut route.target.options.dial;
         *dial = dial.clone().with_connector(pending::<std::io::Result<tokio::io::Empty>>);
     }
-    let client = async { if closes { close(kind, &route, begin + SECOND).await } else { wait(kind, &route).await } };
     tokio::select! {
         () = serve(state, listener, &gauge) => unreachable!(),
-        _ = timeout(1000 * SECOND, client) => (begin.elapsed().as_secs(), gauge.read().dials <= 1),
+        _ = timeout(1000 * SECOND, client(&route)) => (begin.elapsed().as_secs(), gauge.read().dials <= 1),
     }
 }
 
@@ -172,7 +177,10 @@ async fn check_link(link: Link) {
             for (closes, second) in [(true, with_close), (false, without_close)].into_iter().filter(|_| is_possible) {
                 // The Pings of HTTP/2 notice a blocked connection sooner.
                 let second = if link == Link::Http2 && state == State::Blocked { 30 + 60 } else { second };
-                let ended = run(link, kind, state, closes).await;
+                let client = async |route: &Route| {
+                    if closes { close(kind, route, Instant::now() + SECOND).await } else { wait(kind, route).await }
+                };
+                let ended = run(link, state, client).await;
                 if ended != (second, true) {
                     faults.push(format!("{link:?} {kind:?} {state:?}, closes: {closes}: {ended:?}, not {second}"));
                 }
@@ -192,4 +200,65 @@ async fn close_and_timeouts_hold_in_every_state() {
 #[tokio::test(start_paused = true)]
 async fn close_and_timeouts_hold_in_every_state_over_http2() {
     check_link(Link::Http2).await;
+}
+
+/// The ways to end a client without waiting for a slow server.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Stop {
+    Handle,
+    Guard,
+    /// `PersistentWebSocket::close` with 1001.
+    Persistent,
+}
+
+/// Runs a client, and stops it after 2 s. If `closes_first`, it closes with 1000 a second earlier.
+async fn stop(way: Stop, route: &Route, closes_first: bool) {
+    if way == Stop::Persistent {
+        let mut socket = route.persistent();
+        for code in [closes_first.then_some(CloseCode::NORMAL), Some(CloseCode::GOING_AWAY)] {
+            assert!(timeout(SECOND, async { while socket.recv().await.is_some() {} }).await.is_err());
+            if let Some(code) = code {
+                socket.close(code, "");
+            }
+        }
+        while socket.recv().await.is_some() {}
+        return;
+    }
+    let handle = spawn(Deaf, route.target.clone(), Options::default());
+    sleep(SECOND).await;
+    if closes_first {
+        handle.close(CloseCode::NORMAL, "");
+    }
+    sleep(SECOND).await;
+    if way == Stop::Handle {
+        handle.stop()
+    } else {
+        drop(handle.linked())
+    }
+    handle.ended().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_and_a_dropped_guard_hold_in_every_state() {
+    for (state, closes_first, second) in [
+        (State::Dialing, false, 2),
+        (State::Handshaking, false, 2),
+        (State::WaitingToReconnect, false, 2),
+        (State::Open, false, 2),
+        (State::Silent, false, 2 + 5),
+        (State::Silent, true, 1 + 5),
+        (State::Blocked, false, 2 + 15),
+        (State::Blocked, true, 1 + 15),
+        (State::ServerCloses, false, 5),
+        (State::ServerCloses, true, 5),
+        (State::BlockedServerCloses, false, 15),
+        (State::BlockedServerCloses, true, 15),
+    ] {
+        for link in [Link::Plain, Link::Buffered] {
+            for way in [Stop::Handle, Stop::Guard, Stop::Persistent] {
+                let ended = run(link, state, async |route| stop(way, route, closes_first).await).await;
+                assert_eq!(ended, (second, true), "{link:?} {way:?} {state:?}, closes first: {closes_first}");
+            }
+        }
+    }
 }

@@ -1,17 +1,19 @@
 //! The end of a session: when to give up on a server, how to leave the channel, and the exit status.
 
 use std::future::ready;
+use std::pin::pin;
 
 use tokio::sync::mpsc::Receiver;
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
-use wingbeat::channels_client::{Channel, Events, Presence};
+use wingbeat::channels_client::{Channel, Events, Presence, Socket};
 use wingbeat_base::grace::{Grace, deadline_after};
 
 use super::JoinSession;
 use crate::console::ConsoleInput;
-use crate::exit::Failure;
+use crate::exit::{Failure, QUIT_TIMEOUT};
 use crate::join::status::StatusChange;
+use crate::seconds::until;
 
 impl JoinSession {
     /// Returns the time at which to give up on the server, and starts or stops the timer for a rejoin.
@@ -100,6 +102,30 @@ impl JoinSession {
             }
         }
         self.console.flush()
+    }
+
+    /// Closes the connection of a session that has `ended` with this result. Ctrl-C limits the wait for the server, and a
+    /// second Ctrl-C ends it.
+    pub(crate) async fn disconnect(&mut self, socket: &Socket, mut ended: Result<(), Failure>) -> Result<(), Failure> {
+        let mut disconnecting = pin!(socket.disconnect());
+        let mut quit_at = None;
+        let mut has_input = true;
+        loop {
+            let is_interrupted = ended.as_ref().is_err_and(Failure::is_interrupted);
+            if is_interrupted || !self.console.has_reader() {
+                quit_at.get_or_insert_with(|| Instant::now() + QUIT_TIMEOUT);
+            }
+            tokio::select! {
+                () = &mut disconnecting => return ended,
+                () = until(quit_at) => return ended,
+                input = self.console.next(false), if has_input => match input {
+                    Ok(ConsoleInput::Interrupted) if is_interrupted => return ended,
+                    Ok(ConsoleInput::Interrupted) => ended = Err(Failure::interrupted()),
+                    Ok(ConsoleInput::Line(_) | ConsoleInput::End) => {}
+                    Err(_) => has_input = false,
+                },
+            }
+        }
     }
 
     /// Checks that the server has accepted the whole input of a pipe, and that the channel lasted until the end.

@@ -122,9 +122,14 @@ pub(crate) struct OutputState {
 /// Events.
 impl Phase {
     /// The application closes with `code`. Returns whether the caller must queue a Close frame.
+    ///
+    /// Another code than 1000 also shortens an orderly close that has already begun. No call makes a close longer.
     pub(crate) fn close(&mut self, code: CloseCode, now: Instant) -> bool {
         let kind = if code == CloseCode::NORMAL { CloseKind::Orderly } else { CloseKind::Dismissal(now) };
         let Some(closing) = self.begin_closing(kind, now) else { return false };
+        if closing.kind == CloseKind::Orderly {
+            closing.kind = kind;
+        }
         if closing.cause.is_some() {
             return false;
         }
