@@ -46,15 +46,16 @@ pub(crate) struct ConnectionArgs {
     /// Sends a Ping after the server has sent nothing for this long; 0 sends no Pings
     #[arg(long, value_name = "TIME", default_value = "30", value_parser = timeout_seconds)]
     ping: Duration,
+    /// Ends the connection if the server sends nothing for this long after a Ping [default: 270; on Linux, a lost
+    /// network ends it sooner]
+    #[arg(long, value_name = "TIME", value_parser = timeout_seconds)]
+    ping_timeout: Option<Duration>,
 }
 
 impl ConnectionArgs {
     /// Converts the options for a connection to `url`.
     pub(crate) fn options(&self, url: &str) -> Result<ConnectOptions, Failure> {
-        let keep_alive = PingOptions::new(self.ping, PingOptions::DEFAULT.timeout);
-        let mut options = ConnectOptions::default()
-            .with_keep_alive((!self.ping.is_zero()).then_some(keep_alive))
-            .with_tls(self.tls()?);
+        let mut options = ConnectOptions::default().with_keep_alive(self.keep_alive()?).with_tls(self.tls()?);
         for (name, value) in &self.headers {
             options = options.with_header(name.clone(), value.clone());
         }
@@ -69,6 +70,17 @@ impl ConnectionArgs {
         }
         options.dial.unix_socket.clone_from(&self.unix);
         Ok(options)
+    }
+
+    fn keep_alive(&self) -> Result<Option<PingOptions>, Failure> {
+        match (self.ping, self.ping_timeout) {
+            (Duration::ZERO, None) => Ok(None),
+            (Duration::ZERO, Some(_)) => Err(Failure::usage("--ping-timeout needs Pings, but --ping 0 sends none")),
+            (_, Some(Duration::ZERO)) => Err(Failure::usage("--ping-timeout must be above 0; --ping 0 sends no Pings")),
+            (interval, timeout) => {
+                Ok(Some(PingOptions::new(interval, timeout.unwrap_or(PingOptions::DEFAULT.timeout))))
+            }
+        }
     }
 
     fn tls(&self) -> Result<TlsOptions, Failure> {

@@ -420,3 +420,33 @@ fn reconnect_waits_as_long_as_the_server_asks() {
     let remark = program.stderr.next().expect("a line");
     assert!(remark.contains("trying again in 60"), "{remark}");
 }
+
+#[test]
+fn ping_timeout_ends_the_connection_to_a_silent_server() {
+    let (listener, url) = listen();
+    for command in [&["connect", &url, "--linger", "infinity"][..], &["join", &url, "room:1", "--timeout", "1h"]] {
+        let mut program = Program::start(wingbeat(command).args(["--ping", "100ms", "--ping-timeout", "100ms"]));
+        let mut peer = Peer::accept_on(&listener);
+        let frame = loop {
+            if let Received::Close(frame) = peer.recv_without_reply().expect("a Close") {
+                break frame.expect("a code");
+            }
+        };
+        assert_eq!(frame.reason(), "keep_alive: no answer to a Ping");
+        if command[0] == "connect" {
+            assert_eq!(program.wait().code(), Some(5));
+        } else {
+            assert!(Peer::accept_on(&listener).recv_text().contains("phx_join"));
+        }
+    }
+}
+
+#[test]
+fn ping_timeout_needs_pings_and_a_time() {
+    let (_listener, url) = listen();
+    for (ping, timeout) in [("0", "5"), ("5", "0")] {
+        let ended = run(&["connect", &url, "--ping", ping, "--ping-timeout", timeout], b"");
+        assert_eq!(ended.status, Some(2));
+        assert!(ended.stderr.contains("--ping 0 sends no"), "{}", ended.stderr);
+    }
+}

@@ -187,7 +187,7 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> 
         return Err(ConnectError::Io { step: Step::Tls, source });
     }
     let is_http2 = options.protocols == Protocols::Http2 || agreed == Some(H2);
-    let (link, pings) = HttpLink::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.peer_addr);
+    let (link, pings) = HttpLink::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.tcp);
     let ((socket, receipts), (reporter, report)) = (SharedStream::new(dialed.stream), oneshot::channel());
     let session = if is_http2 {
         let opening = Http2Session::open(inner.clone(), link.clone(), pings, socket.clone(), receipts);
@@ -195,7 +195,7 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> 
         within(Step::Handshake, options.dial.connect_timeout, opening).await?.run(reporter).boxed()
     } else {
         // Connecting has taken at least one round trip, so twice its duration is an upper bound of the round-trip time.
-        let round_trip = dialed.peer_addr.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
+        let round_trip = dialed.tcp.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
         let session =
             Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), receipts, round_trip };
         session.run().map(|reason| _ = reporter.send(reason)).boxed()

@@ -149,8 +149,9 @@ impl ConnectionInner {
             DriverPhase::Over(_) => State::Over,
             DriverPhase::Up(link) => {
                 let state = link.lock();
-                (info.protocol, info.peer_addr, info.streams) =
-                    (Some(link.protocol), link.peer_addr, state.streams.len());
+                info.protocol = Some(link.protocol);
+                info.peer_addr = link.tcp.map(|tcp| tcp.peer);
+                info.streams = state.streams.len();
                 (info.rtt, info.takes_websockets) = (state.rtt, state.takes_websockets);
                 if state.is_taken { State::Taken } else { State::Up }
             }

@@ -2,7 +2,6 @@
 //! background task of a `Connection` share this state. Each reconnect creates a new `HttpLink`.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::event::{Protocol, StreamId};
+use crate::dial::TcpAddresses;
 
 /// The number of callers that may wait for the answer to a Ping.
 const MAX_PING_REQUESTS: usize = 64;
@@ -22,7 +22,7 @@ pub(super) type PingRequests = mpsc::Receiver<oneshot::Sender<Duration>>;
 
 pub(super) struct HttpLink {
     pub(super) protocol: Protocol,
-    pub(super) peer_addr: Option<SocketAddr>,
+    pub(super) tcp: Option<TcpAddresses>,
     /// A signal that the server has answered a request on this connection. The token is cancelled when the first
     /// response arrives, even if no caller reads that response.
     pub(super) answered: CancellationToken,
@@ -49,13 +49,10 @@ pub(super) struct HttpLinkState {
 }
 
 impl HttpLink {
-    pub(super) fn new(protocol: Protocol, peer_addr: Option<SocketAddr>) -> (Arc<Self>, PingRequests) {
+    pub(super) fn new(protocol: Protocol, tcp: Option<TcpAddresses>) -> (Arc<Self>, PingRequests) {
         let (ping_requests, receiver) = mpsc::channel(MAX_PING_REQUESTS);
         let (answered, stream_ended) = (CancellationToken::new(), AtomicWaker::new());
-        (
-            Arc::new(Self { protocol, peer_addr, answered, stream_ended, ping_requests, state: Mutex::default() }),
-            receiver,
-        )
+        (Arc::new(Self { protocol, tcp, answered, stream_ended, ping_requests, state: Mutex::default() }), receiver)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, HttpLinkState> {
@@ -88,6 +85,11 @@ pub(super) struct ListedStream {
 }
 
 impl ListedStream {
+    /// The TCP socket, unless this stream shares it with others. HTTP/2 detects a lost link with its own Pings.
+    pub(super) fn own_tcp(&self) -> Option<TcpAddresses> {
+        if self.link.protocol == Protocol::Http1 { self.link.tcp } else { None }
+    }
+
     /// Call this when the stream ends because the connection was lost.
     pub(super) fn handle_lost(&self) {
         self.link.lock().lost.insert(self.id);

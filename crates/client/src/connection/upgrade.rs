@@ -146,6 +146,7 @@ impl ConnectionInner {
         if let Some(observer) = &self.options.observer {
             stream = Box::new(ObservedStream::new(stream, ticket.id, observer.clone(), &early));
         }
+        let tcp = open_stream.own_tcp();
         let shared_connection = SharedConnection::new(self.closing.clone(), move |closed| {
             // Over HTTP/1.1, every end without a closing handshake is a loss of the connection.
             let is_lost =
@@ -159,6 +160,6 @@ impl ConnectionInner {
                 let _ = end.send(closed.clone());
             }
         });
-        WebSocket::new(stream, accepted, &early, options).with_shared_connection(shared_connection)
+        WebSocket::new(stream, accepted, &early, options).with_tcp(tcp).with_shared_connection(shared_connection)
     }
 }

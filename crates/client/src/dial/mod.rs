@@ -188,13 +188,27 @@ impl Default for DialOptions {
 /// A new connection, before the first byte of HTTP.
 pub(crate) struct Dialed {
     pub(crate) stream: Box<dyn Io>,
-    /// The address of the server, or of the first proxy; `None` for a Unix socket or a [`Connector`].
-    pub(crate) peer_addr: Option<SocketAddr>,
+    /// `None` for a Unix socket or a [`Connector`].
+    pub(crate) tcp: Option<TcpAddresses>,
     /// The protocol that ALPN selected.
     pub(crate) protocol: Option<Vec<u8>>,
     /// The lock that makes other handshakes with this address wait, if the option `takes_turns` is set. Release it when
     /// the opening handshake is over.
     pub(crate) address_lock: Option<AddressLock>,
+}
+
+/// The two ends of a TCP connection.
+#[derive(Clone, Copy)]
+pub(crate) struct TcpAddresses {
+    pub(crate) local: SocketAddr,
+    /// The address of the server, or of the first proxy.
+    pub(crate) peer: SocketAddr,
+}
+
+impl TcpAddresses {
+    fn of(stream: &TcpStream) -> Option<Self> {
+        Some(Self { local: stream.local_addr().ok()?, peer: stream.peer_addr().ok()? })
+    }
 }
 
 /// Connects to the server at `uri`, and offers `protocols` in the TLS handshake. Calls `on_step` at the beginning of
@@ -218,7 +232,7 @@ async fn run_steps(
 ) -> Result<Dialed, ConnectError> {
     let from_environment = proxy_from_environment(uri, options)?;
     let proxies = from_environment.as_slice().iter().chain(&options.proxies).collect::<Vec<_>>();
-    let (mut stream, peer_addr, address_lock) = first_hop(uri, proxies.first().copied(), options, on_step).await?;
+    let (mut stream, tcp, address_lock) = first_hop(uri, proxies.first().copied(), options, on_step).await?;
     for (index, proxy) in proxies.iter().enumerate() {
         if proxy.is_secure() {
             // The configured server name is for the server, not for the proxy (RFC 6066 §3).
@@ -234,11 +248,11 @@ async fn run_steps(
         stream = within(Step::Proxy, options.proxy_timeout, proxy.connect_to(stream, &host, port)).await?;
     }
     if !uri.is_secure() {
-        return Ok(Dialed { stream, peer_addr, protocol: None, address_lock });
+        return Ok(Dialed { stream, tcp, protocol: None, address_lock });
     }
     let stream = secure(stream, uri.host(), &options.tls, options.tls_timeout, protocols, on_step).await?;
     let protocol = stream.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
-    Ok(Dialed { stream: Box::new(stream), peer_addr, protocol, address_lock })
+    Ok(Dialed { stream: Box::new(stream), tcp, protocol, address_lock })
 }
 
 /// The proxy in environment variables, if the options enable it and set no other route.
@@ -251,7 +265,7 @@ fn proxy_from_environment(uri: &WebSocketUri, options: &DialOptions) -> Result<O
     Proxy::for_server(uri).map_err(|error| ConnectError::Io { step: Step::Proxy, source: invalid(error) })
 }
 
-type FirstHop = (Box<dyn Io>, Option<SocketAddr>, Option<AddressLock>);
+type FirstHop = (Box<dyn Io>, Option<TcpAddresses>, Option<AddressLock>);
 
 /// Connects to the first proxy, or to the server if there is none.
 async fn first_hop(
@@ -294,8 +308,8 @@ async fn first_hop(
     // delay it.
     let _ = stream.set_nodelay(true);
     system::limit_unsent(&stream);
-    let peer_addr = stream.peer_addr().ok();
-    Ok((Box::new(stream), peer_addr, address_lock))
+    let tcp = TcpAddresses::of(&stream);
+    Ok((Box::new(stream), tcp, address_lock))
 }
 
 async fn secure(

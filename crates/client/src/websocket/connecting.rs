@@ -90,7 +90,7 @@ impl WebSocket {
         if socket.is_ok() {
             tracing::debug!(host = uri.host(), port = uri.port(), "a WebSocket is open");
         }
-        socket
+        Ok(socket?.with_tcp(dialed.tcp))
     }
 
     /// Opens a WebSocket on a stream that you provide, such as a tunnel, a serial line or [`tokio::io::duplex`] in a

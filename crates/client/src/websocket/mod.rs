@@ -34,7 +34,7 @@ use self::protocol_state::ProtocolState;
 use self::shared_connection::SharedConnection;
 use self::timer::{DeadlineTimer, Instant};
 use self::unread::UnreadMessages;
-use crate::dial::Io;
+use crate::dial::{Io, TcpAddresses};
 use crate::error::ClientSendError;
 use crate::random::random;
 
@@ -81,6 +81,8 @@ use crate::random::random;
 /// [`closed`](Self::closed).
 pub struct WebSocket {
     stream: Box<dyn Io>,
+    /// The TCP socket below `stream`, if the client has opened it and shares it with no other stream.
+    tcp: Option<TcpAddresses>,
     pub(crate) input: InputBuffer,
     unread: UnreadMessages,
     /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
@@ -126,6 +128,7 @@ impl WebSocket {
         };
         Self {
             stream,
+            tcp: None,
             input: InputBuffer::new(early),
             unread: UnreadMessages::default(),
             is_reading: false,
@@ -136,6 +139,15 @@ impl WebSocket {
             shared_connection: None,
             split_waker: None,
         }
+    }
+
+    /// Names the WebSocket's own TCP socket, so that it can ask the kernel whether the link is lost.
+    pub(crate) fn with_tcp(mut self, tcp: Option<TcpAddresses>) -> Self {
+        self.tcp = tcp;
+        if tcp.is_some() {
+            self.state.deadlines.watch_link(Instant::now());
+        }
+        self
     }
 
     /// Ties the WebSocket to a connection that it shares with other requests.

@@ -254,6 +254,12 @@ impl Default for WebSocketOptions {
 /// while their application is busy. If your server answers at once, lower the timeout to notice a dead network sooner.
 /// In a program that only sends, the next `send` waits up to 5 s more for an overdue answer, and then fails.
 ///
+/// On Linux, the default timeout does not hold up a client whose network is gone. The client ends the connection once
+/// output has waited for 30 s, the server's TCP window is open, and the server's system has acknowledged nothing for
+/// 75 s. It reports that end as if the timeout had expired. This does not apply with another `timeout`, over HTTP/2, on
+/// a stream that you have opened, or while a write timeout or close timeout runs that you have set. Behind a proxy, it
+/// covers only the way to the proxy.
+///
 /// Any input counts as an answer. [`WebSocket::rtt`](crate::WebSocket::rtt) returns the round-trip time of the latest
 /// Ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use http::StatusCode;
 use tokio::io::AsyncWrite as _;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::Instant;
+use wingbeat_base::link;
 use wingbeat_websocket::{CloseCode, CloseFrame, OwnedMessage, Received};
 
 use super::life::{Due, Ending, OutputState, Timeout};
@@ -82,8 +83,8 @@ impl WebSocket {
         }
     }
 
-    /// Whether a Ping or its answer is due, so that a call must go on to read and to handle that deadline although its
-    /// output is written.
+    /// Whether a Ping, its answer or a check of the link is due, so that a call must go on to read and to handle that
+    /// deadline although its output is written.
     ///
     /// A TCP socket accepts output long after the server has died. Without this check, a program that only sends would
     /// not detect a dead server. Returns false while the input buffer holds messages for the application: the client
@@ -98,6 +99,13 @@ impl WebSocket {
     /// Waits like [`poll_progress`](Self::poll_progress) until the output up to `until` is written. Messages that
     /// arrive meanwhile are stored in `unread` for the application.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
+        // While `unread` is full, the client reads no answers to Pings. The kernel still knows whether the link is lost.
+        if self.unread.is_full()
+            && let Some(check) = self.state.deadlines.link_deadline(&self.state.phase)
+            && check.at <= Instant::now()
+        {
+            self.check_link();
+        }
         loop {
             let progress = self.poll_progress(cx, Some(until));
             if self.state.output.write_error().is_some() || self.state.phase.has_ended() {
@@ -234,7 +242,16 @@ impl WebSocket {
     fn handle_due(&mut self, due: Due) {
         match due {
             Due::Ping => self.state.ping(),
+            Due::LinkCheck => self.check_link(),
             Due::Timeout(timeout) => self.handle_timeout(timeout),
+        }
+    }
+
+    fn check_link(&mut self) {
+        let progress = self.tcp.and_then(|tcp| link::delivery(tcp.local, tcp.peer));
+        if let Some(timeout) = self.state.deadlines.check_link(progress, Instant::now()) {
+            tracing::debug!("the link is lost: the server's system acknowledges nothing");
+            self.handle_timeout(timeout);
         }
     }
 

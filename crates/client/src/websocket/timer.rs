@@ -37,7 +37,7 @@ impl DeadlineTimer {
     pub(super) fn has_passed(&mut self, deadline: Deadline, now: Instant) -> bool {
         match deadline.due {
             Due::Timeout(_) => self.grace.is_over(deadline.at, now),
-            Due::Ping => deadline.at <= now,
+            Due::Ping | Due::LinkCheck => deadline.at <= now,
         }
     }
 }

@@ -7,12 +7,15 @@
 //! | orderly, after the server's Close | 5 s | the same |
 //! | dismissal or failure | 5 s of silence, or 5 s after the final input | 15 s without a write |
 //!
-//! No close takes longer than 600 s in all.
+//! No close takes longer than 600 s in all. Each wait of 300 s ends after 75 s if the kernel shows that the link is
+//! lost.
 
 use std::time::Duration;
 
 use wingbeat_base::grace::deadline_after;
+use wingbeat_base::link::DeliveryProgress;
 
+use super::link_checks::LinkChecks;
 use super::phase::{CloseKind, Closing, Phase, Timeout};
 use crate::websocket::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
 use crate::websocket::timer::Instant;
@@ -40,6 +43,8 @@ pub(crate) struct Deadlines {
     last_activity: Instant,
     pings: Pings,
     writes: Writes,
+    /// `None` without a TCP socket of its own, or if the application has chosen how long a server may be silent.
+    link: Option<LinkChecks>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +58,8 @@ pub(crate) struct Deadline {
 pub(crate) enum Due {
     /// Send the payload of [`Deadlines::ping`].
     Ping,
+    /// Ask the kernel, and call [`Deadlines::check_link`].
+    LinkCheck,
     /// End the connection.
     Timeout(Timeout),
 }
@@ -106,10 +113,21 @@ struct Block {
 impl Deadlines {
     /// The earliest deadline.
     pub(crate) fn next(&self, phase: &Phase) -> Option<Deadline> {
-        match self.ping_options(phase) {
-            Some(options) => Some(self.ping_deadline(options)),
-            None => self.write_or_close_deadline(phase),
+        let deadline = match self.ping_options(phase) {
+            Some(options) => self.ping_deadline(options),
+            None => self.write_or_close_deadline(phase)?,
+        };
+        Some(self.link_deadline(phase).map_or(deadline, |check| deadline.or_earlier(check)))
+    }
+
+    /// The next check of the link. There is none while a timeout runs that the application has chosen.
+    pub(crate) fn link_deadline(&self, phase: &Phase) -> Option<Deadline> {
+        let has_own_write_timeout = self.is_blocked() && self.limits.own_write_timeout.is_some();
+        let has_own_close_timeout = !phase.is_open() && self.limits.has_own_close_timeout;
+        if has_own_write_timeout || has_own_close_timeout || phase.has_ended() {
+            return None;
         }
+        Some(Deadline { at: self.link.as_ref()?.next_at, due: Due::LinkCheck })
     }
 
     /// The earliest of the timeouts that can expire although the server is sending.
@@ -221,13 +239,30 @@ impl Deadlines {
             last_activity: now,
             pings: Pings::default(),
             writes: Writes { last_sent: now, block: None, longest_block: Duration::ZERO, has_caught_up: true },
+            link: None,
         }
+    }
+
+    /// The WebSocket has a TCP socket of its own, so the kernel knows about its link.
+    pub(crate) fn watch_link(&mut self, now: Instant) {
+        if self.limits.keep_alive.is_some_and(|options| options.timeout == PingOptions::DEFAULT.timeout) {
+            self.link = Some(LinkChecks::new(now));
+        }
+    }
+
+    /// Takes the kernel's report. If the link is lost, returns the timeout that would otherwise expire later.
+    pub(crate) fn check_link(&mut self, progress: Option<DeliveryProgress>, now: Instant) -> Option<Timeout> {
+        let timeout = if self.is_blocked() { Timeout::SilentAndStalled } else { Timeout::Silent };
+        self.link.as_mut()?.check(progress, now).then_some(timeout)
     }
 
     /// Bytes have arrived.
     pub(crate) fn handle_input(&mut self, phase: &mut Phase, now: Instant) {
         self.handle_activity(now);
         phase.handle_input(self.limits.close_timeout, now);
+        if let Some(link) = &mut self.link {
+            link.handle_input(now);
+        }
     }
 
     /// Input waits for the application. The client does not read then, so it cannot tell whether the server is silent.

@@ -9,11 +9,13 @@
 //!
 //! - `phase.rs` has every change of phase, and says what the application learns about the end.
 //! - `deadlines.rs` records what the server does, and says what is due next in a phase.
+//! - `link_checks.rs` says when to ask the kernel whether the link is lost.
 //! - `tests.rs` has the table of phase, event and result.
 //!
 //! The caller reports each event with its time, and sleeps until [`Deadlines::next`].
 
 mod deadlines;
+mod link_checks;
 mod phase;
 #[cfg(test)]
 mod tests;

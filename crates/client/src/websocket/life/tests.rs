@@ -4,10 +4,12 @@
 use std::io::ErrorKind::ConnectionReset;
 use std::time::Duration;
 
+use wingbeat_base::link::DeliveryProgress;
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use self::Event::{
-    Abandon, Block, Close, CloseFrameArrives, EndOfStream, Feed, Garbage, Nothing, ReadError, Unblock, WriteError,
+    Abandon, Block, Close, CloseFrameArrives, EndOfStream, Feed, Garbage, LoseLink, Nothing, ReadError, Unblock,
+    WriteError,
 };
 use super::{CloseAnswer, Deadlines, Due, Ending, OutputState, Phase};
 use crate::websocket::end::EndCause::{self, Local, Lost, Peer, Silent, Stalled};
@@ -31,6 +33,8 @@ enum Event {
     Block,
     /// The stream accepts all output again.
     Unblock,
+    /// The server's system acknowledges nothing from now on, and its window is open.
+    LoseLink,
     WriteError,
     ReadError,
     EndOfStream,
@@ -53,6 +57,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Open.
     (&[], &[
         (Nothing,           Some((300, Silent, 1006, KEEP_ALIVE))),
+        (LoseLink,          Some((76, Silent, 1006, KEEP_ALIVE))),
         (Feed,              None),
         (Close(1000),       Some((301, Local, 1006, KEEP_ALIVE))),
         (Close(1001),       Some((6, Local, 1006, CLOSE))),
@@ -66,6 +71,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Open, with blocked output.
     (&[Block], &[
         (Nothing,           Some((300, Stalled, 1006, KEEP_ALIVE))),
+        (LoseLink,          Some((76, Stalled, 1006, KEEP_ALIVE))),
         (Feed,              Some((600, Stalled, 1006, WRITE))),
         (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
         (Close(1001),       Some((15, Local, 1006, WRITE))),
@@ -80,6 +86,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Closing in order.
     (&[Close(1000)], &[
         (Nothing,           Some((300, Local, 1006, KEEP_ALIVE))),
+        (LoseLink,          Some((76, Local, 1006, KEEP_ALIVE))),
         (Feed,              Some((600, Local, 1006, DELIVERY))),
         (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
         (Close(1001),       Some((5, Local, 1006, CLOSE))),
@@ -93,6 +100,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Closing in order, with blocked output.
     (&[Block, Close(1000)], &[
         (Nothing,           Some((300, Local, 1006, KEEP_ALIVE))),
+        (LoseLink,          Some((76, Local, 1006, KEEP_ALIVE))),
         (Feed,              Some((600, Local, 1006, WRITE))),
         (Close(1000),       Some((300, Local, 1006, KEEP_ALIVE))),
         (Close(1001),       Some((15, Local, 1006, WRITE))),
@@ -107,6 +115,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Closing after a dismissal.
     (&[Close(1001)], &[
         (Nothing,           Some((5, Local, 1006, CLOSE))),
+        (LoseLink,          Some((5, Local, 1006, CLOSE))),
         (Feed,              Some((600, Local, 1006, DELIVERY))),
         (Close(1000),       Some((5, Local, 1006, CLOSE))),
         (Close(1001),       Some((5, Local, 1006, CLOSE))),
@@ -120,6 +129,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // Closing after a dismissal, with blocked output.
     (&[Block, Close(1001)], &[
         (Nothing,           Some((15, Local, 1006, WRITE))),
+        (LoseLink,          Some((15, Local, 1006, WRITE))),
         (Feed,              Some((15, Local, 1006, WRITE))),
         (Close(1000),       Some((15, Local, 1006, WRITE))),
         (Close(1001),       Some((15, Local, 1006, WRITE))),
@@ -134,6 +144,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // The server has closed first. The client parses no further frames.
     (&[CloseFrameArrives], &[
         (Nothing,           Some((5, Peer, 4000, None))),
+        (LoseLink,          Some((5, Peer, 4000, None))),
         (Feed,              Some((5, Peer, 4000, None))),
         (Close(1000),       Some((5, Peer, 4000, None))),
         (Close(1001),       Some((5, Peer, 4000, None))),
@@ -145,6 +156,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // The server has closed first, with blocked output.
     (&[Block, CloseFrameArrives], &[
         (Nothing,           Some((300, Peer, 4000, KEEP_ALIVE))),
+        (LoseLink,          Some((76, Peer, 4000, KEEP_ALIVE))),
         (Feed,              Some((600, Peer, 4000, WRITE))),
         (Close(1000),       Some((300, Peer, 4000, KEEP_ALIVE))),
         (Close(1001),       Some((15, Peer, 4000, WRITE))),
@@ -157,6 +169,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // The server has broken the protocol. The client parses no further frames.
     (&[Garbage], &[
         (Nothing,           Some((5, BROKEN, 1002, None))),
+        (LoseLink,          Some((5, BROKEN, 1002, None))),
         (Feed,              Some((5, BROKEN, 1002, None))),
         (Close(1000),       Some((5, BROKEN, 1002, None))),
         (Close(1001),       Some((5, BROKEN, 1002, None))),
@@ -168,6 +181,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     // A write has failed.
     (&[WriteError], &[
         (Nothing,           Some((5, RESET, 1006, CLOSE))),
+        (LoseLink,          Some((5, RESET, 1006, CLOSE))),
         (Feed,              Some((600, RESET, 1006, DELIVERY))),
         (Close(1000),       Some((5, Local, 1006, CLOSE))),
         (Close(1001),       Some((5, Local, 1006, CLOSE))),
@@ -214,7 +228,9 @@ fn a_timeout_that_was_set_keeps_its_time() {
         (&close, &[Close(1000)], Some((100, Local, 1006, CLOSE))),
         (&close, &[Block, Close(1000)], Some((100, Local, 1006, CLOSE))),
     ] {
-        assert_eq!(run(options, phase, Nothing), expected, "{phase:?}");
+        for event in [Nothing, LoseLink] {
+            assert_eq!(run(options, phase, event), expected, "{event:?} after {phase:?}");
+        }
     }
 }
 
@@ -237,8 +253,10 @@ fn run(options: &WebSocketOptions, phase: &[Event], event: Event) -> Expected {
         deadlines: Deadlines::new(options, now),
         output: OutputState { has_written_messages: true, write_error: None },
         has_feed: false,
+        lost_at: None,
         now,
     };
+    case.deadlines.watch_link(now);
     for event in phase {
         case.handle_event(*event);
     }
@@ -260,6 +278,7 @@ struct Case {
     deadlines: Deadlines,
     output: OutputState,
     has_feed: bool,
+    lost_at: Option<Instant>,
     now: Instant,
 }
 
@@ -280,6 +299,7 @@ impl Case {
                 deadlines.handle_input(phase, now);
                 phase.handle_protocol_error(ProtocolError::Masked, now);
             }
+            LoseLink => self.lost_at = Some(now),
             Feed => self.has_feed = true,
             Block => {
                 output.has_written_messages = false;
@@ -304,6 +324,20 @@ impl Case {
         }
     }
 
+    /// The system of a server that is only silent acknowledges all output, or closes its window.
+    fn kernel_report(&self) -> DeliveryProgress {
+        let is_lost = self.lost_at.is_some();
+        let is_blocked = self.deadlines.is_blocked();
+        let silence = self.lost_at.map_or(100 * SECOND, |lost_at| self.now - lost_at);
+        DeliveryProgress {
+            waiting: u32::from(is_lost || is_blocked),
+            acknowledged: 0,
+            silence,
+            input_silence: silence,
+            is_window_open: is_lost || !is_blocked,
+        }
+    }
+
     fn handle_second(&mut self) {
         if self.has_feed {
             self.deadlines.handle_input(&mut self.phase, self.now);
@@ -313,6 +347,11 @@ impl Case {
         {
             match deadline.due {
                 Due::Ping => _ = self.deadlines.ping(self.now),
+                Due::LinkCheck => {
+                    if let Some(timeout) = self.deadlines.check_link(Some(self.kernel_report()), self.now) {
+                        self.phase.end(Ending::Timeout(timeout), self.output);
+                    }
+                }
                 Due::Timeout(timeout) => self.phase.end(Ending::Timeout(timeout), self.output),
             }
         }
