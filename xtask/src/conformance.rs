@@ -219,6 +219,15 @@ pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
+/// Tests our servers and clients on links that are lost or interrupted. The suite skips its cases where it may not make
+/// network namespaces.
+pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut python = workspace.command("python3");
+    python.arg("-B").arg(workspace.root.join("conformance/links/links.py"));
+    python.env("WINGBEAT_LINKS", workspace.build("links")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(&mut python)?))
+}
+
 /// Tests the browser client: its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     let sources = workspace.root.join("crates/channels/js");

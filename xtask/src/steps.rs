@@ -229,6 +229,9 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
+    Step::new("links", MeasuresTime, conformance::links,
+        "servers and clients end a lost link and keep a slow peer, in two network namespaces")
+        .needs(&[&[program("python3"), Tool::System { package: "iproute2", file: "ip" }]]),
 
     Step::new("features", Computes, features,
         "builds without default features").long(),
