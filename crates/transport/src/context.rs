@@ -9,10 +9,10 @@ use wingbeat_websocket::deflate::{Compression, DeflateParams};
 use wingbeat_websocket::{CloseCode, Limits, Message, MessageKind, Opcode, encode_server_frame};
 
 use crate::closed::Cause;
-use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::fragments::HANDLER;
+use crate::connection::life::PauseReason;
 use crate::connection::sending::{CorkedFrames, SenderKind};
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::connection::{Connection, ConnectionMut};
 use crate::handle::ConnectionHandle;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
@@ -104,7 +104,7 @@ impl Context<'_> {
     /// Whether messages can be sent: the handshake is done, the server has not sent a Close, and no write has failed.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.connection_ref().phase == ConnectionPhase::Open
+        self.connection_ref().life.is_open()
     }
 
     /// Sends a message. It is written at the end of the worker's turn.
@@ -260,11 +260,7 @@ impl Context<'_> {
     /// Sets how long the peer may be silent, counted from now; `None` for no limit. The server then sends no Pings.
     /// This has no effect with [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive).
     pub fn set_idle_timeout(&mut self, idle_timeout: Option<Duration>) {
-        let mut connection = self.connection();
-        if connection.keep_alive().is_none() {
-            connection.has_default_timeout = false;
-            connection.set_idle_ticks(idle_timeout.map_or(NEVER, ticks));
-        }
+        self.connection().change_life(|life| life.set_idle_timeout(idle_timeout));
     }
 
     /// Changes the limits for received messages. They apply from the next frame on. If an incomplete message already
@@ -304,7 +300,7 @@ impl Context<'_> {
     /// [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive).
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
-        self.connection_ref().keep_alive()?.rtt
+        self.connection_ref().life.keep_alive()?.rtt
     }
 
     /// Starts the closing handshake. Nothing can be sent after it.
@@ -318,14 +314,12 @@ impl Context<'_> {
     /// waits. This has no effect after the server has sent a Close, because it must read the peer's answer.
     pub fn pause(&mut self) {
         self.settle();
-        if self.connection_ref().is_before_close() {
-            self.connection().set_paused(true);
-        }
+        self.connection().life.pause(PauseReason::Application);
     }
 
     /// Continues to read after [`pause`](Self::pause).
     pub fn resume(&mut self) {
-        self.connection().set_paused(false);
+        self.connection().change_life(|life| life.resume(PauseReason::Application));
     }
 
     /// The worker, which gives access to its other connections and its local state.

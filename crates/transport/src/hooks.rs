@@ -34,7 +34,7 @@ impl Context<'_> {
     /// Whether [`pause`](Self::pause) has an effect.
     #[must_use]
     pub fn can_pause(&self) -> bool {
-        self.connection_ref().is_before_close()
+        self.connection_ref().life.is_before_close()
     }
 
     /// For work that outlives this connection: counts as one connection of the same address until the result is

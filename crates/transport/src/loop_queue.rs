@@ -9,6 +9,7 @@ use wingbeat_websocket::{Fragment, OwnedMessage};
 
 use crate::budget::Claim;
 use crate::closed::{Cause, Closed};
+use crate::connection::life::PauseReason;
 use crate::context::Context;
 
 /// How many received messages may wait for the task of a `WebSocket`. The docs of `WebSocket::waiting_messages` and
@@ -124,7 +125,7 @@ impl Feeder {
         LoopQueue::wake(queue);
         if is_full {
             cx.settle();
-            cx.connection().set_paused(true);
+            cx.connection().life.pause(PauseReason::LoopFull);
         }
     }
 
@@ -136,16 +137,16 @@ impl Feeder {
             self.claim = None;
         }
         if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
-            connection.finish_loop();
-        } else if connection.holds_end() {
-            connection.note_queued(queue.messages.len());
+            connection.change_life(|life| life.finish_loop());
+        } else if connection.life.held_end().is_some() {
+            connection.change_life(|life| life.note_queued(queue.messages.len()));
             queue.supply = Supply::HoldsEnd;
             LoopQueue::wake(queue);
-        } else if connection.drops_input() && connection.end_limit.is_some() {
+        } else if connection.life.has_dropped_input(connection.turn.deadlines.now) {
             queue.supply = Supply::Ended;
             LoopQueue::wake(queue);
         } else if !self.regulate(&mut queue) {
-            connection.set_paused(false);
+            connection.change_life(|life| life.resume(PauseReason::LoopFull));
         }
     }
 

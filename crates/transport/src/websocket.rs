@@ -16,7 +16,7 @@ use tokio::task::coop;
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
 use crate::closed::Closed;
-use crate::connection::{Recipient, large_buffers};
+use crate::connection::large_buffers;
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
@@ -230,7 +230,7 @@ where
 {
     fn handle_open(&mut self, cx: &mut Context<'_>) {
         let Some(serve) = self.serve.take() else { return };
-        cx.connection().recipient = Recipient::Loop;
+        cx.connection().life.begin_loop();
         let queue = self.feeder.queue.clone();
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();

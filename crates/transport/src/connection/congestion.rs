@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
+use crate::connection::ConnectionMut;
 use crate::connection::turn_state::DeferredEvent;
-use crate::connection::{ConnectionMut, ConnectionPhase};
 use crate::output::policy::DroppedMessages;
 
 /// While a connection stays congested, the worker notifies its handler of dropped messages at most once in this time.
@@ -42,7 +42,7 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn note_drain(&mut self) {
         let connection = &mut *self.connection;
-        if connection.phase != ConnectionPhase::Open {
+        if !connection.life.is_open() {
             return;
         }
         if connection.output.len() <= connection.options.congested_bytes / 2 {
@@ -110,7 +110,7 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         connection.rare.as_ref()?.missed.first()?;
         let limits = connection.output_limits();
-        if connection.phase == ConnectionPhase::Open && !connection.output.fits(DROP_REPORT_BYTES, limits) {
+        if connection.life.is_open() && !connection.output.fits(DROP_REPORT_BYTES, limits) {
             connection.congested = true;
             return None;
         }

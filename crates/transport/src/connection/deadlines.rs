@@ -1,9 +1,8 @@
 //! The deadlines of a worker's connections, with a precision of one tick. This file does no IO.
 //!
-//! A connection has one deadline at a time; the connection's phase decides what the deadline means. Postponing a
-//! deadline only changes a field of the connection. When the old entry in this queue is due, the worker checks the
-//! field and adds an entry for the new time. So an entry may also belong to a connection that has another deadline now,
-//! or is gone.
+//! A connection has one planned check at a time, for its earliest timer. Postponing a timer only changes a field of the
+//! connection. When the old entry in this queue is due, the worker finds nothing to do, and adds an entry for the new
+//! time. An entry may also belong to a connection that has got an earlier check since, or is gone.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -44,7 +43,7 @@ impl DeadlineQueue {
 
     /// The first tick at which `time` has certainly passed.
     pub(crate) fn after(&self, time: Duration) -> Tick {
-        self.now.saturating_add(ticks(time)).min(NEVER - 1)
+        after(self.now, time)
     }
 
     /// Moves all ticks later, so that `time` does not count towards any deadline.
@@ -73,6 +72,11 @@ impl DeadlineQueue {
         let entry = self.by_tick.first_entry()?;
         (*entry.key() <= self.now).then(|| entry.remove_entry())
     }
+}
+
+/// The first tick at which `time` has certainly passed since the tick `now`.
+pub(crate) fn after(now: Tick, time: Duration) -> Tick {
+    now.saturating_add(ticks(time)).min(NEVER - 1)
 }
 
 /// The number of ticks to wait so that at least `time` passes, even if the wait begins at the end of a tick.

@@ -1,33 +1,35 @@
 //! The compressors and decompressors of a worker. All connections with the same compression options share one pool. A
-//! pool is never removed, because connections keep its index.
+//! pool is never removed, because connections keep its number.
+
+use std::num::NonZeroU8;
 
 use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
 
-/// The index of one of a worker's pools of compressors. A `u8` is enough, because all connections of a mount usually
-/// have the same compression options, and so share a pool.
+/// The number of one of a worker's pools of compressors, from 1 on, so that an `Option` of it takes one byte. That is
+/// enough, because all connections of a mount usually have the same compression options, and so share a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PoolId(u8);
+pub(crate) struct PoolId(NonZeroU8);
 
 #[derive(Debug, Default)]
 pub(crate) struct DeflatePools(Vec<DeflatePool>);
 
 impl DeflatePools {
-    /// Returns the pool for the options `config`. A worker has at most 256 pools. Beyond that, new options get the last
+    /// Returns the pool for the options `config`. A worker has at most 255 pools. Beyond that, new options get the last
     /// pool, and so that pool's settings, such as its compression level.
     pub(crate) fn find(&mut self, config: DeflateConfig) -> PoolId {
         let found = self.0.iter().position(|pool| *pool.config() == config);
         let index = found.unwrap_or_else(|| {
-            if self.0.len() <= usize::from(u8::MAX) {
+            if self.0.len() < usize::from(u8::MAX) {
                 self.0.push(DeflatePool::new(config));
             }
             self.0.len() - 1
         });
-        PoolId(index as u8)
+        PoolId(NonZeroU8::MIN.saturating_add(index as u8))
     }
 
     #[inline]
     pub(crate) fn get(&mut self, id: PoolId) -> &mut DeflatePool {
-        &mut self.0[usize::from(id.0)]
+        &mut self.0[usize::from(id.0.get() - 1)]
     }
 
     pub(crate) fn deflated_messages(&self) -> u64 {
@@ -50,6 +52,6 @@ mod tests {
         for bytes in 0..300 {
             pools.find(DeflateConfig::DEFAULT.with_min_bytes(bytes));
         }
-        assert_eq!(pools.0.len(), 256);
+        assert_eq!(pools.0.len(), 255);
     }
 }

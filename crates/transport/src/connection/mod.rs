@@ -2,22 +2,18 @@
 //! and, while idle, no buffer. It has no reference to its handler, which the worker calls. Each idle connection takes
 //! the whole size of `Connection`, so state that only some connections need belongs in `RareConnectionState`.
 
-pub(crate) mod close_timeouts;
+pub(crate) mod actions;
 pub(crate) mod closing;
 pub(crate) mod congestion;
 pub(crate) mod deadlines;
 pub(crate) mod deflate_pools;
 pub(crate) mod fragments;
-pub(crate) mod held_end;
-pub(crate) mod keep_alive;
 pub(crate) mod large_buffers;
+pub(crate) mod life;
 pub(crate) mod quota;
 pub(crate) mod rare;
-pub(crate) mod rate_limit;
 pub(crate) mod reading;
 pub(crate) mod sending;
-pub(crate) mod set_timeouts;
-pub(crate) mod silence;
 pub(crate) mod slow_reader;
 pub(crate) mod timers;
 pub(crate) mod turn_state;
@@ -29,39 +25,21 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use wingbeat_websocket::deflate::Compression;
-use wingbeat_websocket::{self as websocket, CloseCode, Role};
+use wingbeat_websocket::{self as websocket, Role};
 
-use crate::closed::{Cause, EndLimit};
+use crate::closed::EndLimit;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::deflate_pools::PoolId;
+use crate::connection::life::{Life, OpeningStep, Phase};
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::rare::RareConnectionState;
-use crate::connection::turn_state::{DeferredEvent, TurnState};
+use crate::connection::turn_state::TurnState;
 use crate::id::ConnectionId;
 use crate::observer::limits::{ReachedLimit, count_limit};
 use crate::options::SocketOptions;
 use crate::output::{Output, PAUSE_OUTPUT_BYTES};
 use crate::send_error::SendError;
 use crate::stream::Stream;
-
-/// The phase of a connection. It decides what the connection's deadline means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConnectionPhase {
-    /// The server reads the PROXY header, which comes before everything else. Deadline: the handshake timeout.
-    Preamble,
-    /// The server reads the request head. Deadline: the handshake timeout.
-    Head,
-    /// The mount decides in a task whether to accept the request. Deadline: the handshake timeout.
-    Deciding,
-    /// Both sides can send messages. Deadline: the idle timeout.
-    Open,
-    /// The output has ended, with the server's Close (RFC 6455 §7.1.3) or with a failed write. The server still
-    /// receives. Deadline: the close timeout.
-    Closing,
-    /// The server ignores all input. It writes the queued output and then a FIN, and waits for the peer's FIN, because
-    /// a reset would destroy data that the peer has not read (§7.1.1). Deadline: the close timeout.
-    Lingering,
-}
 
 /// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,17 +50,6 @@ pub(crate) enum InputVolume {
     Medium,
     /// A read was large, and no smaller read has emptied the socket since.
     Bulk,
-}
-
-/// The part of the application that takes the messages of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recipient {
-    /// A message is handled when its callback returns.
-    Callbacks,
-    /// The handler queues the messages for the task of a [`WebSocket`](crate::WebSocket).
-    Loop,
-    /// The server no longer waits for that task: it wants no more messages, or no more will come.
-    FinishedLoop,
 }
 
 /// Notifies a sender that waits until the output has space.
@@ -96,7 +63,6 @@ pub(crate) struct Connection {
     pub(crate) options: Arc<SocketOptions>,
     pub(crate) stream: Stream,
     pub(crate) generation: u32,
-    pub(crate) phase: ConnectionPhase,
     /// The worker's pool that compresses for this connection; `None` if compression was not negotiated.
     pub(crate) pool: Option<PoolId>,
     /// A message is being sent in fragments. No other message may be sent between them.
@@ -106,20 +72,15 @@ pub(crate) struct Connection {
     /// More than `congested_bytes` are queued, or messages were dropped. The worker calls `handle_drained` when the
     /// congestion ends.
     pub(crate) congested: bool,
-    /// At least one sender waits for space in the output: `waiting` is not empty.
-    pub(crate) is_waited_for: bool,
+    pub(crate) life: Life,
+    /// When the deadline queue checks this connection next.
+    scheduled: Tick,
     /// The socket may have something to read.
     pub(crate) readable: bool,
     /// The peer has sent a FIN, so the socket must be read to the end, even after a short read.
     pub(crate) hung_up: bool,
-    /// The application or the rate limit has paused reading.
-    pub(crate) paused: bool,
     /// `rest` may hold complete messages, because reading was paused.
     pub(crate) left_over: bool,
-    /// The server has sent a FIN.
-    pub(crate) is_shut: bool,
-    /// The output is discarded, because a write has failed or the server has given the connection up.
-    pub(crate) lost: bool,
     /// The decoder returns messages in parts instead of whole, because the options ask for fragments or for text
     /// without the UTF-8 check.
     pub(crate) takes_parts: bool,
@@ -143,33 +104,18 @@ pub(crate) struct Connection {
     pub(crate) listener: u8,
     /// Whether messages are compressed by default.
     pub(crate) compression: Compression,
-    pub(crate) recipient: Recipient,
-    /// The application has set no timeout for a silent peer, so the rule of `silence.rs` applies.
-    pub(crate) has_default_timeout: bool,
-    /// The first limit that has ended the connection, or a part of its input.
-    pub(crate) end_limit: Option<EndLimit>,
     pub(crate) protocol: websocket::Connection,
     /// Counts this connection towards the server's limits until it is dropped.
     pub(crate) permit: ConnectionPermit,
     /// Input that could not be decoded yet: an incomplete head or frame, or what was left when reading was paused.
     pub(crate) rest: Vec<u8>,
-    /// Senders that wait until the output has space.
-    waiting: Vec<SpaceNotifier>,
     /// State that only some connections need. It is allocated on first use.
     pub(crate) rare: Option<Box<RareConnectionState>>,
-    pub(crate) deadline: Tick,
-    /// When the deadline queue checks this connection next.
-    scheduled: Tick,
-    /// After how many ticks without input the deadline of an open connection is over.
-    pub(crate) idle_ticks: Tick,
-    /// Why the connection is ending, and the code of the server's Close. The code is 1006 if the server did not
-    /// close first.
-    pub(crate) closing: Option<(Cause, CloseCode)>,
 }
 
-/// Checks that the fields up to `is_waited_for`, which a broadcast reads, fit into one cache line. Debug builds are
+/// Checks that the fields up to the phase in `life`, which a broadcast reads, fit into one cache line. Debug builds are
 /// exempt, because the sockets of `mio` are larger there.
-const _: () = assert!(cfg!(debug_assertions) || std::mem::offset_of!(Connection, is_waited_for) < 64);
+const _: () = assert!(cfg!(debug_assertions) || std::mem::offset_of!(Connection, life) < 64);
 
 /// One connection during a turn of its worker: its state, and the state that all connections of the worker share.
 pub(crate) struct ConnectionMut<'a> {
@@ -211,16 +157,7 @@ impl ConnectionMut<'_> {
 
     /// As [`note_limit`](Self::note_limit), for a limit that ends the connection. The handler learns of it, too.
     pub(crate) fn note_end_limit(&mut self, limit: EndLimit) {
-        self.connection.end_limit.get_or_insert(limit);
-        self.note_limit(limit.name());
-    }
-
-    /// Lets the handler of a loop know that no more messages will come.
-    fn tell_loop(&mut self) {
-        if self.connection.recipient == Recipient::Loop {
-            let id = self.id();
-            self.turn.events.push_back(DeferredEvent::InputEnds(id));
-        }
+        self.change_life(|life| life.note_end_limit(limit));
     }
 
     /// Makes the worker read this connection again without waiting for its socket, if there may be input.
@@ -240,67 +177,50 @@ impl Connection {
             permit,
             output: Output::default(),
             rest: Vec::new(),
-            waiting: Vec::new(),
-            is_waited_for: false,
             rare: None,
             generation,
-            deadline: NEVER,
+            life: Life::new(),
             scheduled: NEVER,
-            idle_ticks: NEVER,
-            phase: ConnectionPhase::Head,
             listener: 0,
             pool: None,
             compression: Compression::Auto,
-            recipient: Recipient::Callbacks,
-            has_default_timeout: false,
-            end_limit: None,
             takes_parts: false,
             receives_large: false,
             read_doublings: 0,
             volume: InputVolume::Small,
             is_queued: false,
             is_registered: false,
-            closing: None,
             asks_for_head: false,
             readable: false,
             hung_up: false,
-            paused: false,
             congested: false,
             is_streaming: false,
             touched: false,
             is_postponed: false,
             left_over: false,
-            is_shut: false,
-            lost: false,
         }
     }
 
     /// Whether the server may read from this connection now.
     #[inline]
     pub(crate) fn may_read(&self) -> bool {
-        match self.phase {
-            ConnectionPhase::Preamble | ConnectionPhase::Head | ConnectionPhase::Lingering => true,
-            ConnectionPhase::Deciding => false,
-            ConnectionPhase::Open | ConnectionPhase::Closing => self.receives_messages(),
+        match self.life.phase() {
+            Phase::Opening { step, .. } => *step != OpeningStep::Deciding,
+            Phase::Open { .. } | Phase::Closing(_) => self.receives_messages(),
+            Phase::Lingering(_) => true,
         }
     }
 
     /// Whether the connection receives messages now.
     #[inline]
     pub(crate) fn receives_messages(&self) -> bool {
-        matches!(self.phase, ConnectionPhase::Open | ConnectionPhase::Closing)
-            && !self.paused
-            && (self.has_space() || self.reads_while_behind())
+        (self.life.is_open() || self.life.is_closing()) && !self.life.is_paused() && !self.waits_for_reader()
     }
 
-    /// Whether the connection is open, or only a write has failed.
-    pub(crate) fn is_before_close(&self) -> bool {
-        self.phase == ConnectionPhase::Open || self.phase == ConnectionPhase::Closing && self.sent_code().is_none()
-    }
-
-    /// Whether the peer may have sent input that the server has not handled, because reading is paused.
-    pub(crate) fn is_kept_waiting(&self) -> bool {
-        (self.paused || self.waits_for_memory()) && (self.readable || self.left_over)
+    /// Whether the server reads nothing until the peer has read more of its answers.
+    #[inline]
+    fn waits_for_reader(&self) -> bool {
+        !self.has_space() && !self.reads_while_behind()
     }
 
     /// The client's address: the one from a trusted proxy, else that of the socket's peer.
@@ -321,22 +241,28 @@ impl Connection {
 
     /// Adds senders that wait until the output has space.
     pub(crate) fn wait(&mut self, waiting: impl IntoIterator<Item = SpaceNotifier>) {
-        self.waiting.extend(waiting);
-        self.is_waited_for = !self.waiting.is_empty();
+        for notifier in waiting {
+            self.rare_mut().waiting.push(notifier);
+            self.output.is_waited_for = true;
+        }
     }
 
     /// As [`wait`](Self::wait), but first removes the senders that have stopped waiting, so that repeated calls do not
     /// grow the list.
     pub(crate) fn wait_instead_of_cancelled(&mut self, notifier: SpaceNotifier) {
-        self.waiting.retain(|other| !other.is_closed());
+        self.rare_mut().waiting.retain(|other| !other.is_closed());
         self.wait([notifier]);
     }
 
     /// Sends `result` to all waiting senders: there is space, or the connection is closed.
     pub(crate) fn settle_waiting(&mut self, result: Result<(), SendError>) {
-        self.is_waited_for = false;
-        for waiting in self.waiting.drain(..) {
+        debug_assert_eq!(self.output.is_waited_for, self.rare.as_ref().is_some_and(|rare| !rare.waiting.is_empty()));
+        if !std::mem::take(&mut self.output.is_waited_for) {
+            return;
+        }
+        for waiting in self.rare_mut().waiting.drain(..) {
             let _ = waiting.send(result);
         }
+        self.trim_rare();
     }
 }

@@ -2,9 +2,8 @@
 
 use std::io;
 
-use crate::connection::held_end::PeerEnd;
-use crate::connection::timers::EndAction;
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase, InputVolume};
+use crate::connection::life::{EndAction, PeerEnd};
+use crate::connection::{Connection, ConnectionMut, InputVolume};
 use crate::system::ReadOutcome;
 
 /// The size of the first read after a large message, because another large message may follow. The size is just over 64
@@ -36,11 +35,11 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         // An observer and a rate limit must see all input, so with either of them, input has to pass through the shared
         // buffer.
-        if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
+        if !connection.protocol.is_receiving() || connection.life.is_metered() || self.turn.watcher.is_on() {
             return None;
         }
         // That path also knows whether a connection that is closing may still deliver the message.
-        if connection.phase != ConnectionPhase::Open {
+        if !connection.life.is_open() {
             return None;
         }
         let buffers = &mut self.turn.large_buffers;
@@ -77,10 +76,10 @@ impl ConnectionMut<'_> {
             ReadOutcome { is_drained: true, .. } => InputVolume::Small,
             _ => connection.volume.max(InputVolume::Medium),
         };
-        if connection.phase == ConnectionPhase::Open {
-            connection.note_input(self.turn.deadlines.now);
-        } else {
-            self.note_late_input();
+        if connection.life.is_open() {
+            connection.life.restart_silence(self.turn.deadlines.now);
+        } else if connection.life.is_closing() {
+            self.change_life(|life| life.handle_late_input());
         }
     }
 
@@ -88,12 +87,36 @@ impl ConnectionMut<'_> {
     /// input again in the server's memory budget.
     pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
-        if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
-            self.connection.end_silence();
+        if self.connection.protocol.is_receiving() || self.connection.rare.is_some() || self.life.has_timer_state() {
+            self.life.end_silence();
             self.watch_message();
             return true;
         }
         self.connection.left_over
+    }
+
+    /// Starts the timeout of an incomplete message, or ends it.
+    #[cold]
+    fn watch_message(&mut self) {
+        let gathers = self.rare.as_ref().is_some_and(|rare| !rare.gathered.is_empty());
+        if self.protocol.take_begun() || (gathers && !self.life.has_message_timeout()) {
+            self.change_life(|life| life.start_message_timeout());
+        } else if !self.protocol.is_receiving() && !gathers {
+            self.life.end_message_timeout();
+            self.trim_rare();
+        }
+    }
+
+    /// Reads again after the budget has admitted the arriving message. The wait does not count towards its timeout.
+    pub(crate) fn end_wait_for_memory(&mut self) {
+        self.change_life(|life| life.start_message_timeout());
+        self.read_again();
+    }
+
+    /// Counts `bytes` of input towards the rate limit.
+    pub(crate) fn count_input(&mut self, bytes: usize) {
+        let messages = usize::from(bytes > 0 && !self.protocol.is_receiving());
+        self.connection.life.count_input(messages, bytes, self.turn.deadlines.now);
     }
 
     /// Keeps the input that could not be decoded yet. Unless reading is paused, that is at most an incomplete head or
@@ -120,24 +143,18 @@ impl ConnectionMut<'_> {
     pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> Option<EndAction> {
         if let Some(error) = error {
             let connection = &mut *self.connection;
-            let is_new = matches!(connection.phase, ConnectionPhase::Preamble | ConnectionPhase::Head)
-                && connection.rest.is_empty();
+            let is_new = connection.life.awaits_request() && connection.rest.is_empty();
             if is_new && connection.stream.is_encrypted() && error.kind() == io::ErrorKind::InvalidData {
                 self.turn.stats.tls_failures += 1;
             }
-            connection.record_error(&error);
-            return Some(EndAction::Lose);
+            return Some(connection.life.handle_read_error(error.kind()));
         }
-        if self.hold_end(PeerEnd::Fin) {
+        if self.change_life(|life| life.hold_end(PeerEnd::Fin)) {
             return None;
         }
-        // The peer may have closed only its sending side, and can then still get the queued data.
         self.write();
-        let connection = &mut *self.connection;
-        if (connection.output.is_empty() && !connection.output.is_blocked) || connection.lost {
-            return Some(EndAction::Lose);
-        }
-        (connection.readable, connection.hung_up) = (false, true);
-        Some(EndAction::Finish)
+        self.readable = false;
+        self.hung_up = true;
+        Some(self.life.handle_fin(&self.queues()))
     }
 }

@@ -9,7 +9,7 @@ use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
 
 use crate::connection::deadlines::ticks;
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::connection::{Connection, ConnectionMut};
 use crate::message::{EncodedMessage, with_prefix};
 use crate::output::SHARED_FROM_BYTES;
 use crate::output::answers::HEADER_BYTES;
@@ -211,9 +211,9 @@ impl ConnectionMut<'_> {
     /// beginning of their queue is never dropped. Returns whether `frame` has become part of it.
     #[cold]
     fn buffer_burst(&mut self, frame: &Bytes, sender: SenderKind<'_>, corked: &mut Option<Range<u32>>) -> bool {
-        let Connection { stream, output, options, phase, .. } = &*self.connection;
+        let Connection { stream, output, options, life, .. } = &*self.connection;
         let is_buffered = stream.goes_over_http()
-            && *phase == ConnectionPhase::Open
+            && life.is_open()
             && sender.may_drop(self.connection)
             && output.blocked_at().is_none_or(|at| self.turn.deadlines.now.saturating_sub(at) < ticks(BURST_TIME))
             && output.held() + frame.len() <= options.max_output_bytes / 2
@@ -247,7 +247,7 @@ impl ConnectionMut<'_> {
     fn takes_at_once(&self, bytes: usize, sender: SenderKind<'_>) -> bool {
         let connection = &*self.connection;
         let (output, limits) = (&connection.output, connection.options.output_limits());
-        connection.phase == ConnectionPhase::Open
+        connection.life.is_open()
             && !connection.is_streaming
             && match sender {
                 SenderKind::Group(_) => output.takes_grouped_at_once(bytes, limits),
@@ -292,7 +292,7 @@ impl ConnectionMut<'_> {
 
     /// Fails once the connection is closing: no message may follow a Close (RFC 6455 §5.5.1).
     pub(crate) fn check_open(&self) -> Result<(), SendError> {
-        if self.connection.phase == ConnectionPhase::Open { Ok(()) } else { Err(SendError::Closed) }
+        if self.connection.life.is_open() { Ok(()) } else { Err(SendError::Closed) }
     }
 }
 

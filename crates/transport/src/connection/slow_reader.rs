@@ -1,25 +1,17 @@
-//! The rules for a peer that is behind with reading: how much output may wait for it and for how long, and whether the
-//! server still reads from it.
-
-use std::time::Duration;
+//! The rules for a peer that is behind with reading: how much output may wait for it, and whether the server still reads
+//! from it.
 
 use wingbeat_websocket::CloseCode;
 
 use crate::budget::MessageState;
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{NEVER, Tick, ticks};
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::connection::timers::PROBE_INTERVAL;
+use crate::connection::{Connection, ConnectionMut};
 use crate::output::policy::OutputLimits;
 
 /// How many bytes a burst may add to a full output queue: 16 MiB of payloads, plus space for the topic, event and frame
 /// header around each, and for other messages that are sent meanwhile.
 const MAX_BURST_BYTES: usize = 24 << 20;
-
-/// How long queued output may make no progress. TCP and proxies show a slow reader's progress only in large steps.
-const MAX_STALL: Duration = Duration::from_secs(600);
-
-/// How often the server tries to write such output, because no event reports a small progress.
-const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Connection {
     /// The current limits of the output queue: those of the options, or higher ones while a burst of messages is
@@ -33,7 +25,7 @@ impl Connection {
     /// for its memory.
     #[cold]
     pub(super) fn reads_while_behind(&self) -> bool {
-        self.phase == ConnectionPhase::Closing
+        self.life.is_closing()
             || self.takes_more_answers()
             || self.arrival().is_some_and(|message| message.is_large() && message.state() == MessageState::Admitted)
             || self.options.reads_during_bursts && self.output.burst_limits().is_some()
@@ -52,15 +44,6 @@ impl Connection {
     fn may_begin_burst(&self) -> bool {
         self.output.burst_limits().is_none() && self.options.allows_bursts()
     }
-
-    /// When the connection ends unless its output makes progress. A longer idle timeout also applies to the output, but
-    /// not to a burst.
-    pub(super) fn stalls_at(&self) -> Tick {
-        let is_judged = self.phase == ConnectionPhase::Open && self.stream.transfer().is_none();
-        let since = self.output.progressed_at().filter(|_| is_judged);
-        let idle_ticks = if self.output.burst_limits().is_some() { 0 } else { self.idle_ticks };
-        since.map_or(NEVER, |since| since.saturating_add(ticks(MAX_STALL).max(idle_ticks)))
-    }
 }
 
 impl ConnectionMut<'_> {
@@ -75,21 +58,6 @@ impl ConnectionMut<'_> {
             self.schedule(self.turn.deadlines.after(PROBE_INTERVAL));
         }
         may_begin
-    }
-
-    pub(super) fn next_stall_check(&self) -> Tick {
-        match self.connection.stalls_at() {
-            NEVER => NEVER,
-            at => at.min(self.turn.deadlines.after(PROBE_INTERVAL)),
-        }
-    }
-
-    /// Closes the connection if its output has made no progress for too long.
-    pub(super) fn check_stall(&mut self) {
-        if !self.probe_progress() && self.connection.stalls_at() <= self.turn.deadlines.now {
-            self.note_end_limit(EndLimit::OutputStall);
-            self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "nothing was read for too long");
-        }
     }
 
     /// Tries to write to a socket that was full. Returns whether its peer has read something.

@@ -3,9 +3,8 @@
 
 use std::io;
 
-use crate::connection::deadlines::NEVER;
-use crate::connection::turn_state::DeferredEvent;
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::closed::Cause;
+use crate::connection::{Connection, ConnectionMut};
 use crate::output::WriteOutcome;
 
 /// If more bytes than this are queued, they are written before the end of the turn.
@@ -48,10 +47,10 @@ impl ConnectionMut<'_> {
         let connection = &*self.connection;
         // A limit of 0 turns the collection off, and also makes the worker stop after each delivered message. A
         // connection with a rate limit needs that, because the rate is checked before each message.
-        let is_free = connection.phase == ConnectionPhase::Open
+        let is_free = connection.life.is_open()
             && !(connection.output.is_blocked | connection.is_streaming)
             && connection.pool.is_none()
-            && !connection.is_metered();
+            && !connection.life.is_metered();
         let limit = if is_free { connection.options.max_output_bytes } else { 0 };
         self.turn.answers.begin(limit.saturating_sub(connection.output.len()), &self.turn.cork);
     }
@@ -85,7 +84,7 @@ impl ConnectionMut<'_> {
         if !self.connection.output.is_empty() {
             self.write();
         }
-        if self.connection.output.is_blocked || self.connection.lost {
+        if self.connection.output.is_blocked || self.connection.life.is_output_lost() {
             return self.settle_answers(input);
         }
         let mut answers = std::mem::take(&mut self.turn.answers);
@@ -188,7 +187,7 @@ impl ConnectionMut<'_> {
     /// How many of the `offered` bytes the socket has accepted: all that are not queued now. After a failure this is
     /// unknown, and 0 is returned.
     pub(crate) fn taken_of(&self, offered: usize) -> usize {
-        if self.connection.lost { 0 } else { offered.saturating_sub(self.connection.output.len()) }
+        if self.connection.life.is_output_lost() { 0 } else { offered.saturating_sub(self.connection.output.len()) }
     }
 
     /// Handles the result of a write. `bytes` and `messages` are the size of the output queue before the write.
@@ -226,7 +225,7 @@ impl ConnectionMut<'_> {
     #[inline]
     fn after_write(&mut self) {
         let connection = &*self.connection;
-        let is_plain = connection.phase == ConnectionPhase::Open && !connection.is_waited_for && !connection.congested;
+        let is_plain = connection.life.is_open() && !connection.output.is_waited_for && !connection.congested;
         if !is_plain {
             self.after_rare_write();
         }
@@ -235,34 +234,29 @@ impl ConnectionMut<'_> {
     #[inline(never)]
     fn after_rare_write(&mut self) {
         let connection = &mut *self.connection;
-        if connection.is_waited_for && connection.has_space() {
+        if connection.output.is_waited_for && connection.has_space() {
             connection.settle_waiting(Ok(()));
-            self.continue_hold();
+            self.change_life(|life| life.handle_space());
         }
         if self.connection.congested {
             self.note_drain();
         }
         let connection = &mut *self.connection;
         let is_written = connection.output.is_empty() && !connection.output.is_blocked;
-        if connection.phase == ConnectionPhase::Lingering && is_written && !connection.is_shut {
-            connection.is_shut = connection.stream.shutdown_write();
-            connection.output.is_blocked = !connection.is_shut;
-            if connection.is_shut && connection.hung_up && !connection.readable {
-                self.mark_lost();
-            }
+        if is_written && connection.life.owes_fin() {
+            self.send_fin();
         }
     }
 
-    /// Gives the connection up, and discards its output. A callback may be using it, so the worker ends it afterwards.
-    #[cold]
-    pub(crate) fn mark_lost(&mut self) {
-        self.connection.discard_output();
-        // Leave the open phase, so that a callback that sends in a loop gets `SendError::Closed` and stops.
-        if self.connection.phase == ConnectionPhase::Open {
-            self.connection.phase = ConnectionPhase::Closing;
+    fn send_fin(&mut self) {
+        if !self.stream.shutdown_write() {
+            self.output.is_blocked = true;
+            return;
         }
-        let id = self.id();
-        self.turn.events.push_back(DeferredEvent::Lost(id));
+        self.life.note_fin_sent();
+        if self.hung_up && !self.readable {
+            self.give_up(Cause::Lost, None);
+        }
     }
 
     /// Handles the event that the socket is writable again: writes the queued output, and resumes reading.
@@ -297,19 +291,12 @@ impl ConnectionMut<'_> {
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.is_postponed {
             self.write();
         }
-        self.connection.output.len() < before && !self.connection.lost
+        self.connection.output.len() < before && !self.connection.life.is_output_lost()
     }
 
     /// Call this when the socket has accepted some of the queued data. Restarts the idle or close timeout, because the
     /// peer is alive, even if it is slow.
     pub(crate) fn note_progress(&mut self) {
-        self.note_alive();
-        match self.connection.phase {
-            ConnectionPhase::Open if self.connection.idle_ticks != NEVER => {
-                self.connection.note_input(self.turn.deadlines.now);
-            }
-            ConnectionPhase::Closing | ConnectionPhase::Lingering => drop(self.prolong_closing()),
-            _ => {}
-        }
+        self.change_life(|life| life.handle_progress());
     }
 }

@@ -53,6 +53,8 @@ pub(crate) struct Output {
     corked_messages: u32,
     /// The socket accepts no data, and has not become writable again.
     pub(crate) is_blocked: bool,
+    /// At least one sender waits for space. The connection has the list of these senders.
+    pub(crate) is_waited_for: bool,
     /// The older messages, which are written before those in `corked`.
     backlog: Option<Box<Backlog>>,
 }

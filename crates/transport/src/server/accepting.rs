@@ -10,7 +10,7 @@ use wingbeat_base::warn_throttled;
 
 use crate::budget::TLS_BYTES;
 use crate::clock;
-use crate::connection::ConnectionPhase;
+use crate::connection::life::OpeningStep;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::error::MAX_LISTENERS;
 use crate::mount::network::any_contains;
@@ -137,8 +137,8 @@ pub(crate) struct Arrival {
     stream: Option<(Stream, ConnectionPermit)>,
     listener: u8,
     peer: Option<SocketAddr>,
-    /// The first phase of the connection; `None` if the connection is refused because of a limit.
-    phase: Option<ConnectionPhase>,
+    /// The first step of the handshake; `None` if the connection is refused because of a limit.
+    step: Option<OpeningStep>,
     options: Arc<SocketOptions>,
     handshake_timeout: Duration,
 }
@@ -151,10 +151,10 @@ impl Arrival {
         let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
         let permit = server.take_permit(index, counted_for.map(|peer| peer.ip()));
         let is_in_reserve = permit.as_ref().is_ok_and(|permit| server.is_in_reserve(permit, socket.descriptor()));
-        let (stream, phase) = match permit {
+        let (stream, step) = match permit {
             Ok(permit) => {
-                let phase = if listener.proxies.is_some() { ConnectionPhase::Preamble } else { ConnectionPhase::Head };
-                (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(phase))
+                let step = if listener.proxies.is_some() { OpeningStep::Preamble } else { OpeningStep::Head };
+                (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(step))
             }
             Err(_) if listener.tls.is_some() => (None, None),
             Err(QuotaExceeded::Server) => (turn_away(server, socket, FULL_HEAD), None),
@@ -162,7 +162,7 @@ impl Arrival {
         };
         let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
         let handshake_timeout = if is_in_reserve { RESERVE_TIME.min(handshake_timeout) } else { handshake_timeout };
-        Self { stream, listener: index, peer, phase, options, handshake_timeout }
+        Self { stream, listener: index, peer, step, options, handshake_timeout }
     }
 
     /// Whether the connection is still open. It then holds a permit.
@@ -173,18 +173,17 @@ impl Arrival {
     /// Counts the connection in the statistics, and adds it to the worker.
     pub(crate) fn enter(self, turn: &mut Turn) {
         turn.state.stats.accepted += 1;
-        turn.state.stats.turned_away += u64::from(self.phase.is_none());
+        turn.state.stats.turned_away += u64::from(self.step.is_none());
         let Some((stream, permit)) = self.stream else { return };
         let mut connection = turn.insert(stream, self.options, permit);
-        let Some(phase) = self.phase else {
+        let Some(step) = self.step else {
             connection.linger();
             let index = connection.index;
             return turn.register(index);
         };
-        (connection.listener, connection.phase) = (self.listener, phase);
-        let deadline = connection.turn.deadlines.after(self.handshake_timeout);
-        connection.set_deadline(deadline);
-        if phase == ConnectionPhase::Head && self.peer.is_some() {
+        connection.listener = self.listener;
+        connection.change_life(|life| life.begin_handshake(step, self.handshake_timeout));
+        if step == OpeningStep::Head && self.peer.is_some() {
             connection.rare_mut().peer_addr = self.peer;
         }
         // The request has often arrived already. The worker registers the connection only after the first read, which

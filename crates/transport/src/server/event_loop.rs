@@ -18,11 +18,12 @@ use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
 use crate::clock;
+use crate::closed::Cause;
 use crate::config::MAX_SPIN;
+use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
-use crate::connection::timers::EndAction;
+use crate::connection::life::{EndAction, OpeningStep, Phase};
 use crate::connection::turn_state::TurnState;
-use crate::connection::{ConnectionPhase, InputVolume};
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
@@ -343,7 +344,7 @@ impl EventLoop {
             connection.handle_writable();
         } else if event.is_readable && connection.output.is_blocked {
             // This input may stay unread. That depends on the output budget, which may have changed.
-            connection.note_alive();
+            connection.connection.life.note_alive(connection.turn.deadlines.now);
             connection.note_blocked(0);
         }
         // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
@@ -369,7 +370,8 @@ impl EventLoop {
         self.take_left_over(index);
         let Some(mut connection) = self.turn.connection(index) else { return false };
         // After a failed write, even a paused connection is read once. It ends at once if no input is left.
-        if !(connection.may_read() || connection.lost) || !connection.readable || connection.left_over {
+        if !(connection.may_read() || connection.life.is_output_lost()) || !connection.readable || connection.left_over
+        {
             return false;
         }
         if connection.waits_for_memory() {
@@ -386,8 +388,8 @@ impl EventLoop {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     connection.readable = false;
                     // Without a budget, tokio's streams also refuse to return input that has arrived.
-                    if connection.lost && tokio::task::coop::has_budget_remaining() {
-                        connection.mark_lost();
+                    if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
+                        connection.give_up(Cause::Lost, None);
                     }
                     return false;
                 }
@@ -445,17 +447,17 @@ impl EventLoop {
             && let Some(mut cx) = self.turn.context(index)
         {
             let connection = cx.connection_ref();
-            let taken = match connection.phase {
-                ConnectionPhase::Lingering => return input.len(),
-                ConnectionPhase::Deciding => None,
-                ConnectionPhase::Preamble => self.handshakes.take_preamble(cx, &input[used..]),
-                ConnectionPhase::Head => {
+            let taken = match connection.life.phase() {
+                Phase::Lingering(_) => return input.len(),
+                Phase::Opening { step: OpeningStep::Deciding, .. } => None,
+                Phase::Opening { step: OpeningStep::Preamble, .. } => self.handshakes.take_preamble(cx, &input[used..]),
+                Phase::Opening { step: OpeningStep::Head, .. } => {
                     // The number of bytes of the head that were checked before. A PROXY header before the head does not
                     // count.
                     let seen = connection.rest.len().saturating_sub(used);
                     self.handshakes.take_head(cx, &input[used..], seen)
                 }
-                ConnectionPhase::Open | ConnectionPhase::Closing => cx.take_input(&mut input[used..]),
+                Phase::Open { .. } | Phase::Closing(_) => cx.take_input(&mut input[used..]),
             };
             match taken {
                 Some(taken) => used += taken,
@@ -470,30 +472,26 @@ impl EventLoop {
         while let Some((tick, indices)) = self.turn.state.deadlines.take_due() {
             for index in indices {
                 self.read_before_timeout(index, tick);
-                let Some(mut connection) = self.turn.connection(index) else { continue };
-                let Some(is_over) = connection.take_due(tick) else { continue };
-                if is_over
-                    && matches!(
-                        connection.phase,
-                        ConnectionPhase::Preamble | ConnectionPhase::Head | ConnectionPhase::Deciding
-                    )
-                {
-                    if let Some(cx) = self.turn.context(index) {
-                        handshake::handle_deadline(cx);
-                    }
-                } else if is_over
-                    && let Some(end) = connection.handle_deadline()
-                    && let Some(cx) = self.turn.context(index)
-                {
-                    cx.end(end);
-                }
-                if let Some(mut cx) = self.turn.context(index) {
-                    cx.check_arrival();
-                    cx.connection().schedule_timers();
-                }
+                self.check_connection(index, tick);
             }
         }
         self.turn.carry_out();
+    }
+
+    fn check_connection(&mut self, index: u32, tick: Tick) {
+        let Some(mut cx) = self.turn.context(index) else { return };
+        if !cx.connection_ref().is_scheduled_for(tick) {
+            return;
+        }
+        match cx.connection().check() {
+            Some(_) if cx.connection_ref().life.opening_step().is_some() => handshake::handle_deadline(cx),
+            Some(end) => cx.end(end),
+            None => {}
+        }
+        if let Some(mut cx) = self.turn.context(index) {
+            cx.check_arrival();
+            cx.connection().end_check();
+        }
     }
 
     /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event
@@ -501,7 +499,8 @@ impl EventLoop {
     /// out, because such a long wait shows that the worker cannot keep up with the handshakes.
     fn read_before_timeout(&mut self, index: u32, tick: Tick) {
         if let Some(mut connection) = self.turn.connection(index)
-            && connection.is_timing_out(tick)
+            && connection.is_scheduled_for(tick)
+            && connection.life.is_timing_out(connection.turn.deadlines.now)
             && connection.may_read()
             && !(connection.readable && CostlyInput::of(&connection) == Some(CostlyInput::Handshake))
         {

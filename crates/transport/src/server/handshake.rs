@@ -12,8 +12,8 @@ use wingbeat_websocket::handshake::may_complete_head;
 use wingbeat_websocket::hooks::parse_head_lazily;
 
 use crate::budget::Newcomer;
-use crate::connection::timers::EndAction;
-use crate::connection::{Connection, ConnectionPhase};
+use crate::connection::Connection;
+use crate::connection::life::{EndAction, OpeningStep};
 use crate::context::Context;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
@@ -55,7 +55,7 @@ impl Handshakes {
             }
         };
         let mut connection = cx.connection();
-        connection.phase = ConnectionPhase::Head;
+        connection.life.set_opening_step(OpeningStep::Head);
         if let Some(client) = header.client {
             connection.rare_mut().peer_addr = Some(client);
             // If the address in the PROXY header is another trusted proxy, do not count it: the client's address comes
@@ -122,7 +122,7 @@ impl Handshakes {
         let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker: None };
         connection.asks_for_head = request.head.method == http::Method::HEAD;
         // The worker handles no further input until the request is answered.
-        connection.phase = ConnectionPhase::Deciding;
+        connection.life.set_opening_step(OpeningStep::Deciding);
         self.server.identify(&mut request, Some(connection.listener));
         // If a trusted proxy has sent the client's address, count the connection for that address.
         if let Some(client) = request.peer_addr.filter(|_| request.peer_addr != peer_addr) {
@@ -136,8 +136,7 @@ impl Handshakes {
         if self.is_in_reserve(&connection) || !self.server.quota.admits(Newcomer::Client) {
             cx.turn.state.stats.turned_away += 1;
             respond(&mut cx, refuse_for_now(FULL));
-            let deadline = cx.turn.state.deadlines.after(REFUSED_IN_RESERVE);
-            cx.connection().set_deadline(deadline);
+            cx.connection().change_life(|life| life.check_close_after(REFUSED_IN_RESERVE));
             return Some(used);
         }
         cx.turn.watchdog.note(WorkerActivity::Request, cx.index);
@@ -179,11 +178,11 @@ fn scheme(is_encrypted: bool) -> http::uri::Scheme {
 /// Ends a connection whose handshake has taken too long.
 pub(crate) fn handle_deadline(mut cx: Context<'_>) {
     let connection = cx.connection_ref();
-    match connection.phase {
-        ConnectionPhase::Head if !connection.rest.is_empty() => {
+    match connection.life.opening_step() {
+        Some(OpeningStep::Head) if !connection.rest.is_empty() => {
             respond(&mut cx, refuse(StatusCode::REQUEST_TIMEOUT, "the request head did not arrive in time"));
         }
-        ConnectionPhase::Deciding => {
+        Some(OpeningStep::Deciding) => {
             respond(&mut cx, refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time"));
         }
         _ => cx.end(EndAction::Lose),

@@ -10,12 +10,8 @@ use http::{HeaderValue, StatusCode, header};
 use wingbeat_websocket::handshake::write_response_head;
 use wingbeat_websocket::{self as websocket, Role};
 
-use crate::connection::ConnectionPhase;
-use crate::connection::deadlines::{NEVER, ticks};
-use crate::connection::keep_alive::KeepAliveState;
+use crate::connection::life::OpeningStep;
 use crate::connection::quota::ConnectionPermit;
-use crate::connection::rate_limit::RateMeter;
-use crate::connection::silence::PING_INTERVAL;
 use crate::context::Context;
 use crate::id::WorkerId;
 use crate::mount::decision::{LaterAnswer, poll_answer};
@@ -53,7 +49,7 @@ fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
         let answer = poll_fn(|cx| poll_answer(&mut future, cx)).await;
         let _ = inbox.post_always(Command::RunLater(Box::new(move |turn| {
             if let Some(mut cx) = turn.context_of(to)
-                && cx.connection_ref().phase == ConnectionPhase::Deciding
+                && cx.connection_ref().life.opening_step() == Some(OpeningStep::Deciding)
             {
                 handle_answer(&mut cx, answer);
             }
@@ -65,7 +61,6 @@ fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
 fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     let mut connection = cx.connection();
     let options = upgrade.options;
-    connection.phase = ConnectionPhase::Open;
     connection.protocol = websocket::Connection::new(Role::Server, options.limits);
     if let (Some((params, grant)), Some(config)) = (upgrade.deflate, options.deflate) {
         connection.protocol.set_deflate(params, grant);
@@ -76,20 +71,8 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
         connection.rare_mut().subprotocol = Some(subprotocol.into());
     }
     connection.takes_parts = options.has_fragments || !options.checks_text;
-    connection.options = options.clone();
-    let now = connection.turn.deadlines.now;
-    let keep_alive = options.keep_alive.map(|keep_alive| KeepAliveState::new(keep_alive, now));
-    let idle_ticks = keep_alive.as_ref().map(KeepAliveState::max_silence);
-    connection.has_default_timeout = options.has_default_idle_timeout();
-    let idle_timeout = if connection.has_default_timeout { Some(PING_INTERVAL) } else { options.idle_timeout };
-    connection.set_idle_ticks(idle_ticks.unwrap_or_else(|| idle_timeout.map_or(NEVER, ticks)));
-    if let Some(keep_alive) = keep_alive {
-        connection.rare_mut().keep_alive = Some(keep_alive);
-        connection.schedule_timers();
-    }
-    if let Some(limit) = options.rate_limit {
-        connection.rare_mut().meter = Some(RateMeter::new(limit, now));
-    }
+    connection.options = options;
+    connection.change_life(|life| life.open());
     connection.note_open(&upgrade.response, upgrade.request_head);
     connection.read_again();
     cx.turn.slots[cx.index as usize].handler = Some(upgrade.handler);

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::connection::{Connection, ConnectionPhase, InputVolume};
+use crate::connection::{Connection, InputVolume};
 
 /// The minimum time that a turn may spend reading the connections of each queue, even if the turn has little other
 /// work.
@@ -34,11 +34,11 @@ impl CostlyInput {
     /// The kind of input that `connection` has; `None` if the input is small, so that the worker reads it at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
-        match (connection.phase, connection.volume) {
-            (ConnectionPhase::Preamble | ConnectionPhase::Head, _) => Some(Self::Handshake),
-            (_, InputVolume::Small) => None,
-            (_, InputVolume::Medium) => Some(Self::Medium),
-            (_, InputVolume::Bulk) => Some(Self::Bulk),
+        match connection.volume {
+            _ if connection.life.awaits_request() => Some(Self::Handshake),
+            InputVolume::Small => None,
+            InputVolume::Medium => Some(Self::Medium),
+            InputVolume::Bulk => Some(Self::Bulk),
         }
     }
 }

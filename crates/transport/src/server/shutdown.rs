@@ -13,9 +13,9 @@ use wingbeat_base::random_fraction;
 use wingbeat_websocket::CloseCode;
 
 use crate::clock;
-use crate::closed::{Cause, EndLimit};
-use crate::connection::timers::EndAction;
-use crate::connection::{Connection, ConnectionPhase};
+use crate::closed::Cause;
+use crate::connection::Connection;
+use crate::connection::life::{EndAction, OpeningStep};
 use crate::context::Context;
 use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
@@ -284,7 +284,7 @@ fn has_no_connections(turn: &Turn) -> bool {
 }
 
 fn refuse_undecided(cx: &mut Context<'_>) {
-    if cx.connection_ref().phase == ConnectionPhase::Deciding {
+    if cx.connection_ref().life.opening_step() == Some(OpeningStep::Deciding) {
         respond(cx, refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down"));
     }
 }
@@ -292,9 +292,8 @@ fn refuse_undecided(cx: &mut Context<'_>) {
 /// Ends the handlers of connections whose peers have not answered the Close. Their output is still written.
 fn finish_unanswered(turn: &mut Turn) {
     turn.for_each(|mut cx| {
-        if cx.connection_ref().phase == ConnectionPhase::Closing {
-            cx.connection().note_end_limit(EndLimit::ShutdownTimeout);
-            cx.end(EndAction::Finish);
+        if let Some(end) = cx.connection().change_life(|life| life.handle_overdue_shutdown()) {
+            cx.end(end);
         }
     });
 }
@@ -302,7 +301,7 @@ fn finish_unanswered(turn: &mut Turn) {
 /// Drops connections that have not sent a complete request.
 fn drop_without_request(turn: &mut Turn) {
     turn.for_each(|cx| {
-        if matches!(cx.connection_ref().phase, ConnectionPhase::Preamble | ConnectionPhase::Head) {
+        if cx.connection_ref().life.awaits_request() {
             cx.end(EndAction::Lose);
         }
     });
@@ -326,7 +325,7 @@ fn groups(turn: &Turn, asked: &Drain, listening: &Arc<AtomicUsize>, now: Instant
         }
     }
     for group in &mut groups {
-        let is_open = |connection: &&Connection| connection.phase == ConnectionPhase::Open && group.has(connection);
+        let is_open = |connection: &&Connection| connection.life.is_open() && group.has(connection);
         group.total = connections().filter(is_open).count();
         if group.drainer.as_ref().is_some_and(|drainer| drainer.has_growing_batches()) {
             group.plan.batch = group.plan.grown_batch(group.total);

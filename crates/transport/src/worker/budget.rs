@@ -109,8 +109,7 @@ impl Turn {
                         continue;
                     }
                     connection.note_end_limit(EndLimit::OutputBudget);
-                    connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
-                    connection.mark_lost();
+                    connection.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
                 }
             }
         }

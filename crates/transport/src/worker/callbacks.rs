@@ -8,8 +8,8 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::{Cause, Closed};
 use crate::connection::SpaceNotifier;
+use crate::connection::life::EndAction;
 use crate::connection::sending::{CorkedFrames, SenderKind};
-use crate::connection::timers::EndAction;
 use crate::connection::turn_state::DeferredEvent;
 use crate::context::Context;
 use crate::handler::Handler;
@@ -200,7 +200,7 @@ impl Context<'_> {
             EndAction::Finish => self.finish_unanswered(),
             EndAction::Lose => {
                 let mut connection = self.connection();
-                let closed = connection.unanswered();
+                let closed = connection.life.unanswered();
                 connection.lose();
                 self.tell_closed(closed);
                 self.turn.state.watcher.end(self.index);
@@ -211,7 +211,7 @@ impl Context<'_> {
 
     /// As [`finish`](Self::finish), for a connection without a Close from the peer.
     pub(crate) fn finish_unanswered(&mut self) {
-        let closed = self.connection().unanswered();
+        let closed = self.connection().life.unanswered();
         self.finish(closed);
     }
 

@@ -83,7 +83,7 @@ impl Drop for PendingWrite {
         with_worker(|worker| {
             let turn = worker.turn();
             // A sender that waits must not continue before the worker has had a turn.
-            if turn.connection(index).is_some_and(|connection| !connection.is_waited_for) {
+            if turn.connection(index).is_some_and(|connection| !connection.output.is_waited_for) {
                 turn.flush_one(index);
             }
             worker.wake_if_needed();

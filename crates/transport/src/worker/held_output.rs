@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 
-use crate::connection::{ConnectionMut, ConnectionPhase};
+use crate::connection::ConnectionMut;
 use crate::worker::turn::Turn;
 
 /// How many more times the runtime runs its ready tasks before the worker writes output that a handler has held back. A
@@ -55,9 +55,9 @@ impl Holds {
     }
 
     pub(crate) fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
-        let is_under_pressure = connection.output.is_blocked || connection.congested || connection.is_waited_for;
+        let is_under_pressure = connection.output.is_blocked || connection.congested || connection.output.is_waited_for;
         let is_small = (1..=MAX_HELD_BYTES).contains(&connection.output.len());
-        if connection.phase != ConnectionPhase::Open || is_under_pressure || !is_small {
+        if !connection.life.is_open() || is_under_pressure || !is_small {
             return;
         }
         let count = self.count(index as usize, connection.output.corked_only().is_some());

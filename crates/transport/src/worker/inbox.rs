@@ -19,7 +19,8 @@ use tokio::sync::mpsc;
 use wingbeat_websocket::CloseCode;
 
 use crate::budget::{QueueAccount, ServerMemory};
-use crate::connection::{Recipient, SpaceNotifier};
+use crate::connection::SpaceNotifier;
+use crate::connection::life::Recipient;
 use crate::handler::Info;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
@@ -422,7 +423,7 @@ impl Turn {
             self.inbox.state.waiting.fetch_sub(1, Ordering::Relaxed);
             let is_simple = match &command {
                 // The handler of a loop sends nothing, so it does not matter when it gets an info.
-                Command::Info { to, .. } => self.find(*to).is_none_or(|it| it.recipient != Recipient::Callbacks),
+                Command::Info { to, .. } => self.find(*to).is_none_or(|it| it.life.recipient() != Recipient::Callbacks),
                 Command::Run(_) | Command::RunLater(_) | Command::Mark => false,
                 _ => true,
             };

@@ -3,8 +3,8 @@
 
 use crate::budget::{ArrivingMessage, Claim, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
+use crate::connection::Connection;
 use crate::connection::deadlines::TICK;
-use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
@@ -76,9 +76,9 @@ impl Context<'_> {
         }
         connection.rare_mut().check_at = next;
         let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
-        let is_paused = connection.paused || connection.readable && connection.may_read();
+        let is_paused = connection.life.is_paused() || connection.readable && connection.may_read();
         // Clients with a shorter timeout also give up sooner on their heartbeats.
-        let max_wait = MAX_WAIT.min(TICK * connection.max_silence() / 6);
+        let max_wait = MAX_WAIT.min(TICK * connection.life.max_silence() / 6);
         self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
 
@@ -95,7 +95,7 @@ impl Context<'_> {
 
     /// Closes the connection, and delivers nothing more. The handler may be in use, so it learns of that later.
     fn refuse_input(&mut self) {
-        if self.connection_ref().phase == ConnectionPhase::Lingering {
+        if self.connection_ref().life.is_lingering() {
             return;
         }
         self.connection().note_end_limit(EndLimit::InputBudget);

@@ -9,9 +9,8 @@ use wingbeat_websocket::{
     CloseFrame, Fragment, Message, MessageKind, OwnedMessage, ProtocolError, Received, ReceivedFragment,
 };
 
-use crate::connection::held_end::PeerEnd;
-use crate::connection::silence::PING_PAYLOAD;
-use crate::connection::{ConnectionPhase, Recipient};
+use crate::clock;
+use crate::connection::life::{EndAction, PING_PAYLOAD, PeerEnd, Recipient};
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::worker::callbacks::Panicked;
@@ -44,15 +43,15 @@ struct InputDropper;
 
 impl Handler for InputDropper {
     fn handle_message(&mut self, _: Message<'_>, cx: &mut Context<'_>) {
-        cx.connection().note_dropped_input();
+        cx.connection().change_life(|life| life.note_dropped_input());
     }
 
     fn handle_fragment(&mut self, _: Fragment<'_>, cx: &mut Context<'_>) {
-        cx.connection().note_dropped_input();
+        cx.connection().change_life(|life| life.note_dropped_input());
     }
 
     fn handle_unchecked_text(&mut self, _: &[u8], cx: &mut Context<'_>) {
-        cx.connection().note_dropped_input();
+        cx.connection().change_life(|life| life.note_dropped_input());
     }
 }
 
@@ -65,12 +64,12 @@ impl Context<'_> {
 
     fn take_messages(&mut self, input: &mut [u8]) -> Option<usize> {
         let mut used = 0;
-        let (takes_parts, is_metered) = (self.connection_ref().takes_parts, self.connection_ref().is_metered());
-        let drops_input = self.connection().drops_input();
+        let (takes_parts, is_metered) = (self.connection_ref().takes_parts, self.connection_ref().life.is_metered());
+        let drops_input = self.connection_ref().life.drops_input(self.turn.state.deadlines.now);
         loop {
             let before = used;
             if is_metered && used < input.len() && !self.is_within_rate() {
-                let is_over = self.slot().is_none_or(|slot| slot.connection.phase == ConnectionPhase::Lingering);
+                let is_over = self.slot().is_none_or(|slot| slot.connection.life.is_lingering());
                 return if is_over { Some(input.len()) } else { (used > 0).then_some(used) };
             }
             self.turn.watchdog.note(WorkerActivity::Message, self.index);
@@ -93,7 +92,7 @@ impl Context<'_> {
                     self.slot()?;
                 }
                 Some(Ok(RunEnd::Closed(frame))) => {
-                    let closed = self.connection().answered(frame);
+                    let closed = self.connection().life.handle_peer_close(frame);
                     self.finish(closed);
                 }
                 Some(Ok(RunEnd::Failed(error))) => {
@@ -110,7 +109,7 @@ impl Context<'_> {
             }
         }
         // The pending commands may end a pause, and no event would report this input again.
-        let was_paused = used == 0 && self.slot().is_some_and(|slot| slot.connection.paused);
+        let was_paused = used == 0 && self.slot().is_some_and(|slot| slot.connection.life.is_paused());
         self.turn.carry_out();
         if was_paused && self.slot().is_some_and(|slot| slot.connection.receives_messages()) {
             return self.take_messages(input);
@@ -163,9 +162,9 @@ impl Context<'_> {
     /// Whether `input` begins with a Close that has to wait for a loop.
     fn holds_close(&mut self, input: &[u8]) -> bool {
         let mut connection = self.connection();
-        connection.recipient == Recipient::Loop
+        connection.life.recipient() == Recipient::Loop
             && connection.protocol.is_close_next(input)
-            && connection.hold_end(PeerEnd::Close)
+            && connection.change_life(|life| life.hold_end(PeerEnd::Close))
     }
 
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
@@ -187,11 +186,15 @@ impl Context<'_> {
         taken
     }
 
+    /// Whether the rate limit allows the next message. If not, reading pauses or the connection ends.
     fn is_within_rate(&mut self) -> bool {
-        self.connection().is_within_rate().unwrap_or_else(|_| {
+        if !self.connection_ref().life.exceeds_rate(self.turn.state.deadlines.now) {
+            return true;
+        }
+        if self.connection().change_life(|life| life.handle_excess()) == Some(EndAction::Finish) {
             self.finish_unanswered();
-            false
-        })
+        }
+        false
     }
 
     /// Delivers messages to the handler until all input is used, or the worker has other work to do first, such as a
@@ -227,7 +230,7 @@ impl Context<'_> {
     fn must_pause(&mut self) -> bool {
         let mut connection = self.connection();
         connection.write_early();
-        connection.is_metered() || connection.output.is_blocked || self.turn.has_pending()
+        connection.life.is_metered() || connection.output.is_blocked || self.turn.has_pending()
     }
 
     /// The fast path: delivers messages that consist of one frame, as nearly all do. It stops at any other frame, and
@@ -287,7 +290,7 @@ impl Context<'_> {
 
     /// Delivers a message, Ping or Pong. The memory of a large message is kept for later ones, unless memory is short.
     fn deliver_received(&mut self, handler: &mut dyn Handler, received: Received<'_>) {
-        let is_loop = self.connection_ref().recipient == Recipient::Loop;
+        let is_loop = self.connection_ref().life.recipient() == Recipient::Loop;
         let buffer = match received {
             Received::Text(Cow::Owned(text)) if is_loop => return self.deliver_owned(handler, text.into()),
             Received::Binary(Cow::Owned(bytes)) if is_loop => return self.deliver_owned(handler, bytes.into()),
@@ -336,7 +339,11 @@ impl Context<'_> {
             Received::Pong(payload) if **payload == *PING_PAYLOAD => {}
             Received::Pong(payload) => {
                 let mut connection = self.connection();
-                if !connection.keep_alive_mut().is_some_and(|keep_alive| keep_alive.take_pong(payload)) {
+                if !connection
+                    .life
+                    .keep_alive_mut()
+                    .is_some_and(|keep_alive| keep_alive.take_pong(payload, clock::now()))
+                {
                     handler.handle_pong(payload, self);
                 }
             }
@@ -402,7 +409,7 @@ impl Context<'_> {
         rare.gathered.extend_from_slice(fragment.bytes());
         if fragment.is_final {
             let message = std::mem::take(&mut rare.gathered);
-            rare.message_by = None;
+            connection.life.end_message_timeout();
             self.deliver_unchecked(fragment.kind, &message, handler);
         }
     }

@@ -16,9 +16,9 @@ use wingbeat_base::warn_throttled;
 use wingbeat_websocket::{CloseCode, Opcode};
 
 use crate::closed::Cause;
+use crate::connection::life::EndAction;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::sending::{CorkedFrames, MessageGroup, SenderKind};
-use crate::connection::timers::EndAction;
 use crate::connection::turn_state::TurnState;
 use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;

@@ -176,6 +176,12 @@ impl Connection {
         if matches!(self.closing, ClosingState::Open | ClosingState::Failed) {
             self.append_close(Some(&CloseFrame::new(error.close_code(), &error.to_string())), output);
         }
+        self.abandon();
+    }
+
+    /// For `wingbeat-transport`: frees an incomplete message. Nothing more is read or written.
+    #[doc(hidden)]
+    pub fn abandon(&mut self) {
         self.closing = ClosingState::Done;
         self.heap = None;
     }

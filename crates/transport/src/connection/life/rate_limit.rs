@@ -1,9 +1,11 @@
 //! Limits how many messages and bytes a peer may send, with token buckets. Only connections whose options have a rate
-//! limit use this module. The application can pause reading, too. If it does so during a pause for the rate limit, the
-//! meter records that, so that the end of one pause does not end the other.
+//! limit use this module.
 
 use wingbeat_base::bucket::{Bucket, Refill};
+use wingbeat_websocket::CloseCode;
 
+use super::{Action, EndAction, Life, LifeMut, PauseReason};
+use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{TICKS_PER_SECOND, Tick};
 use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
 
@@ -42,80 +44,93 @@ impl TickBucket {
     }
 }
 
-/// Whether the peer is within its rate limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RateVerdict {
-    Within,
-    /// The server stops reading from the peer for a while.
-    Paused,
-    /// The server has to close the connection.
-    Exceeded,
-}
-
 /// The rate limit of one connection.
 #[derive(Debug)]
-pub(crate) struct RateMeter {
+pub(super) struct RateMeter {
     messages: TickBucket,
     bytes: TickBucket,
     action: RateLimitAction,
-    /// The tick in which the limit was last checked for a message. Input counts as received in that tick.
-    judged: Tick,
     /// The end of the pause for the rate limit; `None` if there is no such pause.
-    pub(crate) paused_until: Option<Tick>,
-    /// Whether the application has paused reading during the pause for the rate limit. Not used at other times.
-    is_paused_by_app: bool,
+    pub(super) paused_until: Option<Tick>,
 }
 
 impl RateMeter {
-    pub(crate) fn new(limit: RateLimit, now: Tick) -> Self {
+    fn new(limit: RateLimit) -> Self {
         Self {
             messages: TickBucket::new(limit.messages),
             bytes: TickBucket::new(limit.bytes),
             action: limit.action,
-            judged: now,
             paused_until: None,
-            is_paused_by_app: false,
         }
-    }
-
-    /// Decides whether the next message may be received, and what happens if not.
-    pub(crate) fn judge(&mut self, now: Tick) -> RateVerdict {
-        let ticks = self.ticks_to_wait(now);
-        match self.action {
-            _ if ticks == 0 => RateVerdict::Within,
-            RateLimitAction::Close => RateVerdict::Exceeded,
-            RateLimitAction::Pause => {
-                (self.paused_until, self.is_paused_by_app) = (Some(now.saturating_add(ticks)), false);
-                RateVerdict::Paused
-            }
-        }
-    }
-
-    /// Ends the pause for the rate limit if its time is over. Then returns whether the application has paused reading,
-    /// too. Returns `None` if there is no pause or it is not over.
-    pub(crate) fn end_pause(&mut self, now: Tick) -> Option<bool> {
-        self.paused_until.take_if(|until| *until <= now).map(|_| self.is_paused_by_app)
-    }
-
-    /// During a pause for the rate limit, records whether the application has paused reading. Returns false if there is
-    /// no pause for the rate limit: nothing is recorded then, and the caller must pause or resume itself.
-    pub(crate) fn record_pause(&mut self, is_paused: bool) -> bool {
-        let has_rate_pause = self.paused_until.is_some();
-        if has_rate_pause {
-            self.is_paused_by_app = is_paused;
-        }
-        has_rate_pause
     }
 
     /// Ticks until the next message may be received; 0 if it may be received now.
-    fn ticks_to_wait(&mut self, now: Tick) -> Tick {
-        self.judged = now;
+    fn ticks_to_wait(&self, now: Tick) -> Tick {
         self.messages.ticks_to_one(now).max(self.bytes.ticks_to_one(now))
     }
+}
 
-    pub(crate) fn take(&mut self, messages: usize, bytes: usize) {
-        self.messages.take(messages, self.judged);
-        self.bytes.take(bytes, self.judged);
+impl Life {
+    #[inline]
+    pub(crate) fn is_metered(&self) -> bool {
+        self.meter().is_some()
+    }
+
+    /// Whether the next message would exceed the rate limit.
+    pub(crate) fn exceeds_rate(&self, now: Tick) -> bool {
+        self.limits_rate(now) && !self.is_paused() && self.meter().is_some_and(|meter| meter.ticks_to_wait(now) > 0)
+    }
+
+    pub(crate) fn count_input(&mut self, messages: usize, bytes: usize, now: Tick) {
+        if let Some(meter) = self.meter_mut() {
+            meter.messages.take(messages, now);
+            meter.bytes.take(bytes, now);
+        }
+    }
+
+    /// The last messages before the peer's Close may come at any rate, as long as the application gets them.
+    fn limits_rate(&self, now: Tick) -> bool {
+        self.is_open() || self.drops_input(now)
+    }
+
+    #[inline]
+    fn meter(&self) -> Option<&RateMeter> {
+        self.timers.as_ref()?.meter.as_ref()
+    }
+
+    fn meter_mut(&mut self) -> Option<&mut RateMeter> {
+        self.timers.as_mut()?.meter.as_mut()
+    }
+}
+
+impl LifeMut<'_> {
+    /// Call this if the next message [exceeds the rate](Life::exceeds_rate). The server stops reading for a while, or
+    /// ends the connection.
+    pub(crate) fn handle_excess(&mut self) -> Option<EndAction> {
+        let is_open = self.life.is_open();
+        let meter = self.life.meter_mut()?;
+        if is_open && meter.action == RateLimitAction::Pause {
+            meter.paused_until = Some(self.now.saturating_add(meter.ticks_to_wait(self.now)));
+            self.life.pause(PauseReason::Rate);
+            self.actions.push(Action::ReportLimit(EndLimit::Rate));
+            return None;
+        }
+        self.note_end_limit(EndLimit::Rate);
+        self.close(Cause::Protocol, CloseCode::POLICY, "too many messages");
+        Some(EndAction::Finish)
+    }
+
+    pub(super) fn start_rate_limit(&mut self) {
+        if let Some(limit) = self.options.rate_limit {
+            self.life.timers_mut().meter = Some(RateMeter::new(limit));
+        }
+    }
+
+    pub(super) fn end_rate_pause(&mut self) {
+        if let Some(meter) = self.life.meter_mut() {
+            meter.paused_until = None;
+        }
+        self.life.pauses.remove(PauseReason::Rate);
     }
 }
 

@@ -1,13 +1,8 @@
-//! The server's own Pings: whether a silent peer is still there, and its round-trip time (RFC 6455 §5.5.2).
-//!
-//! Any input sets the connection's deadline to now + interval + timeout, so a message takes no more work than with a
-//! plain idle timeout. The time of the last input is not stored: `Connection::heard` computes it from the deadline.
-//! When the deadline is over, the connection ends only if a Ping was due, its timeout is over, and the peer has neither
-//! sent anything nor read any queued data.
+//! The Pings of the option `keep_alive`: when they are due, and the peer's round-trip time (RFC 6455 §5.5.2).
 
 use std::time::{Duration, Instant};
 
-use crate::clock;
+use super::Life;
 use crate::connection::deadlines::{Tick, ticks};
 use crate::options::keep_alive::KeepAlive;
 
@@ -18,21 +13,12 @@ const PING_PREFIX: [u8; 2] = *b"ka";
 const MIN_INTERVAL: Tick = 2;
 const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
 
-/// What to do about a silent peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SilenceVerdict {
-    /// Check again at this tick.
-    Until(Tick),
-    /// The last Ping was not answered within `timeout`.
-    TooLong { timeout: Tick },
-}
-
 /// The state of the server's Pings on one connection.
 #[derive(Debug)]
 pub(crate) struct KeepAliveState {
     interval: Tick,
-    timeout: Tick,
-    pub(crate) ping_at: Tick,
+    pub(super) timeout: Tick,
+    pub(super) ping_at: Tick,
     /// When a Ping was last due. It was not sent if the socket was full.
     last_ping_at: Option<Tick>,
     /// The number of the last Ping and when it was sent, until its Pong arrives.
@@ -42,8 +28,18 @@ pub(crate) struct KeepAliveState {
     when_busy: bool,
 }
 
+impl Life {
+    pub(crate) fn keep_alive(&self) -> Option<&KeepAliveState> {
+        self.timers.as_ref()?.keep_alive.as_ref()
+    }
+
+    pub(crate) fn keep_alive_mut(&mut self) -> Option<&mut KeepAliveState> {
+        self.timers.as_mut()?.keep_alive.as_mut()
+    }
+}
+
 impl KeepAliveState {
-    pub(crate) fn new(keep_alive: KeepAlive, now: Tick) -> Self {
+    pub(super) fn new(keep_alive: KeepAlive, now: Tick) -> Self {
         let interval = ticks(keep_alive.interval).max(MIN_INTERVAL);
         Self {
             interval,
@@ -58,7 +54,7 @@ impl KeepAliveState {
     }
 
     /// Ticks of silence after which the connection ends.
-    pub(crate) fn max_silence(&self) -> Tick {
+    pub(super) fn max_silence(&self) -> Tick {
         self.interval.saturating_add(self.timeout)
     }
 
@@ -67,22 +63,14 @@ impl KeepAliveState {
         self.last_ping_at.filter(|at| *at > heard).map(|at| at.saturating_add(self.timeout))
     }
 
-    /// Decides what to do about a peer that has sent nothing since `heard`.
-    pub(crate) fn judge(&mut self, heard: Tick, now: Tick) -> SilenceVerdict {
-        match self.ping_timeout_at(heard) {
-            Some(at) if at <= now => SilenceVerdict::TooLong { timeout: self.timeout },
-            Some(at) => SilenceVerdict::Until(at),
-            // The worker was too busy to send a Ping in time. Make the Ping due now, and give the peer the full
-            // timeout.
-            None => {
-                self.ping_at = now;
-                SilenceVerdict::Until(now.saturating_add(self.timeout))
-            }
-        }
+    /// When a peer that has sent nothing since `heard` has had its time. `None` until a Ping was due, so the peer gets
+    /// the full timeout even if the worker was too busy to send that Ping in time.
+    pub(super) fn gives_up_at(&self, heard: Tick) -> Option<Tick> {
+        Some(self.ping_timeout_at(heard)?.max(heard.saturating_add(self.max_silence())))
     }
 
     /// Whether to send a Ping now. `heard` is when the peer last sent something. Also sets when to check again.
-    pub(crate) fn is_due(&mut self, heard: Tick, now: Tick) -> bool {
+    pub(super) fn is_due(&mut self, heard: Tick, now: Tick) -> bool {
         if self.ping_at > now {
             return false;
         }
@@ -101,20 +89,20 @@ impl KeepAliveState {
         true
     }
 
-    pub(crate) fn next_payload(&mut self) -> [u8; PAYLOAD_BYTES] {
+    pub(crate) fn next_payload(&mut self, now: Instant) -> [u8; PAYLOAD_BYTES] {
         self.pings = self.pings.wrapping_add(1);
-        self.unanswered = Some((self.pings, clock::now()));
+        self.unanswered = Some((self.pings, now));
         payload(self.pings)
     }
 
     /// Whether the Pong with this payload answers the last keep-alive Ping, and not a Ping of the application. If so,
     /// records the round-trip time.
-    pub(crate) fn take_pong(&mut self, bytes: &[u8]) -> bool {
+    pub(crate) fn take_pong(&mut self, bytes: &[u8], now: Instant) -> bool {
         let Some((ping, sent)) = self.unanswered else { return false };
         if bytes != payload(ping) {
             return false;
         }
-        self.rtt = Some(clock::now().saturating_duration_since(sent));
+        self.rtt = Some(now.saturating_duration_since(sent));
         self.unanswered = None;
         true
     }

@@ -1,0 +1,47 @@
+//! What the worker sees of a connection when one of its timers is due.
+
+use crate::connection::deadlines::Tick;
+use crate::system::{DeliveryProgress, SentBytes};
+
+/// What waits inside the server. The default describes an idle connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Queues {
+    /// Input may wait in the socket, or was read and not decoded.
+    pub(crate) has_unread_input: bool,
+    /// The server has read a message, or a part of one, and has not delivered it.
+    pub(crate) has_undelivered_input: bool,
+    /// The server does not read, because the arriving message waits for memory.
+    pub(crate) waits_for_memory: bool,
+    /// The server does not read, because the peer asks faster than it reads the answers.
+    pub(crate) waits_for_reader: bool,
+    /// The output queue is not empty.
+    pub(crate) has_output: bool,
+    /// The socket accepts no more output.
+    pub(crate) is_blocked: bool,
+    /// So much output is queued that senders have to wait.
+    pub(crate) is_full: bool,
+    /// A task waits for space in the output.
+    pub(crate) has_waiting_sender: bool,
+    /// The handler may be waiting for `handle_drained`.
+    pub(crate) is_congested: bool,
+    pub(crate) stalled: Option<StalledOutput>,
+}
+
+/// Queued output that the socket has refused.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StalledOutput {
+    /// When the socket last accepted some.
+    pub(crate) since: Tick,
+    /// The queue exceeds its usual limits.
+    pub(crate) is_burst: bool,
+}
+
+/// What shows whether the peer reads. The default describes a peer whose system has acknowledged all output.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PeerProgress {
+    /// The socket was full, and has just accepted more. Or a long poll is passing output on to its client.
+    pub(crate) is_taking_output: bool,
+    pub(crate) sent: SentBytes,
+    /// `None` if the system does not report it, or no rule needs it: see [`needs_delivery`](super::Life::needs_delivery).
+    pub(crate) delivery: Option<DeliveryProgress>,
+}

@@ -1,0 +1,291 @@
+//! Decides whether a peer that sends nothing is still there, and sends all Pings of the server.
+//!
+//! A peer that reads queued output is alive, even if it sends nothing: it can answer a Ping or a Close only after it
+//! has read everything before it.
+
+use std::time::Duration;
+
+use wingbeat_websocket::CloseCode;
+
+use super::keep_alive::KeepAliveState;
+use super::{Action, EndAction, Life, LifeMut, PeerProgress, Phase, Queues, StalledOutput};
+use crate::closed::{Cause, EndLimit};
+use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
+use crate::options::DEFAULT_IDLE_TIMEOUT;
+use crate::system::SentBytes;
+
+/// After how much silence the server sends a Ping: 30 s.
+const PING_INTERVAL: Duration = Duration::from_secs(DEFAULT_IDLE_TIMEOUT.as_secs() / 2);
+
+/// The time between Pings to a peer whose input waits for the application. That peer gets no Pongs, and needs another
+/// sign of life. But a Ping resets the connection of a peer that has sent everything and left, and so destroys the
+/// input that is still on its way. So the time is as long as Wingbeat's clients allow.
+const BUSY_PING_INTERVAL: Duration = Duration::from_secs(210);
+
+/// The payload of these Pings. Handlers do not get the Pongs.
+pub(crate) const PING_PAYLOAD: &[u8] = b"still there?";
+
+/// Output that never had to wait counts as read only from this many bytes between two checks, because the system of a
+/// frozen program accepts it, too. At this rate, the buffer of such a system is full within minutes.
+const MIN_READ_BYTES: i32 = 16 << 10;
+
+/// The timeout for a peer that has been behind with reading. TCP shows its progress only in steps of 100 KB or more,
+/// and not at all for the output in its own buffers. Wingbeat's clients give a server the same time.
+const READER_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How long queued output may make no progress, whatever the peer sends. TCP and proxies show a slow reader's progress
+/// only in large steps.
+const MAX_STALL: Duration = Duration::from_secs(600);
+
+/// What the server does about a silent peer of an open connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SilenceRule {
+    /// The application has set nothing. The peer gets a Ping after each 30 s, until it [is dead](LifeMut::is_dead).
+    Default,
+    /// The peer gets no Ping, and a Close after this time, unless it [is reading](LifeMut::is_reading). Channels use
+    /// this rule, because their clients send heartbeats.
+    Idle(Tick),
+    /// The peer gets Pings as the option `keep_alive` says. It must answer each in time, unless it is reading.
+    KeepAlive,
+    /// The peer may be silent for ever.
+    Off,
+}
+
+impl SilenceRule {
+    fn of_idle_timeout(timeout: Option<Duration>) -> Self {
+        timeout.map_or(Self::Off, |timeout| Self::Idle(ticks(timeout)))
+    }
+}
+
+/// What the last check has found out about a peer that sends nothing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Silence {
+    /// The latest time at which the peer may have shown that it is alive.
+    alive_at: Tick,
+    sent: SentBytes,
+    /// The peer has been behind with reading since its last input.
+    was_behind: bool,
+}
+
+impl Silence {
+    fn has_read_since(self, sent: SentBytes) -> bool {
+        let least = if self.sent.unacknowledged > 0 { 1 } else { MIN_READ_BYTES };
+        sent.acknowledged().wrapping_sub(self.sent.acknowledged()).cast_signed() >= least
+    }
+}
+
+impl Life {
+    /// Starts the silence timer again. Call this after each read from an open connection.
+    #[inline]
+    pub(crate) fn restart_silence(&mut self, now: Tick) {
+        if let Phase::Open { quiet_since } = &mut self.phase {
+            *quiet_since = now;
+        }
+    }
+
+    /// Forgets the earlier checks of a silent peer. Call this after input was decoded.
+    pub(crate) fn end_silence(&mut self) {
+        let is_open = self.is_open();
+        let Some(timers) = &mut self.timers else { return };
+        timers.silence = None;
+        // Input does not excuse a peer that should read up to a Close.
+        if is_open {
+            timers.acknowledged = None;
+        }
+        self.trim_timers();
+    }
+
+    /// Records a sign of life other than input that was read.
+    pub(crate) fn note_alive(&mut self, now: Tick) {
+        if let Some(timers) = &mut self.timers
+            && let Some(silence) = &mut timers.silence
+        {
+            silence.alive_at = now;
+        }
+    }
+
+    /// How long the peer may be silent.
+    pub(crate) fn max_silence(&self) -> Tick {
+        match self.silence_rule {
+            SilenceRule::Default => ticks(DEFAULT_IDLE_TIMEOUT),
+            SilenceRule::Idle(timeout) => timeout,
+            SilenceRule::KeepAlive => self.keep_alive().map_or(NEVER, KeepAliveState::max_silence),
+            SilenceRule::Off => NEVER,
+        }
+    }
+
+    /// When an open connection ends unless its output makes progress. A longer idle timeout also applies to the output,
+    /// but not to a burst.
+    pub(crate) fn stalls_at(&self, stalled: Option<StalledOutput>) -> Tick {
+        match stalled {
+            Some(StalledOutput { since, is_burst }) if self.is_open() => {
+                let time = if is_burst { ticks(MAX_STALL) } else { ticks(MAX_STALL).max(self.max_silence()) };
+                since.saturating_add(time)
+            }
+            _ => NEVER,
+        }
+    }
+
+    /// Whether a rule needs [`PeerProgress::delivery`], which costs several system calls.
+    pub(crate) fn needs_delivery(&self, sent: SentBytes) -> bool {
+        sent.unacknowledged > 0 || self.timers.as_ref().is_some_and(|timers| timers.acknowledged.is_some())
+    }
+
+    pub(super) fn silence_ends_at(&self, quiet_since: Tick) -> Option<Tick> {
+        match self.silence_rule {
+            SilenceRule::Default => Some(quiet_since.saturating_add(ticks(PING_INTERVAL))),
+            SilenceRule::Idle(timeout) => Some(quiet_since.saturating_add(timeout)),
+            SilenceRule::KeepAlive => self.keep_alive()?.gives_up_at(quiet_since),
+            SilenceRule::Off => None,
+        }
+    }
+
+    /// Whether a check must call [`LifeMut::ping_while_busy`].
+    pub(super) fn watches_waiting_input(&self, queues: &Queues) -> bool {
+        let was_waiting = self.timers.as_ref().is_some_and(|timers| timers.busy_ping_at.is_some());
+        self.silence_rule == SilenceRule::Default && (queues.has_unread_input || was_waiting)
+    }
+}
+
+impl LifeMut<'_> {
+    /// Sets how long the peer may be silent, counted from now. Keep-alive Pings take precedence.
+    pub(crate) fn set_idle_timeout(&mut self, timeout: Option<Duration>) {
+        if self.life.silence_rule != SilenceRule::KeepAlive {
+            self.life.silence_rule = SilenceRule::of_idle_timeout(timeout);
+            self.life.restart_silence(self.now);
+        }
+    }
+
+    /// Call this when a full socket has accepted more output. The peer is alive, even if it is slow.
+    pub(crate) fn handle_progress(&mut self) {
+        self.life.note_alive(self.now);
+        match self.life.phase {
+            Phase::Opening { .. } => {}
+            Phase::Open { .. } => self.life.restart_silence(self.now),
+            Phase::Closing(_) | Phase::Lingering(_) => _ = self.prolong_closing(),
+        }
+    }
+
+    pub(super) fn choose_silence_rule(&mut self) {
+        self.life.silence_rule = if let Some(keep_alive) = self.options.keep_alive {
+            self.life.timers_mut().keep_alive = Some(KeepAliveState::new(keep_alive, self.now));
+            SilenceRule::KeepAlive
+        } else if self.options.has_default_idle_timeout() {
+            SilenceRule::Default
+        } else {
+            SilenceRule::of_idle_timeout(self.options.idle_timeout)
+        };
+    }
+
+    pub(super) fn handle_silence(&mut self, queues: &Queues, peer: &PeerProgress) -> Option<EndAction> {
+        let is_kept_waiting = self.life.keeps_input_waiting(queues);
+        match self.life.silence_rule {
+            SilenceRule::Default => {
+                if self.is_dead(PING_INTERVAL, queues, peer) {
+                    return Some(self.give_up_on_pings());
+                }
+                if !is_kept_waiting {
+                    self.actions.push(Action::SendPing);
+                }
+            }
+            SilenceRule::Idle(timeout) => {
+                if !is_kept_waiting && !self.is_reading(timeout, peer) {
+                    self.close_as_idle(if self.options.is_for_channels { "" } else { "idle timeout" });
+                    return None;
+                }
+            }
+            SilenceRule::KeepAlive => {
+                let timeout = self.life.keep_alive()?.timeout;
+                if !is_kept_waiting && !self.is_reading(timeout, peer) {
+                    return Some(self.give_up_on_pings());
+                }
+            }
+            SilenceRule::Off => {}
+        }
+        self.life.restart_silence(self.now);
+        None
+    }
+
+    pub(super) fn handle_stall(&mut self, peer: &PeerProgress) {
+        if !peer.is_taking_output {
+            self.note_end_limit(EndLimit::OutputStall);
+            self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "nothing was read for too long");
+        }
+    }
+
+    /// Sends a Ping if all checks for [`BUSY_PING_INTERVAL`] have found unread input.
+    pub(super) fn ping_while_busy(&mut self, queues: &Queues) {
+        let next = self.after(BUSY_PING_INTERVAL);
+        let ping_at = &mut self.life.timers_mut().busy_ping_at;
+        if !queues.has_unread_input {
+            *ping_at = None;
+            self.life.trim_timers();
+        } else if *ping_at.get_or_insert(next) <= self.now {
+            *ping_at = Some(next);
+            self.actions.push(Action::SendPing);
+        }
+    }
+
+    /// Sends a Ping if one is due, unless the socket is full. In that case, the peer shows that it is alive by reading.
+    pub(super) fn ping_to_keep_alive(&mut self, queues: &Queues) {
+        if let Phase::Open { quiet_since } = self.life.phase
+            && let Some(keep_alive) = self.life.keep_alive_mut()
+            && keep_alive.is_due(quiet_since, self.now)
+            && !queues.is_blocked
+        {
+            self.actions.push(Action::SendKeepAlivePing);
+        }
+    }
+
+    /// The rule for default timeouts: a peer is dead if it has sent nothing and read nothing for 60 s, or for
+    /// [`READER_TIMEOUT`] once it has been behind. The first check since its last input counts `silent_for` as over.
+    pub(super) fn is_dead(&mut self, silent_for: Duration, queues: &Queues, peer: &PeerProgress) -> bool {
+        let sent = peer.sent;
+        // An application that waits for space in the output waits for the peer, which is no excuse for that peer.
+        let is_excused = self.life.keeps_input_waiting(queues) && !queues.is_full;
+        let last_check = &mut self.life.timers_mut().silence;
+        let alive_at = match *last_check {
+            _ if is_excused => self.now,
+            Some(silence) if silence.has_read_since(sent) => self.now,
+            Some(silence) => silence.alive_at,
+            // Only the next check shows whether this output moves.
+            None if sent.unacknowledged > 0 => self.now,
+            None => self.now.saturating_sub(ticks(silent_for)),
+        };
+        let is_behind = queues.is_blocked || sent.unacknowledged.cast_signed() >= MIN_READ_BYTES;
+        let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
+        *last_check = Some(Silence { alive_at, sent, was_behind });
+        let timeout = if was_behind { READER_TIMEOUT } else { DEFAULT_IDLE_TIMEOUT };
+        self.now.saturating_sub(alive_at) >= ticks(timeout)
+    }
+
+    /// The rule for fixed timeouts: whether the peer has taken waiting output since the last check. The first check
+    /// that finds waiting output assumes so, unless the peer's system has acknowledged nothing for `timeout`.
+    pub(super) fn is_reading(&mut self, timeout: Tick, peer: &PeerProgress) -> bool {
+        if peer.is_taking_output {
+            return true;
+        }
+        let Some(delivery) = peer.delivery else { return false };
+        if self.life.is_output_lost() || delivery.silence > TICK * timeout {
+            return false;
+        }
+        let last_check = &mut self.life.timers_mut().acknowledged;
+        if delivery.waiting == 0 {
+            // If the last part has arrived since the last check, the peer may still be reading it from its own buffer.
+            return last_check.take().is_some();
+        }
+        last_check.replace(delivery.acknowledged) != Some(delivery.acknowledged)
+    }
+
+    /// A peer that ignores Pings will not answer a Close either, so the connection ends without that answer.
+    fn give_up_on_pings(&mut self) -> EndAction {
+        self.close_as_idle("no answer to a ping");
+        EndAction::Finish
+    }
+
+    /// Peers often vanish, so the log has no warning for this limit. The default code is 1001.
+    fn close_as_idle(&mut self, reason: &str) {
+        self.life.end_limit.get_or_insert(EndLimit::IdleTimeout);
+        self.close(Cause::Idle, self.options.idle_close, reason);
+    }
+}
