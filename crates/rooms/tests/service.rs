@@ -316,7 +316,8 @@ fn a_shutdown_ends_the_tasks_of_the_application() {
 
 #[test]
 fn after_its_last_handle_or_client_an_endpoint_saves_its_rooms_and_ends_its_adapter() {
-    let handles: [fn(EndpointHandle, Router) -> Box<dyn Any>; 5] = [
+    type Keep = fn(EndpointHandle, Router) -> Box<dyn Any>;
+    let handles: [Keep; 5] = [
         |handle, _| Box::new(handle),
         |handle, _| Box::new(handle.subscribe("news")),
         |handle, _| Box::new(handle.workers().cloned()),

@@ -79,7 +79,8 @@ impl WorkerWatch {
 
 #[test]
 fn each_handle_alone_keeps_the_workers_until_it_is_dropped() {
-    let handles: [fn(Mounted, Running) -> Box<dyn Any>; 6] = [
+    type Keep = fn(Mounted, Running) -> Box<dyn Any>;
+    let handles: [Keep; 6] = [
         |_, running| Box::new(running),
         |_, running| Box::new(running.workers().clone()),
         |mounted, _| Box::new(mounted),
