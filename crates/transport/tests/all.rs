@@ -47,6 +47,7 @@ mod slow_readers;
 mod spin;
 mod stats;
 mod streaming;
+mod taken_sockets;
 mod trust;
 mod unused_service;
 mod unusual_clients;

@@ -278,7 +278,12 @@ fn take_out(
         Err(upgraded) => upgraded,
     };
     let upgraded = match raw::<TcpStream>(upgraded) {
-        Ok((stream, early)) => return Ok((AsyncStream::Tcp(stream).into_stream()?, early)),
+        Ok((stream, early)) => {
+            // With Nagle's algorithm, a small message would wait until the client acknowledges the one before. The call
+            // may fail if the client has left, but its last messages must still be read.
+            let _ = stream.set_nodelay(true);
+            return Ok((AsyncStream::Tcp(stream).into_stream()?, early));
+        }
         Err(upgraded) => upgraded,
     };
     let upgraded = match raw::<LocalStream>(upgraded) {
