@@ -22,6 +22,7 @@ mod extractor;
 mod flow;
 mod fragments;
 mod http;
+mod http2_input;
 mod http_answers;
 mod http_mount;
 mod input_budget;

@@ -145,7 +145,7 @@ impl Socket {
 }
 
 /// The fields of a valid extended CONNECT, for a [`Raw`] client.
-const GOOD: [(&str, &str); 6] = [
+pub(crate) const GOOD: [(&str, &str); 6] = [
     (":method", "CONNECT"),
     (":protocol", "websocket"),
     (":scheme", "http"),

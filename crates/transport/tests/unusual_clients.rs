@@ -58,7 +58,8 @@ fn each_http2_stream_may_upload_256_kib_in_a_round_trip() {
     let window = settings.chunks(6).find_map(|setting| setting.strip_prefix(&INITIAL_WINDOW_SIZE));
     assert_eq!(window, Some(&(256_u32 << 10).to_be_bytes()[..]));
     // The window of a connection begins at 65,535 bytes (RFC 9113 §6.9.2).
-    assert_eq!(65_535 + client.until(WINDOW_UPDATE, 0).number(), 256 * (256 << 10));
+    // It has half as much again as all streams, because `h2` sends no update until a third is read.
+    assert_eq!(65_535 + client.until(WINDOW_UPDATE, 0).number(), 256 * (256 << 10) / 2 * 3);
 }
 
 #[test]

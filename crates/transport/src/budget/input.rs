@@ -118,6 +118,12 @@ impl Claim {
         Self { holder: self.holder.clone(), bytes: 0 }
     }
 
+    /// Marks the holder as the [backlog](super::InputBacklog) of an HTTP/2 stream.
+    pub(super) fn for_backlog(self) -> Self {
+        self.holder.with_ledger(|ledger, key| ledger.accounts[key].is_backlog = true);
+        self
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

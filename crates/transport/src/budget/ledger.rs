@@ -70,6 +70,8 @@ pub(super) struct Account {
     has_passed: bool,
     /// When `claimed_bytes` last shrank, or grew from 0.
     freed_at: Option<Instant>,
+    /// The holder is the unread input of an HTTP/2 stream.
+    pub(super) is_backlog: bool,
     /// The holder must drop all its messages.
     pub(super) is_ended: bool,
 }
@@ -307,10 +309,13 @@ impl InputLedger {
                 account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
             }
         });
-        if after > before {
-            self.make_space();
-        } else {
+        if after <= before {
             self.admit_waiting();
+        } else if self.accounts[key].is_backlog {
+            // Refusing a waiting message frees its backlog only later, so many would be refused where one is enough.
+            while self.is_overflowing(0) && self.end_longest_queue() {}
+        } else {
+            self.make_space();
         }
     }
 
@@ -361,17 +366,22 @@ impl InputLedger {
     /// Returns `false` if that is not enough.
     fn make_space(&mut self) -> bool {
         while self.is_overflowing(0) {
-            if self.refuse_newest() {
-                continue;
-            }
-            let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
-            let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
-            match queues.max() {
-                // A claim is a little larger than its message, which is no queue yet.
-                Some((bytes, key)) if bytes > Claim::UNCOUNTED_BYTES / 4 => self.end(key),
-                _ => return false,
+            if !self.refuse_newest() && !self.end_longest_queue() {
+                return false;
             }
         }
+        true
+    }
+
+    /// Returns `false` if no holder has a queue.
+    fn end_longest_queue(&mut self) -> bool {
+        let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
+        let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
+        // A claim is a little larger than its message, which is no queue yet.
+        let Some((_, key)) = queues.max().filter(|(bytes, _)| *bytes > Claim::UNCOUNTED_BYTES / 4) else {
+            return false;
+        };
+        self.end(key);
         true
     }
 

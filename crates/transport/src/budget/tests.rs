@@ -200,3 +200,17 @@ async fn a_callback_that_finishes_nothing_for_a_minute_makes_way() {
         assert_eq!(callbacks.each_ref().map(Claim::is_ended), expected);
     }
 }
+
+#[test]
+fn a_backlog_that_overflows_the_budget_ends_one_stream_and_no_waiting_message() {
+    let budget = budget();
+    let mut uploads = [(); 3].map(|()| Upload::begin(&budget, 10 * MB));
+    let backlogs = [4 * MB, 3 * MB].map(|bytes| {
+        let mut backlog = InputBacklog::default();
+        backlog.push(&vec![0; bytes]);
+        backlog.count(0, || budget.add_holder(|| ()));
+        backlog
+    });
+    assert_eq!(backlogs.each_ref().map(InputBacklog::is_refused), [true, false]);
+    assert_eq!(states(&mut uploads), [Admitted, Waiting, Waiting]);
+}

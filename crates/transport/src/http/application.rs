@@ -11,6 +11,7 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 
 use crate::http::HttpService;
+use crate::http::intake::StreamReader;
 use crate::mount::http_mount::BoxError;
 
 pub(crate) type ApplicationBody = UnsyncBoxBody<Bytes, BodyFailure>;
@@ -18,7 +19,7 @@ pub(crate) type ApplicationBody = UnsyncBoxBody<Bytes, BodyFailure>;
 /// The future that returns the application's response.
 type PendingResponse = Pin<Box<dyn Future<Output = http::Response<ApplicationBody>> + Send>>;
 
-type RespondFn = Box<dyn Fn(http::Request<Incoming>) -> PendingResponse + Send>;
+type RespondFn = Box<dyn Fn(http::Request<Incoming>, Option<StreamReader>) -> PendingResponse + Send>;
 
 /// The service that the connections of one worker share. It has a lock only because a service need not be `Sync`.
 #[derive(Clone)]
@@ -30,7 +31,14 @@ impl ErasedService {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
-        let respond = move |request| -> PendingResponse {
+        let respond = move |request, reader: Option<StreamReader>| -> PendingResponse {
+            if let Some(reader) = reader {
+                #[cfg(feature = "axum")]
+                if let Some(router) = (&service as &dyn std::any::Any).downcast_ref() {
+                    return respond_with_router(router, request, reader);
+                }
+                reader.leave_to_h2();
+            }
             let mut service = service.clone();
             Box::pin(async move {
                 let Ok(response) = service.call(request).await;
@@ -42,8 +50,32 @@ impl ErasedService {
 
     /// Passes `request` to a clone of the service.
     pub(crate) fn respond(&self, request: http::Request<Incoming>) -> PendingResponse {
-        self.0.lock()(request)
+        self.respond_over_http2(request, None)
     }
+
+    /// As [`respond`](Self::respond). `reader` belongs to the body of the request, if it has one.
+    pub(crate) fn respond_over_http2(
+        &self,
+        request: http::Request<Incoming>,
+        reader: Option<StreamReader>,
+    ) -> PendingResponse {
+        self.0.lock()(request, reader)
+    }
+}
+
+/// A router accepts any type of body, and so also one that reports how far it was read. Other services need hyper's.
+#[cfg(feature = "axum")]
+fn respond_with_router(
+    router: &axum::Router,
+    request: http::Request<Incoming>,
+    reader: StreamReader,
+) -> PendingResponse {
+    let request = request.map(|body| crate::http::intake::TrackedBody::new(body, reader));
+    let mut router = router.clone();
+    Box::pin(async move {
+        let Ok(response) = tower_service::Service::call(&mut router, request).await;
+        response.map(|body| body.map_err(|error| BodyFailure(error.into())).boxed_unsync())
+    })
 }
 
 /// The error of a response's body. With a bare [`BoxError`], the compiler cannot prove that hyper's futures are `Send`.

@@ -8,11 +8,23 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The default idle timeout of both versions of HTTP. Load balancers commonly keep connections for 60 to 600 s.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(620);
 
+/// The window of a stream until the client has seen the server's SETTINGS (RFC 9113 §6.9.2).
+pub(crate) const FIRST_WINDOW_BYTES: u32 = 65_535;
+
+/// The largest window that HTTP/2 allows.
+pub(crate) const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
+
+const DEFAULT_STREAMS: u32 = 256;
+const DEFAULT_WINDOW_BYTES: u32 = 256 << 10;
+
+/// The size to which the default window grows for an upload. It is hyper's default, and so that of axum.
+const GROWN_WINDOW_BYTES: u32 = 1 << 20;
+
 /// The options of HTTP/2, and the limits of one HTTP/2 connection. `Default` suits a public server.
 ///
-/// The server closes the connection if a client resets more streams than it may have open, before the server has
-/// accepted them (rapid reset, CVE-2023-44487). Other limits are those of the `h2` crate. For example, it closes the
-/// connection if a client violates the protocol on more than 1,024 streams.
+/// The server closes the connection if a client opens and resets more streams in one burst than it may have open (rapid
+/// reset, CVE-2023-44487). Other limits are those of the `h2` crate. For example, it closes the connection if a client
+/// violates the protocol on more than 1,024 streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Http2Config {
@@ -28,7 +40,11 @@ pub struct Http2Config {
     /// How many bytes a client may send on one stream before the server has read them. Default: 256 KiB. A client
     /// can upload at most this much in each round trip. If it sends more, the server closes the connection.
     ///
-    /// The window of the connection is the sum for all its streams, so a paused WebSocket does not block the others.
+    /// A window of the default size grows to 1 MiB when a mount or an `axum::Router` reads an upload faster than it
+    /// arrives, unless half of the input budget is in use. A window of any other size never grows.
+    ///
+    /// Unread input counts in the input budget. The window of the connection has space for all its streams, so a paused
+    /// WebSocket does not block the others.
     pub stream_window_bytes: u32,
     /// How often the server sends an HTTP/2 PING. Default: 30 s.
     pub keep_alive_interval: Duration,
@@ -46,8 +62,8 @@ impl Default for Http2Config {
         Self {
             is_enabled: true,
             has_websockets: true,
-            max_concurrent_streams: 256,
-            stream_window_bytes: 256 << 10,
+            max_concurrent_streams: DEFAULT_STREAMS,
+            stream_window_bytes: DEFAULT_WINDOW_BYTES,
             keep_alive_interval: Duration::from_secs(30),
             keep_alive_timeout: Duration::from_secs(30),
             idle_timeout: IDLE_TIMEOUT,
@@ -71,14 +87,36 @@ impl Http2Config {
         fn with_idle_timeout(idle_timeout: Duration);
     }
 
-    /// How many streams a client may reset before the server has accepted them. A page can abort all its requests at
-    /// once. The minimum is the default of `h2`.
-    pub(crate) fn max_early_resets(self) -> usize {
-        (self.max_concurrent_streams as usize).clamp(20, 1024)
+    /// The sum of all stream windows, and half as much again, because `h2` sends no update until a third of a window is
+    /// read. `h2` also derives from this how many small frames may wait, so fewer streams do not lower it.
+    pub(crate) fn connection_window_bytes(self) -> u32 {
+        let sum = self.stream_window_bytes.saturating_mul(self.max_concurrent_streams.max(DEFAULT_STREAMS));
+        sum.saturating_add(sum / 2).clamp(FIRST_WINDOW_BYTES, MAX_WINDOW_BYTES)
     }
 
-    /// The sum of all stream windows. HTTP/2 allows at most 2^31 - 1.
-    pub(crate) fn connection_window_bytes(self) -> u32 {
-        self.stream_window_bytes.saturating_mul(self.max_concurrent_streams).clamp(65_535, (1 << 31) - 1)
+    pub(crate) fn intake_limits(self) -> IntakeLimits {
+        let window_bytes = self.stream_window_bytes;
+        let growth_bytes = if window_bytes == DEFAULT_WINDOW_BYTES { GROWN_WINDOW_BYTES - window_bytes } else { 0 };
+        let space_bytes = MAX_WINDOW_BYTES - self.connection_window_bytes();
+        IntakeLimits {
+            window_bytes,
+            growth_bytes,
+            connection_growth_bytes: growth_bytes.saturating_mul(self.max_concurrent_streams).min(space_bytes),
+            // A page can abort all its requests at once. The minimum is the default of `h2`.
+            max_early_resets: self.max_concurrent_streams.clamp(20, 1024) as u16,
+        }
     }
+}
+
+/// What the intake of a connection needs to know of the options.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IntakeLimits {
+    /// The window with which a stream begins.
+    pub(crate) window_bytes: u32,
+    /// How much that window may grow.
+    pub(crate) growth_bytes: u32,
+    /// How much the window of the connection must still grow before that of a stream does.
+    pub(crate) connection_growth_bytes: u32,
+    /// How many streams a client may open and reset in one burst.
+    pub(crate) max_early_resets: u16,
 }

@@ -5,6 +5,7 @@
 //! connects the two tasks. A response with a [feed](crate::mount::http_mount::BodyFeed) has the same problem, but there
 //! the task of the request does the writing.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,12 +13,20 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
+use crate::http::intake::EntryGuard;
+
 /// How long hyper's task for a stream may still write after the connection on that stream has ended. The task is then
 /// aborted.
 const LAST_WRITES: Duration = Duration::from_secs(10);
 
 tokio::task_local! {
-    static WRITER: Arc<StreamTask>;
+    static REQUEST: RequestScope;
+}
+
+/// The values that live as long as the task of a request, which also sends the body of the response.
+struct RequestScope {
+    writer: Arc<StreamTask>,
+    entry: OnceCell<EntryGuard>,
 }
 
 /// The newest of hyper's tasks for an HTTP/2 stream: first the task of the request, and then the task of the WebSocket,
@@ -33,21 +42,32 @@ pub(crate) struct StreamWriter(Arc<StreamTask>);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, task: F) {
-        let (writer, task) = match WRITER.try_with(Arc::clone) {
+        let (writer, task) = match REQUEST.try_with(|request| request.writer.clone()) {
             Ok(writer) => (writer, tokio::spawn(task)),
             Err(_) => {
                 let writer = Arc::<StreamTask>::default();
-                (writer.clone(), tokio::spawn(WRITER.scope(writer, task)))
+                let scope = RequestScope { writer: writer.clone(), entry: OnceCell::new() };
+                (writer, tokio::spawn(REQUEST.scope(scope, task)))
             }
         };
         *writer.lock() = Some(task.abort_handle());
     }
 }
 
+/// Keeps `entry` until the response to the current request is sent.
+pub(crate) fn keep_with_request(entry: EntryGuard) {
+    let _ = REQUEST.try_with(|request| request.entry.set(entry));
+}
+
+/// Whether the input budget has refused the stream of the current request.
+pub(crate) fn is_request_refused() -> bool {
+    REQUEST.try_with(|request| request.entry.get().is_some_and(EntryGuard::is_refused)).unwrap_or(false)
+}
+
 impl StreamWriter {
     /// The writer of the current request's stream.
     pub(crate) fn of_request() -> Option<Self> {
-        WRITER.try_with(Arc::clone).ok().map(Self)
+        REQUEST.try_with(|request| request.writer.clone()).ok().map(Self)
     }
 }
 

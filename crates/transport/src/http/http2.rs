@@ -7,23 +7,32 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use http::{Method, StatusCode};
+use http_body::Body as _;
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
+use crate::http::application::{ApplicationBody, ErasedService};
 use crate::http::config::Http2Config;
 use crate::http::endless::MaybeEndless;
-use crate::http::executor::{Executor, StreamWriter};
+use crate::http::executor::{Executor, StreamWriter, is_request_refused, keep_with_request};
+use crate::http::intake::{Intake, StreamReader, TrackedBody};
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
 use crate::http::routed::RoutedUpgrade;
 use crate::http::timer::{HyperTimer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{HttpContext, log_end, stopped};
-use crate::mount::http_mount::BodyFeed;
+use crate::id::WorkerId;
+use crate::mount::http_mount::{BodyError, BodyFeed, ResponseBody};
+use crate::mount::refusal::refuse_for_now;
 use crate::mount::request::RequestSource;
+use crate::observer::limits::note_limit;
 use crate::server::descriptors::RESERVE_TIME;
+use crate::server::state::ServerState;
+use crate::stream::Http2Input;
 
 /// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
 /// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
@@ -45,39 +54,16 @@ impl HttpContext {
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
         let (counts, is_in_reserve) = (Arc::new(StreamCounts::default()), source.is_in_reserve);
         let stream_counts = counts.clone();
-        let answer = service_fn(move |request: http::Request<Incoming>| {
-            let (application, server, source) = (application.clone(), server.clone(), source.clone());
-            let open_stream = OpenStreamGuard::new(stream_counts.clone());
-            async move {
-                let (mut head, body) = request.into_parts();
-                upgrade::join_cookies(&mut head);
-                if let Some(response) = upgrade::check_connect(&head)? {
-                    return Ok::<_, h2::Error>(response.map(Either::Right));
-                }
-                let mut request = http::Request::from_parts(head, body);
-                let mut open_stream = Some(open_stream);
-                let place = |counted_for| {
-                    let permit = server.quota.take_for(counted_for)?;
-                    let guard = Box::new((open_stream.take(), StreamWriter::of_request()));
-                    Ok(Placement { worker, permit, served: None, guard: Some(guard) })
-                };
-                let Some((route, params)) = server.find_route(request.uri().path(), source.listener) else {
-                    let routed = RoutedUpgrade::begin(&mut request, &server, &source, false);
-                    let response = application.respond(request).await;
-                    if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
-                        return Ok(refusal.map(Either::Right));
-                    }
-                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
-                };
-                let mut response = upgrade::answer(&server, route, params, request, &source, place).await;
-                if let Some(feed) = &mut response.body_mut().feed {
-                    keep_until_closed(feed, (open_stream, StreamWriter::of_request()));
-                }
-                Ok(response.map(Either::Right))
-            }
-        });
         let timer = HyperTimer::waiting_for(io.watch_progress());
-        let mut connection = builder(config, max_head_bytes, timer).serve_connection(TokioIo::new(io), answer);
+        let io = Intake::new(io, config.intake_limits());
+        let acceptor = io.acceptor();
+        let service = service_fn(move |request: http::Request<Incoming>| {
+            let has_input = request.method() == Method::CONNECT || !request.body().is_end_stream();
+            let reader = if has_input { acceptor.accept() } else { None };
+            let open_stream = OpenStreamGuard::new(stream_counts.clone());
+            answer(application.clone(), server.clone(), worker, source.clone(), request, open_stream, reader)
+        });
+        let mut connection = builder(config, max_head_bytes, timer).serve_connection(TokioIo::new(io), service);
         tokio::spawn(async move {
             tokio::select! {
                 result = &mut connection => return log_end(result),
@@ -91,6 +77,65 @@ impl HttpContext {
             log_end((&mut connection).await);
             drop(permit);
         });
+    }
+}
+
+/// Passes a request to its mount or to the application.
+#[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would keep space for its arguments twice")]
+fn answer(
+    application: ErasedService,
+    server: Arc<ServerState>,
+    worker: WorkerId,
+    source: RequestSource,
+    request: http::Request<Incoming>,
+    open_stream: OpenStreamGuard,
+    mut reader: Option<StreamReader>,
+) -> impl Future<Output = Result<http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>, h2::Error>> {
+    async move {
+        let (mut head, body) = request.into_parts();
+        upgrade::join_cookies(&mut head);
+        if let Some(response) = upgrade::check_connect(&head)? {
+            return Ok(response.map(Either::Right));
+        }
+        let mut request = http::Request::from_parts(head, body);
+        let found = server.find_route(request.uri().path(), source.listener);
+        if let Some(reader) = &reader {
+            keep_with_request(reader.count_in(upgrade::budget_of(&server, found.as_ref().map(|(route, _)| *route))));
+        }
+        let body_reader = if request.method() == Method::CONNECT { None } else { reader.take() };
+        let mut open_stream = Some(open_stream);
+        let place = |counted_for| {
+            let permit = server.quota.take_for(counted_for)?;
+            let guard = WebSocketGuard { _open: open_stream.take(), _writer: StreamWriter::of_request() };
+            let guard = reader.take().map(|reader| Box::new(Http2Input::Own { reader, _guard: guard }));
+            Ok(Placement { worker, permit, served: None, guard })
+        };
+        let Some((route, params)) = found else {
+            let routed = RoutedUpgrade::begin(&mut request, &server, &source, false);
+            let response = application.respond_over_http2(request, body_reader).await;
+            if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
+                return Ok(refusal.map(Either::Right));
+            }
+            // axum's extractors blame the client for any body that fails.
+            if (response.status() == StatusCode::BAD_REQUEST || reader.is_some()) && is_request_refused() {
+                note_limit("input_budget", None);
+                return Ok(refuse_for_now(&BodyError::Busy.to_string()).map(ResponseBody::new).map(Either::Right));
+            }
+            // The application may have accepted the CONNECT without Wingbeat.
+            if let Some(reader) = reader {
+                reader.leave_to_h2();
+            }
+            return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server.clone()))));
+        };
+        let request = request.map(|body| match body_reader {
+            Some(reader) => Either::Left(TrackedBody::new(body, reader)),
+            None => Either::Right(body),
+        });
+        let mut response = upgrade::answer(&server, route, params, request, &source, place).await;
+        if let Some(feed) = &mut response.body_mut().feed {
+            keep_until_closed(feed, (open_stream, StreamWriter::of_request()));
+        }
+        Ok(response.map(Either::Right))
     }
 }
 
@@ -113,7 +158,6 @@ fn builder(
     builder
         .timer(timer)
         .max_concurrent_streams(config.max_concurrent_streams)
-        .max_pending_accept_reset_streams(config.max_early_resets())
         .max_send_buf_size(MAX_UNSENT_BYTES as usize)
         .initial_stream_window_size(config.stream_window_bytes)
         .initial_connection_window_size(config.connection_window_bytes())
@@ -144,6 +188,12 @@ impl StreamCounts {
             }
         }
     }
+}
+
+/// Keeps the stream of a WebSocket counted as open, and hyper's task for it running.
+pub(crate) struct WebSocketGuard {
+    _open: Option<OpenStreamGuard>,
+    _writer: Option<StreamWriter>,
 }
 
 /// An open request or WebSocket.

@@ -15,6 +15,7 @@ mod fed_response;
 mod http1;
 pub(crate) mod http2;
 mod idle_timer;
+pub(crate) mod intake;
 pub(crate) mod mounted;
 pub(crate) mod permit;
 pub(crate) mod rewound;

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use wingbeat_websocket::handshake::{ConnectError, ConnectRequest};
 
-use crate::budget::Newcomer;
+use crate::budget::{InputBudget, Newcomer};
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
@@ -30,7 +30,7 @@ use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::observer::RequestHead;
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
-use crate::stream::{AsyncStream, PolledStream, Stream};
+use crate::stream::{AsyncStream, Http2Input, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};
 
 /// The HTTP response of a mount, in the form that hyper gets.
@@ -44,8 +44,8 @@ pub(crate) struct Placement {
     /// Keeps the worker from ending until it has taken over the connection. `None` over HTTP/2, where the HTTP
     /// connection stays open and keeps the worker running.
     pub(crate) served: Option<HttpPermit>,
-    /// A value that must live as long as the WebSocket. Over HTTP/2, it keeps the stream counted as open.
-    pub(crate) guard: Option<Box<dyn Send>>,
+    /// On the server's own HTTP/2 connections: keeps the stream and its waiting input as long as the WebSocket lives.
+    pub(crate) guard: Option<Box<Http2Input>>,
 }
 
 /// Checks CONNECT requests before a mount gets them. Returns the response if the request must be refused.
@@ -124,9 +124,7 @@ where
     match route {
         AnyMount::Http(mount) if !source.is_in_reserve || mount.serves_backend() => {
             let (head, body) = request.into_parts();
-            let budgets = server.workers.budgets();
-            let budget = if mount.serves_backend() { &budgets.backend } else { &budgets.clients };
-            let body = RequestBody::new(body, &head, budget.clone());
+            let body = RequestBody::new(body, &head, budget_of(server, Some(route)));
             answer_http(server.clone(), &**mount, mount_request(server, head, path_params, source), body).left_future()
         }
         AnyMount::Socket(mount) if admits_socket(server, source) => {
@@ -140,6 +138,14 @@ where
             let request = mount_request(server, request.into_parts().0, path_params, source);
             Box::pin(ready(refuse_as_full(server, route, &request))).right_future().right_future()
         }
+    }
+}
+
+/// The budget for the input of a request to `route`, or to the application.
+pub(super) fn budget_of(server: &ServerState, route: Option<&AnyMount>) -> Arc<InputBudget> {
+    match route {
+        Some(AnyMount::Http(mount)) if mount.serves_backend() => server.workers.budgets().backend.clone(),
+        _ => server.workers.budgets().clients.clone(),
     }
 }
 
@@ -258,8 +264,11 @@ async fn pass_to_worker(
     peer_addr: Option<SocketAddr>,
 ) {
     let Ok(upgraded) = upgrading.await else { return };
-    let Placement { worker, permit, served, guard } = placement;
-    let Ok((stream, early)) = take_out(upgraded, peer_addr, guard) else { return };
+    let Placement { worker, permit, served, guard: mut http2 } = placement;
+    if http2.is_none() && upgrade.response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        http2 = Some(Box::new(Http2Input::Foreign { backlog: None }));
+    }
+    let Ok((stream, early)) = take_out(upgraded, peer_addr, http2) else { return };
     let _ = Adoption { stream, early, upgrade, peer_addr, permit }.post(&server.workers, worker, served);
 }
 
@@ -268,7 +277,7 @@ async fn pass_to_worker(
 fn take_out(
     upgraded: Upgraded,
     peer_addr: Option<SocketAddr>,
-    guard: Option<Box<dyn Send>>,
+    http2: Option<Box<Http2Input>>,
 ) -> std::io::Result<(Stream, Vec<u8>)> {
     let upgraded = match upgraded.downcast::<TokioIo<RewoundStream>>() {
         Ok(parts) => {
@@ -290,7 +299,7 @@ fn take_out(
         Ok((stream, early)) => return Ok((Stream::Plain(Socket::local(stream)?), early)),
         Err(upgraded) => upgraded,
     };
-    Ok((Stream::Polled(Box::new(PolledStream::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))
+    Ok((Stream::Polled(Box::new(PolledStream::new(TokioIo::new(upgraded), peer_addr, http2))), Vec::new()))
 }
 
 /// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is copied,

@@ -98,6 +98,13 @@ pub enum BodyError {
     Busy,
 }
 
+impl BodyError {
+    /// Over HTTP/2, a read fails with [`Busy`](Self::Busy) if the budget has refused the input that waited.
+    fn of_read(error: BoxError) -> Self {
+        error.downcast().map_or_else(Self::Broken, |error| *error)
+    }
+}
+
 impl RequestBody {
     pub(crate) fn new<B>(body: B, head: &http::request::Parts, budget: Arc<InputBudget>) -> Self
     where
@@ -142,7 +149,7 @@ impl RequestBody {
         let first = if is_small { poll_immediate(self.body.frame()).await } else { None };
         let read = match first {
             Some(None) => Ok(Bytes::new()),
-            Some(Some(Err(error))) => Err(BodyError::Broken(error)),
+            Some(Some(Err(error))) => Err(BodyError::of_read(error)),
             Some(Some(Ok(frame))) => match frame.into_data().unwrap_or_default() {
                 // Copy the data, which would keep hyper's whole read buffer.
                 data if self.body.is_end_stream() && data.len() <= max_bytes => Ok(Bytes::copy_from_slice(&data)),
@@ -172,7 +179,7 @@ impl RequestBody {
                 return Ok(counted.into_bytes());
             };
             time_left = time_left.saturating_sub(clock::now() - begun);
-            if let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() {
+            if let Ok(data) = frame.map_err(BodyError::of_read)?.into_data() {
                 counted.push(&data).await?;
             }
         }

@@ -360,6 +360,7 @@ impl EventLoop {
         // What a pending `handle_drained` sends must not count as the answer to this input.
         self.turn.carry_out();
         while self.read(index) {}
+        self.turn.count_waiting_input(index);
         self.turn.carry_out();
         self.turn.flush_one(index);
     }

@@ -6,6 +6,7 @@
 //! [`ReadOutcome::is_drained`] and `has_unsent`.
 
 mod asynchronous;
+mod http2;
 pub(crate) mod memory;
 pub(crate) mod memory_limits;
 mod polled;
@@ -18,6 +19,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
+pub(crate) use self::http2::Http2Input;
 use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;
@@ -41,6 +43,9 @@ impl Stream {
     pub(crate) fn set_waker(&mut self, waker: impl FnOnce() -> Waker) {
         if let Self::Polled(stream) = self {
             stream.waker = waker();
+            if let Some(http2) = &stream.http2 {
+                http2.set_waker(&stream.waker);
+            }
         }
     }
 

@@ -1,20 +1,22 @@
 //! Streams that other code reads and writes: an HTTP/2 stream, a TLS session of another server, memory.
 //!
 //! The worker polls such a stream instead of a socket. The stream's waker sends a command to the worker's inbox. So
-//! there is no task and no buffer in between: unread data stays in the stream, and a paused handler thus delays the
-//! WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
+//! there is no task in between, and a paused handler delays the WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
 
 use std::any::Any;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::budget::InputBudget;
+use crate::stream::Http2Input;
 use crate::stream::memory::MemoryStream;
 use crate::system::ReadOutcome;
 
@@ -38,27 +40,17 @@ pub(crate) struct PolledStream {
     pub(super) has_unsent: bool,
     pub(super) is_long_poll: bool,
     pub(super) goes_over_http: bool,
-    /// A value that must live as long as the stream, such as the guard that counts an HTTP/2 stream as open.
-    _guard: Option<Box<dyn Send>>,
+    pub(super) http2: Option<Box<Http2Input>>,
 }
 
 impl PolledStream {
-    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, guard: Option<Box<dyn Send>>) -> Self {
+    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, http2: Option<Box<Http2Input>>) -> Self {
         let any: &dyn Any = &io;
         let is_long_poll = any.downcast_ref().is_some_and(MemoryStream::is_long_poll);
         let is_sse = any.downcast_ref().is_some_and(MemoryStream::takes_lines);
         let goes_over_http = is_long_poll || is_sse || any.is::<TokioIo<Upgraded>>();
         let waker = Waker::noop().clone();
-        Self {
-            io: Box::pin(io),
-            peer_addr,
-            waker,
-            written: 0,
-            has_unsent: false,
-            is_long_poll,
-            goes_over_http,
-            _guard: guard,
-        }
+        Self { io: Box::pin(io), peer_addr, waker, written: 0, has_unsent: false, is_long_poll, goes_over_http, http2 }
     }
 
     /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
@@ -67,7 +59,7 @@ impl PolledStream {
         let mut buffer = ReadBuf::new(buffer);
         while buffer.remaining() > 0 {
             let before = buffer.filled().len();
-            match self.poll(|io, cx| io.poll_read(cx, &mut buffer)) {
+            match self.poll_read(&mut buffer) {
                 Poll::Ready(Ok(())) if buffer.filled().len() == before => break,
                 Poll::Ready(Ok(())) => {}
                 // Return the data first. The next read finds the error.
@@ -116,6 +108,22 @@ impl PolledStream {
     pub(super) fn in_memory(&self) -> Option<&MemoryStream> {
         let io: &dyn Any = &*self.io;
         io.downcast_ref()
+    }
+
+    /// Counts the input that waits in an HTTP/2 stream. Returns `false` if `budget` has refused it.
+    pub(crate) fn count_waiting_input(&mut self, budget: &Arc<InputBudget>, is_paused: bool) -> bool {
+        let Some(mut http2) = self.http2.take() else { return true };
+        if is_paused {
+            http2.read_ahead(&mut |buffer| self.poll(|io, cx| io.poll_read(cx, buffer)));
+        }
+        self.http2.insert(http2).count(budget, &self.waker)
+    }
+
+    fn poll_read(&mut self, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Some(mut http2) = self.http2.take() else { return self.poll(|io, cx| io.poll_read(cx, buffer)) };
+        let read = http2.poll_read(buffer, &mut |buffer| self.poll(|io, cx| io.poll_read(cx, buffer)));
+        self.http2 = Some(http2);
+        read
     }
 
     /// Polls the stream. If its code panics, only this connection ends, not the worker.

@@ -6,8 +6,32 @@ use crate::closed::EndLimit;
 use crate::connection::Connection;
 use crate::connection::deadlines::TICK;
 use crate::context::Context;
+use crate::stream::Stream;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
+
+impl Turn {
+    /// Counts the input that waits in the connection's HTTP/2 stream, and closes the connection if the budget has
+    /// refused that input. Call this after each attempt to read, even if reading is paused.
+    #[inline]
+    pub(crate) fn count_waiting_input(&mut self, index: u32) {
+        if self.slots.get(index as usize).is_some_and(|slot| matches!(slot.connection.stream, Stream::Polled(_))) {
+            self.count_polled_input(index);
+        }
+    }
+
+    #[inline(never)]
+    fn count_polled_input(&mut self, index: u32) {
+        let connection = &mut self.slots[index as usize].connection;
+        let is_paused = connection.readable && (!connection.may_read() || connection.waits_for_memory());
+        if let Stream::Polled(stream) = &mut connection.stream
+            && !stream.count_waiting_input(&self.state.input_budget, is_paused)
+            && let Some(mut cx) = self.context(index)
+        {
+            cx.refuse_input();
+        }
+    }
+}
 
 impl Context<'_> {
     /// For `wingbeat-channels`: returns an empty `Claim`, with which the handler counts its queued messages of this

@@ -1,0 +1,132 @@
+//! The input of one stream: what waits in its backlog, what `h2` has got, and how much more `h2` may get.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::Waker;
+
+use bytes::Bytes;
+
+use super::frame::{DATA, END_STREAM, encode};
+use crate::budget::{Claim, InputBacklog, InputBudget};
+
+/// How much `h2` gets at once for a reader that waits.
+const BATCH_BYTES: usize = 128 << 10;
+
+#[derive(Debug)]
+pub(super) struct StreamEntry {
+    pub(super) id: u32,
+    pub(super) reader: ReaderState,
+    pub(super) sender: SenderState,
+    /// The entry stays while its reader or the task of its request exists.
+    pub(super) users: u8,
+    /// The client has got more window than `h2` knows of.
+    pub(super) has_grown: bool,
+    /// The stream's window as `h2` sees it.
+    pub(super) h2_window_bytes: u32,
+    /// The bytes that `h2` has got, and that the reader has not taken yet.
+    pub(super) lent_bytes: u32,
+    /// How much the reader has taken in total, up to 4 GiB.
+    pub(super) taken_bytes: u32,
+    pub(super) backlog: Option<Box<InputBacklog>>,
+    /// `None` until the request is routed.
+    pub(super) budget: Option<Arc<InputBudget>>,
+    /// Woken when the budget refuses the stream.
+    pub(super) refusal: Option<Waker>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReaderState {
+    /// `h2` gets the first frame in advance, so that a small body is ready when its handler starts.
+    New,
+    /// The reader has taken all that `h2` has got, and wants more.
+    Waiting,
+    Busy,
+    /// The application reads from hyper itself, and reports nothing. `h2` gets everything, and the entry is removed.
+    Untracked,
+    /// The budget has no memory for the stream, so its input is dropped.
+    Refused,
+    /// Input is dropped. `h2` must not see the end of the stream either: it would find the body shorter than its
+    /// `Content-Length`, and reset the stream in the middle of the response.
+    Gone,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SenderState {
+    Open,
+    /// END_STREAM follows the backlog.
+    Ending,
+    /// `h2` knows that the client sends no more, and accepts no more data.
+    Ended,
+}
+
+impl StreamEntry {
+    pub(super) fn new(id: u32, h2_window_bytes: u32) -> Self {
+        Self {
+            id,
+            reader: ReaderState::New,
+            sender: SenderState::Open,
+            users: 1,
+            has_grown: false,
+            h2_window_bytes,
+            lent_bytes: 0,
+            taken_bytes: 0,
+            backlog: None,
+            budget: None,
+            refusal: None,
+        }
+    }
+
+    pub(super) fn backlog_bytes(&self) -> usize {
+        self.backlog.as_deref().map_or(0, InputBacklog::bytes)
+    }
+
+    pub(super) fn drops_input(&self) -> bool {
+        matches!(self.reader, ReaderState::Refused | ReaderState::Gone)
+    }
+
+    /// Whether [`feed`](Self::feed) has something to do.
+    pub(super) fn is_due(&self) -> bool {
+        match self.reader {
+            ReaderState::Untracked => true,
+            ReaderState::Refused | ReaderState::Gone => false,
+            _ if self.backlog_bytes() == 0 => self.sender == SenderState::Ending,
+            ReaderState::New | ReaderState::Waiting => self.h2_window_bytes > 0 && self.sender != SenderState::Ended,
+            ReaderState::Busy => false,
+        }
+    }
+
+    /// Gives `h2` what the reader is ready for.
+    pub(super) fn feed(&mut self, for_h2: &mut VecDeque<Bytes>) {
+        match self.reader {
+            ReaderState::Untracked => {
+                // Until the client has seen the server's SETTINGS, its window may be larger. `h2` knows that.
+                self.h2_window_bytes = u32::MAX;
+                return self.lend(usize::MAX, for_h2);
+            }
+            ReaderState::New => self.lend(Claim::UNCOUNTED_BYTES, for_h2),
+            _ => self.lend(BATCH_BYTES, for_h2),
+        }
+        self.reader = ReaderState::Busy;
+    }
+
+    /// Gives `h2` up to `max_bytes` of the backlog in full frames, as far as its window allows.
+    pub(super) fn lend(&mut self, max_bytes: usize, for_h2: &mut VecDeque<Bytes>) {
+        if self.drops_input() {
+            return;
+        }
+        let mut left_bytes = max_bytes.min(self.h2_window_bytes as usize);
+        while self.sender != SenderState::Ended {
+            let piece = self.backlog.as_mut().and_then(|backlog| backlog.take(left_bytes)).unwrap_or_default();
+            let is_last = self.sender == SenderState::Ending && self.backlog_bytes() == 0;
+            if is_last {
+                self.sender = SenderState::Ended;
+            } else if piece.is_empty() {
+                return;
+            }
+            left_bytes -= piece.len();
+            self.h2_window_bytes -= piece.len() as u32;
+            self.lent_bytes += piece.len() as u32;
+            for_h2.push_back(encode(DATA, if is_last { END_STREAM } else { 0 }, self.id, &piece).into());
+        }
+    }
+}

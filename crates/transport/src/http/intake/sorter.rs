@@ -1,0 +1,135 @@
+//! Splits the input of a connection into frames. DATA goes to its stream, and all other frames go on to `h2`.
+
+use std::collections::VecDeque;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use h2::Reason;
+
+use super::frame::{
+    CONTINUATION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, MAX_PAYLOAD_BYTES, RST_STREAM,
+};
+use super::streams::StreamTable;
+use crate::http::config::PREFACE;
+
+/// The input on its way from the socket to `h2`. An idle connection has none.
+#[derive(Debug, Default)]
+pub(super) struct Transit {
+    pub(super) unsorted: BytesMut,
+    pub(super) for_h2: VecDeque<Bytes>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct FrameSorter {
+    position: InputPosition,
+    /// The newest stream that the client has opened.
+    pub(super) last_stream: u32,
+    /// The newest stream before the current burst of input.
+    settled_stream: u32,
+    /// How many streams the current burst has both opened and reset.
+    early_resets: u16,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum InputPosition {
+    #[default]
+    Preface,
+    BetweenFrames,
+    /// No other frame may come between a HEADERS and its last CONTINUATION (RFC 9113 §4.3).
+    InFields,
+    AfterFields,
+}
+
+/// What must happen before the next call of [`FrameSorter::sort`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NextStep {
+    /// `h2` must read [`Transit::for_h2`].
+    Deliver,
+    /// hyper must get the chance to accept a request.
+    Accept,
+    ReadSocket,
+    /// Trailers have come, but `h2` has no window yet for all the data before them.
+    AwaitReader,
+}
+
+impl FrameSorter {
+    /// Sorts frames until another step is needed.
+    ///
+    /// # Errors
+    /// The client has broken the protocol or a limit, so the connection must end.
+    pub(super) fn sort(&mut self, transit: &mut Transit, streams: &mut StreamTable) -> Result<NextStep, Reason> {
+        match self.position {
+            InputPosition::Preface if transit.unsorted.len() < PREFACE.len() => return Ok(NextStep::ReadSocket),
+            InputPosition::Preface => {
+                transit.pass_on(PREFACE.len());
+                self.position = InputPosition::BetweenFrames;
+            }
+            InputPosition::AfterFields => {
+                self.position = InputPosition::BetweenFrames;
+                return Ok(NextStep::Accept);
+            }
+            InputPosition::BetweenFrames | InputPosition::InFields => {}
+        }
+        let next = self.sort_frames(transit, streams)?;
+        if self.position == InputPosition::BetweenFrames {
+            streams.feed(&mut transit.for_h2);
+        }
+        Ok(if transit.for_h2.is_empty() { next } else { NextStep::Deliver })
+    }
+
+    /// Ends a burst of input. A later reset of the streams so far is not early.
+    pub(super) fn settle(&mut self) {
+        self.settled_stream = self.last_stream;
+        self.early_resets = 0;
+    }
+
+    fn sort_frames(&mut self, transit: &mut Transit, streams: &mut StreamTable) -> Result<NextStep, Reason> {
+        while let Some(head) = FrameHead::parse(&transit.unsorted) {
+            if head.payload_bytes > MAX_PAYLOAD_BYTES {
+                return Err(Reason::FRAME_SIZE_ERROR);
+            }
+            if (self.position == InputPosition::InFields) != (head.kind == CONTINUATION) {
+                return Err(Reason::PROTOCOL_ERROR);
+            }
+            let frame_bytes = HEAD_BYTES + head.payload_bytes;
+            let Some(payload) = transit.unsorted.get(HEAD_BYTES..frame_bytes) else { break };
+            match head.kind {
+                // `h2` keeps nothing of an empty frame, and limits their number.
+                DATA if payload.is_empty() && !head.has(END_STREAM) => {}
+                DATA if streams.handle_data(head, payload)? => {
+                    transit.unsorted.advance(frame_bytes);
+                    continue;
+                }
+                HEADERS if head.stream > self.last_stream => {
+                    self.last_stream = head.stream;
+                    streams.arriving = Some(head.stream);
+                }
+                HEADERS if !streams.handle_trailers(head.stream, &mut transit.for_h2) => {
+                    return Ok(NextStep::AwaitReader);
+                }
+                RST_STREAM => {
+                    self.early_resets += u16::from(head.stream > self.settled_stream);
+                    if self.early_resets > streams.limits.max_early_resets {
+                        return Err(Reason::ENHANCE_YOUR_CALM);
+                    }
+                    streams.handle_reset(head.stream, &mut transit.for_h2);
+                }
+                _ => {}
+            }
+            transit.pass_on(frame_bytes);
+            if matches!(head.kind, HEADERS | CONTINUATION) {
+                if head.has(END_HEADERS) {
+                    self.position = InputPosition::AfterFields;
+                    return Ok(NextStep::Deliver);
+                }
+                self.position = InputPosition::InFields;
+            }
+        }
+        Ok(NextStep::ReadSocket)
+    }
+}
+
+impl Transit {
+    fn pass_on(&mut self, bytes: usize) {
+        self.for_h2.push_back(self.unsorted.split_to(bytes).freeze());
+    }
+}

@@ -1,0 +1,236 @@
+//! The streams of one connection that receive data. The connection's task and the streams' readers share this table.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+
+use bytes::Bytes;
+use h2::Reason;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use super::entry::{ReaderState, SenderState, StreamEntry};
+use super::frame::{CONNECTION, END_STREAM, FrameHead, window_update};
+use crate::http::config::{FIRST_WINDOW_BYTES, IntakeLimits, MAX_WINDOW_BYTES};
+
+/// For how many past streams credits may wait. They pile up only if a client opens streams and reads nothing.
+const MAX_STALE_CREDITS: usize = 1024;
+
+pub(super) type SharedStreams = Arc<Mutex<StreamTable>>;
+
+#[derive(Debug)]
+pub(super) struct StreamTable {
+    this: Weak<Mutex<Self>>,
+    pub(super) limits: IntakeLimits,
+    /// In the order of their ids.
+    entries: Vec<StreamEntry>,
+    /// The stream of the last request head that `h2` has got. If hyper accepts a request now, it is this one.
+    pub(super) arriving: Option<u32>,
+    /// At least one entry may be [due](StreamEntry::is_due).
+    is_due: bool,
+    /// The window that the client must get beside the updates of `h2`, as streams and increments.
+    credits: Vec<(u32, u32)>,
+    /// Wakes the connection's task.
+    pub(super) task: Waker,
+}
+
+/// Methods for the connection's task.
+impl StreamTable {
+    pub(super) fn shared(limits: IntakeLimits) -> SharedStreams {
+        Arc::new_cyclic(|this| {
+            Mutex::new(Self {
+                this: this.clone(),
+                limits,
+                entries: Vec::new(),
+                arriving: None,
+                is_due: false,
+                credits: Vec::new(),
+                task: Waker::noop().clone(),
+            })
+        })
+    }
+
+    /// Adds the arriving stream, and returns its id.
+    pub(super) fn accept(&mut self) -> Option<u32> {
+        let id = self.arriving.take()?;
+        // Most connections have only one such stream.
+        if self.entries.is_empty() {
+            self.entries.reserve_exact(1);
+        }
+        self.entries.push(StreamEntry::new(id, self.limits.window_bytes));
+        Some(id)
+    }
+
+    /// Takes a DATA frame. Returns `false` if the frame must go on to `h2` instead.
+    pub(super) fn handle_data(&mut self, head: FrameHead, payload: &[u8]) -> Result<bool, Reason> {
+        let limits = self.limits;
+        let Some(entry) = self.entry(head.stream) else { return Ok(false) };
+        match entry.sender {
+            SenderState::Open => {}
+            SenderState::Ending => return Err(Reason::STREAM_CLOSED),
+            SenderState::Ended => return Ok(false),
+        }
+        let data = head.data(payload)?;
+        if head.has(END_STREAM) {
+            entry.sender = SenderState::Ending;
+        }
+        if entry.drops_input() {
+            self.credit(CONNECTION, payload.len());
+            return Ok(true);
+        }
+        let growth_bytes = if entry.has_grown { limits.growth_bytes } else { 0 };
+        let max_bytes = limits.window_bytes.max(FIRST_WINDOW_BYTES) + growth_bytes;
+        if entry.backlog_bytes() + data.len() > max_bytes as usize {
+            return Err(Reason::FLOW_CONTROL_ERROR);
+        }
+        entry.backlog.get_or_insert_default().push(data);
+        self.is_due |= entry.is_due();
+        self.count(head.stream);
+        // Padding uses up both windows (RFC 9113 §6.9.1).
+        self.credit(CONNECTION, payload.len() - data.len());
+        self.credit(head.stream, payload.len() - data.len());
+        if self.credits.len() > self.entries.len() + MAX_STALE_CREDITS {
+            return Err(Reason::ENHANCE_YOUR_CALM);
+        }
+        Ok(true)
+    }
+
+    /// Gives `h2` the data that precedes the trailers, and returns whether that was all. Trailers cannot wait with the
+    /// data, because `h2` must decode the fields of all streams in their order.
+    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> bool {
+        let Some(entry) = self.entry(id) else { return true };
+        entry.lend(usize::MAX, for_h2);
+        if entry.backlog_bytes() == 0 {
+            entry.sender = SenderState::Ended;
+        }
+        entry.sender == SenderState::Ended
+    }
+
+    pub(super) fn handle_reset(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
+        if let Some(entry) = self.entry(id) {
+            entry.lend(usize::MAX, for_h2);
+            entry.sender = SenderState::Ended;
+        }
+    }
+
+    /// Records that `h2` has sent a WINDOW_UPDATE.
+    pub(super) fn handle_update(&mut self, id: u32, bytes: u32) {
+        if let Some(entry) = self.entry(id) {
+            entry.h2_window_bytes = entry.h2_window_bytes.saturating_add(bytes);
+            self.wake_if_due(id);
+        }
+    }
+
+    /// Gives `h2` the data for which readers wait.
+    pub(super) fn feed(&mut self, for_h2: &mut VecDeque<Bytes>) {
+        if !std::mem::take(&mut self.is_due) {
+            return;
+        }
+        self.entries.retain_mut(|entry| {
+            if entry.is_due() {
+                entry.feed(for_h2);
+            }
+            entry.reader != ReaderState::Untracked
+        });
+    }
+
+    /// The WINDOW_UPDATE frames that the intake must send.
+    pub(super) fn take_updates(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.credits).into_iter().flat_map(|(id, bytes)| window_update(id, bytes)).collect()
+    }
+}
+
+/// Methods that the readers need, too.
+impl StreamTable {
+    pub(super) fn entry(&mut self, id: u32) -> Option<&mut StreamEntry> {
+        let index = self.index(id)?;
+        Some(&mut self.entries[index])
+    }
+
+    pub(super) fn wake_if_due(&mut self, id: u32) {
+        if self.entry(id).is_some_and(|entry| entry.is_due()) {
+            self.is_due = true;
+            self.task.wake_by_ref();
+        }
+    }
+
+    /// Brings the stream's claim in the input budget up to date, and frees a backlog that is no longer needed.
+    pub(super) fn count(&mut self, id: u32) {
+        let Some(index) = self.index(id) else { return };
+        let entry = &mut self.entries[index];
+        if entry.backlog_bytes() == 0 && entry.lent_bytes == 0 {
+            entry.backlog = None;
+        }
+        let (Some(backlog), Some(budget)) = (&mut entry.backlog, &entry.budget) else { return };
+        backlog.count(entry.lent_bytes as usize, || {
+            let table = self.this.clone();
+            let runtime = Handle::current();
+            // The budget may decide while this table or another one is locked, so a task carries the decision out.
+            budget.add_holder(move || drop(runtime.spawn(refuse(table.clone(), id))))
+        });
+    }
+
+    /// Lets the window grow if it limits an upload: the reader has taken much, and now waits for the client. A window
+    /// cannot be taken back, so it does not grow while memory is short.
+    pub(super) fn grow_if_starved(&mut self, id: u32) {
+        let IntakeLimits { window_bytes, growth_bytes, .. } = self.limits;
+        let Some(entry) = self.entry(id) else { return };
+        let is_starved = entry.sender == SenderState::Open && entry.backlog_bytes() == 0;
+        if entry.has_grown || entry.taken_bytes < window_bytes / 2 || !is_starved {
+            return;
+        }
+        if entry.budget.as_ref().is_some_and(|budget| !budget.is_short()) {
+            entry.has_grown = true;
+            let connection_bytes = std::mem::take(&mut self.limits.connection_growth_bytes);
+            self.credit(CONNECTION, connection_bytes as usize);
+            self.credit(id, growth_bytes as usize);
+        }
+    }
+
+    /// Drops the stream's backlog and all its later input. Returns the waker for a refusal.
+    pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) -> Option<Waker> {
+        let entry = self.entry(id).filter(|entry| entry.reader != ReaderState::Untracked)?;
+        let dropped_bytes = entry.backlog_bytes();
+        let refusal = entry.refusal.take();
+        entry.backlog = None;
+        if !entry.drops_input() {
+            entry.reader = reader;
+        }
+        self.credit(CONNECTION, dropped_bytes);
+        refusal
+    }
+
+    /// Removes the entry if this was its last user.
+    pub(super) fn release(&mut self, id: u32) {
+        let Some(index) = self.index(id) else { return };
+        let entry = &mut self.entries[index];
+        entry.users -= 1;
+        if entry.users == 0 && entry.reader != ReaderState::Untracked {
+            self.entries.remove(index);
+        }
+    }
+
+    /// Gives the client more window. `h2` does that only for the bytes that it has seen.
+    pub(super) fn credit(&mut self, id: u32, bytes: usize) {
+        if bytes == 0 {
+            return;
+        }
+        match self.credits.iter_mut().find(|(stream, _)| *stream == id) {
+            Some((_, sum)) => *sum = sum.saturating_add(bytes as u32).min(MAX_WINDOW_BYTES),
+            None => self.credits.push((id, bytes as u32)),
+        }
+        self.task.wake_by_ref();
+    }
+
+    fn index(&self, id: u32) -> Option<usize> {
+        self.entries.binary_search_by_key(&id, |entry| entry.id).ok()
+    }
+}
+
+async fn refuse(table: Weak<Mutex<StreamTable>>, id: u32) {
+    let Some(table) = table.upgrade() else { return };
+    let refusal = table.lock().drop_input(id, ReaderState::Refused);
+    if let Some(refusal) = refusal {
+        refusal.wake();
+    }
+}
