@@ -153,6 +153,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
         "handle.rs",
         "handler.rs",
         "loop_queue.rs",
+        "loop_task.rs",
         "message_stream.rs",
         "websocket.rs",
         "worker",

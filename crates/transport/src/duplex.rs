@@ -4,11 +4,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_util::{Sink, Stream};
-use wingbeat_websocket::{CloseCode, OwnedMessage};
+use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use crate::loop_queue::Incoming;
+use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::send_error::SendError;
 use crate::websocket::{WebSocket, WebSocketState};
+use crate::worker::direct_send::{MAX_BATCH, SendOutcome};
 
 /// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
@@ -41,38 +43,124 @@ impl Stream for WebSocket {
 
 /// Like [`WebSocket::send`]: accepts the next message once the output queue has space for it. Closing the sink starts
 /// the closing handshake with 1000, after all earlier messages.
+///
+/// A flush offers the output to the operating system, and so does a close. But if further received messages wait, the
+/// first flush after a `recv` may leave the write to a later one, or to the task's next wait. So the answers to a batch
+/// of messages share one write. Over HTTP/2, a flush only passes the output to the task of the shared connection.
 impl Sink<OwnedMessage> for WebSocket {
     type Error = SendError;
 
     fn poll_ready(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        self.poll_space(cx)
+    }
+
+    fn start_send(mut self: Pin<&mut Self>, message: OwnedMessage) -> Result<(), SendError> {
+        self.start_message(message.as_message())
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        self.poll_written(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        self.poll_close_with(CloseCode::NORMAL, cx)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct SinkState {
+    pending: PendingSend,
+    /// What the sink has sent since it last waited or the socket last received. Each flush empties the output, so the
+    /// output does not show when a sender has had its share of the thread.
+    streak_bytes: u32,
+    /// Whether the next flush may leave the write to a later answer.
+    has_more_to_answer: bool,
+}
+
+/// What the sink waits for before it takes the next message.
+#[derive(Debug, Default)]
+pub(crate) enum PendingSend {
+    #[default]
+    Nothing,
+    Message(SendOutcome),
+    Close(SendOutcome),
+}
+
+impl SinkState {
+    #[inline]
+    pub(crate) fn note_receive(&mut self, has_more: bool) {
+        self.streak_bytes = 0;
+        self.has_more_to_answer = has_more;
+    }
+
+    /// The streak after a message of `bytes`. Small messages count more, so that [`MAX_BATCH`] of them fill it.
+    #[inline]
+    fn streak_with(&self, bytes: usize) -> usize {
+        self.streak_bytes as usize + bytes.max(PAUSE_OUTPUT_BYTES.div_ceil(MAX_BATCH))
+    }
+}
+
+/// The steps of a sink, for any type of message.
+impl WebSocket {
+    #[inline]
+    pub(crate) fn poll_space(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
         self.poll_sent(cx)
     }
 
-    fn start_send(self: Pin<&mut Self>, message: OwnedMessage) -> Result<(), SendError> {
-        let this = self.get_mut();
-        let WebSocketState::Open(sending) = &mut this.stage else { return Err(SendError::Closed) };
-        *sending = this.handle.send_directly(message.as_message())?;
+    pub(crate) fn start_message(&mut self, message: Message<'_>) -> Result<(), SendError> {
+        let WebSocketState::Open(sink) = &mut self.stage else { return Err(SendError::Closed) };
+        let streak_bytes = sink.streak_with(message.as_bytes().len());
+        let must_yield = streak_bytes > PAUSE_OUTPUT_BYTES;
+        sink.streak_bytes = if must_yield { 0 } else { streak_bytes as u32 };
+        match self.handle.send_for_sink(message, must_yield).transpose() {
+            Some(outcome) => self.wait_for(outcome.map(PendingSend::Message)),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn start_close(&mut self, code: CloseCode, reason: &str) -> Result<(), SendError> {
+        let outcome = self.handle.write_in_turn(0, self.closer(code, reason));
+        self.wait_for(outcome.map(PendingSend::Close))
+    }
+
+    pub(crate) fn wait_for(&mut self, started: Result<PendingSend, SendError>) -> Result<(), SendError> {
+        let pending = started.map_err(|error| self.note_error(error))?;
+        let WebSocketState::Open(sink) = &mut self.stage else { return Err(SendError::Closed) };
+        sink.pending = pending;
+        sink.streak_bytes = 0;
         Ok(())
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        self.poll_sent(cx)
-    }
-
-    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+    #[inline]
+    pub(crate) fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         ready!(self.poll_sent(cx))?;
-        self.close(CloseCode::NORMAL, "");
+        if let WebSocketState::Open(sink) = &mut self.stage
+            && !std::mem::take(&mut sink.has_more_to_answer)
+        {
+            self.handle.write_directly().map_err(|error| self.note_error(error))?;
+        }
         Poll::Ready(Ok(()))
     }
-}
 
-impl WebSocket {
+    /// Closing a connection that is closed already is no error.
+    pub(crate) fn poll_close_with(&mut self, code: CloseCode, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        if !matches!(self.stage, WebSocketState::Open(SinkState { pending: PendingSend::Close(_), .. })) {
+            ready!(self.poll_sent(cx))?;
+            let _ = self.start_close(code, "");
+        }
+        self.poll_sent(cx).map(|_| Ok(()))
+    }
+
     /// Waits until the last message is in the output queue, and the queue has space for another.
+    #[inline]
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let WebSocketState::Open(Some(sending)) = &mut self.stage else { return Poll::Ready(Ok(())) };
-        let sent = ready!(Pin::new(sending).poll(cx)).unwrap_or(Err(SendError::Closed));
-        self.stage = WebSocketState::Open(None);
-        Poll::Ready(sent)
+        let WebSocketState::Open(sink) = &mut self.stage else { return Poll::Ready(Ok(())) };
+        let (PendingSend::Message(outcome) | PendingSend::Close(outcome)) = &mut sink.pending else {
+            return Poll::Ready(Ok(()));
+        };
+        let sent = ready!(Pin::new(outcome).poll(cx)).unwrap_or(Err(SendError::Closed));
+        sink.pending = PendingSend::Nothing;
+        Poll::Ready(sent.map_err(|error| self.note_error(error)))
     }
 }

@@ -6,6 +6,7 @@ use wingbeat_websocket::CloseCode;
 
 use crate::connection::sending::MAX_CONTROL_BYTES;
 use crate::id::ConnectionId;
+use crate::loop_task::note_send_error;
 use crate::message::EncodedMessage;
 use crate::output::policy::Shedding;
 use crate::send_error::SendError;
@@ -71,7 +72,7 @@ impl ConnectionHandle {
     /// # Errors
     /// As [`send`](Self::send), and [`SendError::Closed`] if the connection is closed.
     pub async fn send_and_wait(&self, message: EncodedMessage) -> Result<(), SendError> {
-        self.begin_send(message)?.await.unwrap_or(Err(SendError::Closed))
+        self.begin_send(message)?.await.unwrap_or(Err(SendError::Closed)).inspect_err(note_send_error)
     }
 
     /// Sends a message. The receiver gets the result once the output queue has space for another message.
@@ -154,6 +155,11 @@ impl ConnectionHandle {
     /// As [`send`](Self::send).
     pub fn close(&self, code: CloseCode, reason: &str) -> Result<(), SendError> {
         self.inbox.post(Command::Close { to: self.id, code, reason: reason.into() })
+    }
+
+    /// As [`close`](Self::close), but also works if the worker's inbox is full.
+    pub(crate) fn close_always(&self, code: CloseCode, reason: &str) {
+        let _ = self.inbox.post_even_if_full(Command::Close { to: self.id, code, reason: reason.into() });
     }
 
     pub(crate) fn run(&self, job: impl FnOnce(&mut Turn, ConnectionId) + Send + 'static) -> Result<(), SendError> {

@@ -28,6 +28,7 @@ pub mod hooks;
 mod http;
 mod id;
 mod loop_queue;
+mod loop_task;
 mod message;
 mod message_stream;
 mod mount;

@@ -11,6 +11,8 @@ use crate::budget::Claim;
 use crate::closed::{Cause, Closed};
 use crate::connection::life::PauseReason;
 use crate::context::Context;
+use crate::handle::ConnectionHandle;
+use crate::loop_task::{CallbackState, SocketUse};
 
 /// How many received messages may wait for the task of a `WebSocket`. The docs of `WebSocket::waiting_messages` and
 /// `docs/guide/handlers.md` repeat this number.
@@ -19,6 +21,10 @@ const MAX_WAITING: usize = 16;
 /// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has
 /// emptied the queue.
 const MAX_WAITING_BYTES: usize = 4 << 20;
+
+/// How many Pings and Pongs may wait for an `AxumSocket`. Its docs and `docs/guide/coming-from-axum.md` repeat this
+/// number.
+const MAX_CONTROL_FRAMES: u8 = 128;
 
 /// What [`WebSocket::recv_any`](crate::WebSocket::recv_any) returns: by default, only messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +45,10 @@ pub enum Incoming {
 }
 
 impl Incoming {
+    fn is_control(&self) -> bool {
+        matches!(self, Self::Ping(_) | Self::Pong(_))
+    }
+
     pub(crate) fn payload_bytes(&self) -> usize {
         match self {
             Self::Message(message) => message.as_message().as_bytes().len(),
@@ -72,13 +82,45 @@ pub(crate) struct LoopQueue {
     /// The size of the message that the task has taken at its last attempt.
     pub(crate) taken_bytes: usize,
     waker: Option<Waker>,
+    /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
+    control_frames: Option<u8>,
+    /// The connection, once it is open. This field and the next two belong to `loop_task.rs`.
+    pub(crate) handle: Option<ConnectionHandle>,
+    pub(crate) callback: CallbackState,
+    pub(crate) socket_use: SocketUse,
 }
 
 impl LoopQueue {
+    /// Queues the newest Pings and Pongs from now on, whatever the options say.
+    #[cfg(feature = "axum-ws")]
+    pub(crate) fn keep_control_frames(&mut self) {
+        self.control_frames = Some(0);
+    }
+
+    #[inline]
+    pub(crate) fn pop(&mut self) -> Option<Incoming> {
+        if let Some(count @ 1..) = &mut self.control_frames
+            && self.messages.front().is_some_and(Incoming::is_control)
+        {
+            *count -= 1;
+        }
+        self.messages.pop_front()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.messages = VecDeque::new();
+        self.control_frames = None;
+    }
+
+    /// The number of queued messages that count towards [`MAX_WAITING`].
+    fn waiting(&self) -> usize {
+        self.messages.len() - usize::from(self.control_frames.unwrap_or(0))
+    }
+
     /// Call this after the task has tried to take a message. Returns whether the handler must look at the queue.
     pub(crate) fn note_attempt(&mut self, has_taken: bool) -> bool {
         self.supply = match self.supply {
-            Supply::AwaitsEmpty if self.messages.is_empty() => Supply::Flowing,
+            Supply::AwaitsEmpty if self.waiting() == 0 => Supply::Flowing,
             Supply::HoldsEnd if has_taken => Supply::HoldsEnd,
             Supply::HoldsEnd => Supply::ReachedEnd,
             _ => return false,
@@ -94,7 +136,9 @@ impl LoopQueue {
     fn wake(mut queue: MutexGuard<'_, Self>) {
         let waker = queue.waker.take();
         drop(queue);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 }
 
@@ -129,11 +173,33 @@ impl Feeder {
         }
     }
 
+    /// Hands over a Ping or a Pong, if the task wants them.
+    pub(crate) fn hand_over_control(&mut self, kind: fn(Vec<u8>) -> Incoming, payload: &[u8], cx: &mut Context<'_>) {
+        let mut queue = self.queue.lock();
+        let Some(count) = queue.control_frames else {
+            drop(queue);
+            if cx.connection_ref().options.has_control_frames {
+                self.hand_over(kind(payload.to_owned()), cx);
+            }
+            return;
+        };
+        if queue.supply == Supply::Ended {
+            return;
+        }
+        if count < MAX_CONTROL_FRAMES {
+            queue.control_frames = Some(count + 1);
+        } else if let Some(oldest) = queue.messages.iter().position(Incoming::is_control) {
+            queue.messages.remove(oldest);
+        }
+        queue.messages.push_back(kind(payload.to_owned()));
+        LoopQueue::wake(queue);
+    }
+
     /// Brings the connection and the queue into line, after a change of either.
     pub(crate) fn check_queue(&mut self, cx: &mut Context<'_>) {
         let mut connection = cx.connection();
         let mut queue = self.queue.lock();
-        if queue.messages.is_empty() || queue.supply == Supply::Ended {
+        if queue.waiting() == 0 || queue.supply == Supply::Ended {
             self.claim = None;
         }
         if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
@@ -153,7 +219,7 @@ impl Feeder {
     /// Asks the task to report an empty queue, if the handler needs that. Returns whether the queue is full.
     fn regulate(&self, queue: &mut LoopQueue) -> bool {
         let large_bytes = self.claim.as_deref().map_or(0, Claim::bytes);
-        let is_full = queue.messages.len() >= MAX_WAITING || large_bytes >= MAX_WAITING_BYTES;
+        let is_full = queue.waiting() >= MAX_WAITING || large_bytes >= MAX_WAITING_BYTES;
         if is_full || self.claim.is_some() {
             queue.supply = Supply::AwaitsEmpty;
         }

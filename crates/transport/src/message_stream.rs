@@ -9,6 +9,7 @@ use wingbeat_websocket::{CloseCode, Message, MessageKind};
 use crate::closed::Cause;
 use crate::connection::fragments::{FragmentSenderId, HANDLER};
 use crate::handle::ConnectionHandle;
+use crate::loop_task::note_send_error;
 use crate::send_error::SendError;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
@@ -81,7 +82,7 @@ impl MessageStream {
         self.handle.inbox.post(Command::Run(Box::new(job)))?;
         // Set this before the `await`: the fragment is sent even if this future is dropped.
         self.has_begun = true;
-        answer.await.unwrap_or(Err(SendError::Closed))
+        answer.await.unwrap_or(Err(SendError::Closed)).inspect_err(note_send_error)
     }
 }
 

@@ -3,44 +3,39 @@
 //! An internal [`Handler`] passes the messages to the task through a queue of limited size. While the queue is full,
 //! the server does not read from the peer, so a slow loop slows down only its own peer.
 
-use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll, ready};
 
-use futures_util::{FutureExt as _, StreamExt};
+use futures_util::StreamExt;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
 use tokio::task::coop;
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
-use crate::closed::Closed;
-use crate::connection::large_buffers;
+use crate::closed::{Cause, Closed};
+use crate::connection::{ConnectionMut, large_buffers};
 use crate::context::Context;
+use crate::duplex::SinkState;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
 use crate::loop_queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
+use crate::loop_task::{CallbackState, SocketUse, spawn_loop, watch_for_dormancy};
 use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
-use crate::worker::direct_send::{replace_buffer, write_after};
-use crate::worker::inbox::Command;
+use crate::worker::direct_send::replace_buffer;
 use crate::worker::own_task::OwnTask;
-use crate::worker::task_guard::TaskGuard;
 
 /// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
 /// once the connection has ended.
 #[derive(Debug)]
 pub(crate) enum WebSocketState {
-    /// The connection is open. If the [sink](futures_util::Sink) has accepted a message, the channel returns the result
-    /// of that send once there is space for the next message.
-    Open(Option<oneshot::Receiver<Result<(), SendError>>>),
+    Open(SinkState),
     /// The connection has ended, and [`WebSocket::closed`] was called.
     Ended(Closed),
 }
 
-/// An open connection with asynchronous methods to receive and send. Dropping it closes the connection with 1000, or
-/// with 1011 if the task panics.
+/// An open connection with asynchronous methods to receive and send. Dropping it closes the connection with 1000. If
+/// its callback panics, or the task that holds it, the code is 1011.
 ///
 /// ```
 /// # use wingbeat_transport::*;
@@ -56,7 +51,7 @@ pub(crate) enum WebSocketState {
 /// ```
 pub struct WebSocket {
     pub(crate) handle: ConnectionHandle,
-    queue: Arc<Mutex<LoopQueue>>,
+    pub(crate) queue: Arc<Mutex<LoopQueue>>,
     pub(crate) stage: WebSocketState,
     subprotocol: Option<Box<str>>,
 }
@@ -72,7 +67,9 @@ impl WebSocket {
     /// Creates a handler that runs `serve` as a task when the connection is open. Use it with
     /// [`Server::handler`](crate::Server::handler) if the task needs data from the request.
     ///
-    /// When the server shuts down, the task can clean up until the shutdown deadline.
+    /// When the server shuts down, the task can clean up until the shutdown deadline. There is one exception: a task
+    /// that holds its socket, has never tried to receive, and has had no failed send a second after the connection's
+    /// end. The shutdown also waits for any other task that receives, until it has seen the end or dropped the socket.
     pub fn handler<F, Fut>(serve: F) -> impl Handler
     where
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
@@ -99,7 +96,7 @@ impl WebSocket {
     pub(crate) fn poll_recv_any(&mut self, cx: &mut TaskContext<'_>) -> Poll<Option<Incoming>> {
         let budget = ready!(coop::poll_proceed(cx));
         let mut queue = self.queue.lock();
-        let incoming = queue.messages.pop_front();
+        let incoming = queue.pop();
         let bytes = incoming.as_ref().map_or(0, Incoming::payload_bytes);
         if let previous @ large_buffers::MIN_BYTES.. = std::mem::replace(&mut queue.taken_bytes, bytes) {
             replace_buffer(previous);
@@ -107,7 +104,12 @@ impl WebSocket {
         if queue.note_attempt(incoming.is_some()) {
             self.call_handler();
         }
-        if incoming.is_none() && queue.supply != Supply::Ended {
+        if let WebSocketState::Open(sink) = &mut self.stage {
+            sink.note_receive(!queue.messages.is_empty());
+        }
+        let is_at_end = incoming.is_none() && queue.supply == Supply::Ended;
+        queue.note_use(if is_at_end { SocketUse::Aware } else { SocketUse::receiving(&self.queue) });
+        if incoming.is_none() && !is_at_end {
             queue.wait(cx.waker());
             return Poll::Pending;
         }
@@ -126,11 +128,20 @@ impl WebSocket {
     pub async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         let sent = self.handle.send_directly(message);
         if let Ok(Some(space)) = sent {
-            return space.await.unwrap_or(Err(SendError::Closed));
+            return space.await.unwrap_or(Err(SendError::Closed)).map_err(|error| self.note_error(error));
         }
         // Also after an error, so that no loop keeps the other tasks and the worker from running.
         coop::consume_budget().await;
-        sent.map(drop)
+        sent.map(drop).map_err(|error| self.note_error(error))
+    }
+
+    /// Call this with each error that a send returns to the application.
+    #[cold]
+    pub(crate) fn note_error(&self, error: SendError) -> SendError {
+        if matches!(error, SendError::Closed | SendError::Full) {
+            self.queue.lock().note_failed_send();
+        }
+        error
     }
 
     /// Starts a message that is sent in fragments, as they become available.
@@ -158,8 +169,24 @@ impl WebSocket {
     /// answers, [`recv`](Self::recv) returns its messages, for at most
     /// [`SocketOptions::close_timeout`](crate::SocketOptions::close_timeout).
     pub fn close(&self, code: CloseCode, reason: &str) {
-        let _ =
-            self.handle.inbox.post_even_if_full(Command::Close { to: self.handle.id(), code, reason: reason.into() });
+        self.handle.close_always(code, reason);
+    }
+
+    /// Returns a function that closes the connection in a turn. While a panic unwinds the callback, another thread may
+    /// already react to that and close. Only the worker's thread knows for sure that the code must be 1011.
+    pub(crate) fn closer(
+        &self,
+        code: CloseCode,
+        reason: &str,
+    ) -> impl FnOnce(&mut ConnectionMut<'_>) -> Result<(), SendError> + use<> {
+        let queue = self.queue.clone();
+        let reason = reason.to_owned();
+        move |connection| {
+            let was_open = connection.check_open();
+            let has_panicked = queue.lock().callback == CallbackState::Panicked;
+            connection.close(Cause::Local, if has_panicked { CloseCode::INTERNAL_ERROR } else { code }, &reason);
+            was_open
+        }
     }
 
     /// Waits until the connection has ended, and returns how. Messages that arrive after this call are dropped.
@@ -167,17 +194,24 @@ impl WebSocket {
     pub async fn closed(&mut self) -> &Closed {
         self.stop_receiving();
         if let WebSocketState::Open(_) = self.stage {
-            let closed = poll_fn(|cx| {
-                let mut queue = self.queue.lock();
-                queue.wait(cx.waker());
-                queue.closed.take().map_or(Poll::Pending, Poll::Ready)
-            });
-            self.stage = WebSocketState::Ended(closed.await);
+            self.stage = WebSocketState::Ended(poll_fn(|cx| self.poll_closed(cx)).await);
         }
         match &self.stage {
             WebSocketState::Ended(closed) => closed,
             WebSocketState::Open(_) => unreachable!("it was set above"),
         }
+    }
+
+    /// Returns how the connection has ended, but only once.
+    pub(crate) fn poll_closed(&self, cx: &mut TaskContext<'_>) -> Poll<Closed> {
+        let mut queue = self.queue.lock();
+        let Some(closed) = queue.closed.take() else {
+            queue.note_use(SocketUse::receiving(&self.queue));
+            queue.wait(cx.waker());
+            return Poll::Pending;
+        };
+        queue.note_use(SocketUse::Aware);
+        Poll::Ready(closed)
     }
 
     /// The number of received messages in the queue. At 16 messages, or at 4 MiB of large messages, the server stops
@@ -210,9 +244,15 @@ impl WebSocket {
 impl Drop for WebSocket {
     fn drop(&mut self) {
         let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::NORMAL };
-        self.close(code, "");
+        if self.handle.is_between_turns() {
+            self.close(code, "");
+        } else {
+            let _ = self.handle.write_in_turn(0, self.closer(code, ""));
+        }
         self.stop_receiving();
-        self.queue.lock().messages = VecDeque::new();
+        let mut queue = self.queue.lock();
+        queue.clear();
+        queue.note_use(SocketUse::Aware);
     }
 }
 
@@ -234,9 +274,10 @@ where
         let queue = self.feeder.queue.clone();
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
-        let guard = TaskGuard::new(handle.inbox.tasks());
-        let serving = serve(WebSocket { handle, queue, stage: WebSocketState::Open(None), subprotocol });
-        spawn_loop(Box::pin(OwnTask::new(serving)), guard);
+        queue.lock().handle = Some(handle.clone());
+        let serving =
+            serve(WebSocket { handle, queue, stage: WebSocketState::Open(SinkState::default()), subprotocol });
+        spawn_loop(Box::pin(OwnTask::new(serving)), self.feeder.queue.clone());
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
@@ -261,15 +302,11 @@ where
     }
 
     fn handle_ping(&mut self, payload: &[u8], cx: &mut Context<'_>) {
-        if cx.connection_ref().options.has_control_frames {
-            self.feeder.hand_over(Incoming::Ping(payload.to_owned()), cx);
-        }
+        self.feeder.hand_over_control(Incoming::Ping, payload, cx);
     }
 
     fn handle_pong(&mut self, payload: &[u8], cx: &mut Context<'_>) {
-        if cx.connection_ref().options.has_control_frames {
-            self.feeder.hand_over(Incoming::Pong(payload.to_owned()), cx);
-        }
+        self.feeder.hand_over_control(Incoming::Pong, payload, cx);
     }
 
     fn handle_info(&mut self, _: Info, cx: &mut Context<'_>) {
@@ -278,11 +315,8 @@ where
 
     fn handle_close(&mut self, closed: Closed, _: &mut Context<'_>) {
         self.feeder.end(closed);
+        watch_for_dormancy(&self.feeder.queue);
     }
-}
-
-fn spawn_loop(mut serving: Pin<Box<dyn Future<Output = ()> + Send>>, guard: TaskGuard) {
-    tokio::spawn(poll_fn(move |cx| write_after(|| serving.as_mut().poll(cx))).map(|()| drop(guard)));
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ mod input_budget;
 mod keep_alive;
 mod lanes;
 mod last_messages;
+mod loop_endings;
 mod loop_sending;
 mod memory;
 mod mounted;

@@ -1,13 +1,17 @@
 //! A `WebSocket` as a `Stream` and a `Sink` of `futures`: messages keep their order, and the sink waits for a client
 //! that does not read.
 
-use std::sync::mpsc::channel;
+use std::pin::pin;
+use std::sync::mpsc::{Sender, channel};
 
 use futures_util::{SinkExt, StreamExt};
-use wingbeat_testkit::{PATIENCE, eventually};
+use wingbeat_testkit::frame::{FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{OwnedMessage, SendError, Server, WebSocket};
 
-use crate::support::{TestServer, config, in_turn, options};
+use crate::support::clock::poll_once;
+use crate::support::{TestServer, config, hold, in_turn, options};
+use crate::websocket_loop::{next, serve_with, sockets};
 
 #[test]
 fn a_connection_forwards_its_messages_to_itself() {
@@ -60,4 +64,101 @@ fn a_sink_waits_for_a_client_that_does_not_read_and_ends_with_it() {
     let (_, sent, error) = tells.recv_timeout(PATIENCE).expect("it ends");
     assert_eq!(error, Some(SendError::Closed));
     assert!(sent <= 16, "{sent} messages of a megabyte were taken");
+}
+
+/// Blocks the thread, until the test drops the value that it receives.
+pub(crate) fn block(blocks: &Sender<Sender<()>>) {
+    let (release, released) = channel();
+    blocks.send(release).expect("the test waits");
+    let _ = released.recv();
+}
+
+#[test]
+fn a_flush_and_a_close_write_before_they_return() {
+    for is_spawned in [false, true] {
+        let (sender, blocks) = channel();
+        let server = serve_with(options(), move |socket| {
+            let sender = sender.clone();
+            let work = async move {
+                let (mut sink, mut stream) = socket.split();
+                stream.next().await;
+                sink.send("started".into()).await.expect("open");
+                sink.flush().await.expect("open");
+                block(&sender);
+                sink.send("done".into()).await.expect("open");
+                block(&sender);
+                sink.close().await.expect("open");
+                block(&sender);
+            };
+            async move { if is_spawned { drop(tokio::spawn(work)) } else { work.await } }
+        });
+        let mut peer = server.open("/");
+        // The loop never takes the second message.
+        peer.write(&masked(FIN | TEXT, b"go").repeat(2));
+        for text in ["started", "done"] {
+            let _blocked = next(&blocks);
+            assert_eq!(peer.recv_text(), text);
+        }
+        let _blocked = next(&blocks);
+        peer.expect_close(1000);
+    }
+}
+
+#[test]
+fn a_flush_on_another_thread_returns_after_the_write() {
+    let (server, sockets) = sockets(options());
+    let mut peer = server.open("/");
+    let mut socket = next(&sockets);
+    let worker = socket.handle().id().worker();
+    let held = hold(server.workers());
+    let mut sending = pin!(SinkExt::send(&mut socket, "last words".into()));
+    assert_eq!(poll_once(sending.as_mut()), None);
+    // This job keeps the worker from reaching the end of the turn that takes the message.
+    let (sender, blocks) = channel();
+    server.workers().run(worker, move |_| block(&sender)).expect("a worker");
+    drop(held);
+    let _blocked = next(&blocks);
+    block_on(sending).expect("open");
+    assert_eq!(peer.recv_text(), "last words");
+}
+
+#[test]
+fn answers_to_waiting_messages_share_a_write() {
+    let (sender, blocks) = channel();
+    let server = serve_with(options(), move |socket| {
+        let sender = sender.clone();
+        async move {
+            let (mut sink, mut stream) = socket.split();
+            while let Some(message) = stream.next().await {
+                sink.send(message).await.expect("open");
+                block(&sender);
+            }
+        }
+    });
+    let mut peer = server.open("/");
+    // A job of the watchdog can come in between, and then causes an earlier write.
+    eventually("the first answer waits for the second", || {
+        peer.write(&masked(FIN | TEXT, b"hi").repeat(2));
+        let blocked = next(&blocks);
+        let is_shared = !peer.has_input();
+        drop(blocked);
+        let _blocked = next(&blocks);
+        assert_eq!([peer.recv_text(), peer.recv_text()], ["hi", "hi"]);
+        is_shared
+    });
+}
+
+#[test]
+fn a_sink_that_flushes_leaves_budget_for_the_other_futures_of_its_task() {
+    let (sender, results) = channel();
+    let server = serve_with(options(), move |mut socket| {
+        let sender = sender.clone();
+        async move {
+            let stream = async { while SinkExt::send(&mut socket, "part".into()).await.is_ok() {} };
+            assert_eq!(poll_once(pin!(stream)), None);
+            sender.send(tokio::task::coop::has_budget_remaining()).expect("the test waits");
+        }
+    });
+    let _peer = server.open("/");
+    assert!(next(&results));
 }

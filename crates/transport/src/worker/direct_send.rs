@@ -15,11 +15,12 @@ use crate::handle::ConnectionHandle;
 use crate::message::EncodedMessage;
 use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::send_error::SendError;
+use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 
 /// After this many unwritten messages, a sender waits for a turn. It must do so before tokio's budget of 128 operations
 /// is used up, because the other futures of its task, such as a `recv`, need some of that budget.
-const MAX_BATCH: usize = 48;
+pub(crate) const MAX_BATCH: usize = 48;
 
 /// A worker between two turns.
 pub(crate) trait RestingWorker {
@@ -30,7 +31,10 @@ pub(crate) trait RestingWorker {
 }
 
 /// The result of a send. If it has a receiver, the sender must wait for that before it sends again.
-pub(crate) type Sent = Result<Option<oneshot::Receiver<Result<(), SendError>>>, SendError>;
+pub(crate) type Sent = Result<Option<SendOutcome>, SendError>;
+
+/// Receives the result of a send, once the output queue has space for another message.
+pub(crate) type SendOutcome = oneshot::Receiver<Result<(), SendError>>;
 
 /// Who writes what the running task sends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -95,11 +99,69 @@ impl Drop for PendingWrite {
 impl ConnectionHandle {
     /// Sends for a task that waits for space. A command is needed only on another thread, or behind a job.
     pub(crate) fn send_directly(&self, message: Message<'_>) -> Sent {
-        with_worker(|worker| self.send_on(worker, message))
+        with_worker(|worker| self.send_on(worker, message, false))
             .unwrap_or_else(|| self.begin_send(EncodedMessage::new(message)).map(Some))
     }
 
-    fn send_on(&self, worker: &mut dyn RestingWorker, message: Message<'_>) -> Option<Sent> {
+    /// As [`send_directly`](Self::send_directly), but a sender that has to wait continues only after a write. With
+    /// `must_yield`, it waits for the worker's next turn.
+    pub(crate) fn send_for_sink(&self, message: Message<'_>, must_yield: bool) -> Sent {
+        with_worker(|worker| self.send_on(worker, message, must_yield)).unwrap_or_else(|| {
+            let message = EncodedMessage::new(message);
+            let sent = self.write_in_turn(message.share_bytes(), move |connection| {
+                connection.send_encoded(&message, SenderKind::Waiting, &mut CorkedFrames::default())
+            });
+            sent.map(Some)
+        })
+    }
+
+    /// Makes the worker call `send`, which holds `bytes` of memory, and then write. A full inbox does not refuse this,
+    /// so the caller must await the outcome before its next call.
+    pub(crate) fn write_in_turn(
+        &self,
+        bytes: usize,
+        send: impl FnOnce(&mut ConnectionMut<'_>) -> Result<(), SendError> + Send + 'static,
+    ) -> Result<SendOutcome, SendError> {
+        let (notifier, outcome) = oneshot::channel();
+        let id = self.id;
+        let job = Box::new(move |turn: &mut Turn| {
+            turn.relieve_cork();
+            let Some(mut connection) = turn.find(id) else { return };
+            let sent = send(&mut connection).and_then(|()| write(&mut connection));
+            if connection.check_open().is_ok() {
+                connection.tell_when_written(notifier, sent);
+            } else {
+                // No message follows a Close, so the sender needs no space.
+                let _ = notifier.send(sent);
+            }
+        });
+        match bytes {
+            0 => self.inbox.post_even_if_full(Command::Run(job))?,
+            _ => self.inbox.post_in_order(job, bytes, false)?,
+        }
+        Ok(outcome)
+    }
+
+    /// Writes what tasks have sent without a command. Does nothing on another thread.
+    pub(crate) fn write_directly(&self) -> Result<(), SendError> {
+        let written = with_worker(|worker| {
+            let turn = worker.turn();
+            if !turn.inbox.belongs_to(&self.inbox) {
+                return None;
+            }
+            let written = write(&mut turn.find(self.id)?);
+            self.leave_rest_to_writer(worker);
+            Some(written)
+        });
+        written.unwrap_or(Ok(()))
+    }
+
+    /// Whether the caller is a task on the thread of the connection's worker.
+    pub(crate) fn is_between_turns(&self) -> bool {
+        with_worker(|worker| Some(worker.turn().inbox.belongs_to(&self.inbox))).unwrap_or(false)
+    }
+
+    fn send_on(&self, worker: &mut dyn RestingWorker, message: Message<'_>, must_yield: bool) -> Option<Sent> {
         let turn = worker.turn();
         if !turn.inbox.belongs_to(&self.inbox) {
             return None;
@@ -110,20 +172,34 @@ impl ConnectionHandle {
             return None;
         }
         turn.relieve_cork();
-        let sent =
-            turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| send(connection, message, is_new_tick));
-        turn.keep_budget();
+        let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| {
+            // A task that computes between its sends must not hold back the earlier ones.
+            let is_overdue = is_new_tick && !connection.output.is_empty();
+            send(connection, message, must_yield || is_overdue)
+        });
+        self.leave_rest_to_writer(worker);
+        Some(sent)
+    }
+
+    /// Call this after a task has changed the connection's output.
+    #[inline]
+    fn leave_rest_to_writer(&self, worker: &mut dyn RestingWorker) {
+        worker.turn().keep_budget();
         match WRITER.get() {
             Writer::Worker => worker.wake_if_needed(),
             Writer::Task(_) => WRITER.set(Writer::Task(Some(self.id.index))),
         }
-        Some(sent)
     }
 }
 
-fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, is_new_tick: bool) -> Sent {
-    // A task that computes between its sends must not hold back the earlier ones.
-    let is_overdue = is_new_tick && !connection.output.is_empty();
+/// Writes the output. Fails if that write ends an open connection.
+fn write(connection: &mut ConnectionMut<'_>) -> Result<(), SendError> {
+    let was_open = connection.check_open().is_ok();
+    connection.write();
+    if was_open { connection.check_open() } else { Ok(()) }
+}
+
+fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: bool) -> Sent {
     if connection.is_streaming || connection.pool.is_some() {
         connection.send_encoded(&EncodedMessage::new(message), SenderKind::Waiting, &mut CorkedFrames::default())?;
     } else {
@@ -134,7 +210,7 @@ fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, is_new_tick: bo
     let bytes = connection.output.len().max(message.as_bytes().len());
     let is_enough = bytes > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes)
         || connection.output.messages() >= MAX_BATCH;
-    let needs_turn = !connection.output.is_blocked && (is_enough || is_overdue);
+    let needs_turn = !connection.output.is_blocked && (is_enough || must_yield);
     if !is_full && !needs_turn {
         return Ok(None);
     }

@@ -28,7 +28,7 @@ pub(crate) struct TaskCounts {
 
 impl TaskGuard {
     pub(crate) fn new(tasks: &Arc<TaskCounts>) -> Self {
-        tasks.begun.fetch_add(1, Ordering::SeqCst);
+        tasks.note_begin();
         Self(Arc::new(CountedTask(tasks.clone())))
     }
 
@@ -57,11 +57,19 @@ impl TaskGuard {
 
 impl Drop for CountedTask {
     fn drop(&mut self) {
-        self.0.ended.fetch_add(1, Ordering::SeqCst);
+        self.0.note_end();
     }
 }
 
 impl TaskCounts {
+    pub(crate) fn note_begin(&self) {
+        self.begun.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn note_end(&self) {
+        self.ended.fetch_add(1, Ordering::SeqCst);
+    }
+
     /// The number of unfinished tasks of several workers. The result is 0 only if there was a moment without any task,
     /// even if tasks start new tasks meanwhile, because all `ended` counts are read before all `begun` counts.
     pub(crate) fn unfinished<W>(workers: &[W], tasks: fn(&W) -> &Self) -> usize {
