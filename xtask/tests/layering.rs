@@ -148,6 +148,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["output"],
     &["connection", "options"],
     &[
+        "axum_socket.rs",
         "context.rs",
         "duplex.rs",
         "handle.rs",

@@ -13,6 +13,8 @@ macro_rules! setters {
     )*};
 }
 
+#[cfg(feature = "axum-ws")]
+mod axum_socket;
 mod budget;
 mod clock;
 mod closed;
@@ -42,6 +44,8 @@ mod system;
 mod websocket;
 mod worker;
 
+#[cfg(feature = "axum-ws")]
+pub use crate::axum_socket::AxumSocket;
 pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;

@@ -10,6 +10,7 @@ mod answers;
 #[cfg(target_os = "linux")]
 mod as_bsd;
 mod axum_application;
+mod axum_socket;
 mod bursts;
 mod commands;
 mod cowboy_callbacks;
@@ -51,6 +52,7 @@ mod stats;
 mod streaming;
 mod taken_sockets;
 mod trust;
+mod twins;
 mod unused_service;
 mod unusual_clients;
 mod uploads;

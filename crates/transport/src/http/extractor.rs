@@ -1,7 +1,7 @@
 //! The axum extractor that opens a WebSocket. It checks and accepts a request with the functions of the mounts, and
 //! leaves the rest to `routed.rs`.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::sync::{Arc, Weak};
 
@@ -9,11 +9,13 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::StatusCode;
 use http::request::Parts;
+use http::{HeaderValue, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use wingbeat_base::warn_throttled;
 
+#[cfg(feature = "axum-ws")]
+use crate::axum_socket::AxumSocket;
 use crate::http::routed::RoutedUpgrade;
 use crate::http::upgrade::{self, PendingHandshake};
 use crate::mount::accept::Accept;
@@ -57,7 +59,8 @@ pub struct WebSocketUpgrade {
     request: Request,
     handshake: Handshake,
     options: Arc<SocketOptions>,
-    subprotocol: Option<String>,
+    offered: BTreeSet<HeaderValue>,
+    subprotocol: Option<HeaderValue>,
 }
 
 /// Why a request cannot become a [`WebSocketUpgrade`]: it is not a valid handshake (4xx), the server is full or has
@@ -79,8 +82,26 @@ impl WebSocketUpgrade {
     /// client offers none of them, the connection opens without a subprotocol.
     pub fn protocols(self, ours: impl IntoIterator<Item: AsRef<str>>) -> Self {
         let subprotocol =
-            ours.into_iter().find_map(|name| self.request.choose_subprotocol(&[name.as_ref()]).map(str::to_owned));
+            ours.into_iter().find_map(|name| self.offered.iter().find(|offered| *offered == name.as_ref()).cloned());
         Self { subprotocol, ..self }
+    }
+
+    /// The subprotocols that the client offers. As in axum, they are sorted by name.
+    pub fn requested_protocols(&self) -> impl Iterator<Item = &HeaderValue> {
+        self.offered.iter()
+    }
+
+    /// Chooses a subprotocol. If the client has not offered it, the response is 500, because the client would have to
+    /// fail the connection (RFC 6455 §4.1).
+    pub fn set_selected_protocol(&mut self, protocol: HeaderValue) {
+        self.subprotocol = Some(protocol);
+    }
+
+    /// The subprotocol that [`protocols`](Self::protocols) or [`set_selected_protocol`](Self::set_selected_protocol)
+    /// has chosen.
+    #[must_use]
+    pub fn selected_protocol(&self) -> Option<&HeaderValue> {
+        self.subprotocol.as_ref()
     }
 
     /// Returns the response that your handler must return. Once the connection is open, `serve` runs as a task on the
@@ -100,8 +121,26 @@ impl WebSocketUpgrade {
         self.accept(Accept::new(WebSocket::handler(serve)))
     }
 
+    /// As [`on_upgrade`](Self::on_upgrade), for a callback that was written for axum's `WebSocket`. It always gets whole
+    /// messages, checked text, Pings and Pongs, whatever the options say.
+    #[cfg(feature = "axum-ws")]
+    #[must_use = "the connection opens only if the handler returns this response"]
+    pub fn on_upgrade_axum<F, Fut>(mut self, serve: F) -> Response
+    where
+        F: FnOnce(AxumSocket) -> Fut + Send + 'static,
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        if self.options.has_fragments || !self.options.checks_text {
+            let options = Arc::make_mut(&mut self.options);
+            options.has_fragments = false;
+            options.checks_text = true;
+        }
+        self.on_upgrade(|socket| serve(AxumSocket::new(socket)))
+    }
+
     fn accept(self, accept: Accept) -> Response {
-        let Self { routed, request, handshake, options, subprotocol } = self;
+        let Self { routed, request, handshake, options, subprotocol, .. } = self;
+        let subprotocol = subprotocol.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
         let accept = Accept { subprotocol, ..accept };
         let decision = raw::check_origin(&request, &options).and_then(|()| raw::upgrade(accept, handshake, options));
         let response = match &decision {
@@ -137,7 +176,8 @@ impl WebSocketUpgrade {
         });
         let handshake = admitted.inspect_err(|refusal| *routed.decision.lock() = Some(Err(refusal.clone())))?;
         let options = server.default_options.clone();
-        Ok(Self { routed, request, handshake, options, subprotocol: None })
+        let offered = request.subprotocols().flat_map(HeaderValue::from_str).collect();
+        Ok(Self { routed, request, handshake, options, offered, subprotocol: None })
     }
 }
 
