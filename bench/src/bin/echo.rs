@@ -8,15 +8,17 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::ws;
 use axum::serve::ListenerExt;
 use clap::{Parser, ValueEnum};
 use futures_util::{SinkExt as _, StreamExt as _};
 use slab::Slab;
 use wingbeat_transport::{
-    CheckOrigin, Closed, Config, ConnectionId, Context, DeflateConfig, EncodedMessage, Handler, Listener, Message,
-    Server, SocketOptions, TlsConfig, Turn, WebSocket, WhenFull, WorkerId, not_found,
+    AxumSocket, CheckOrigin, Closed, Config, ConnectionId, Context, DeflateConfig, EncodedMessage, Handler, Listener,
+    Message, Server, SocketOptions, TlsConfig, Turn, WebSocket, WebSocketUpgrade, WhenFull, WorkerId, not_found,
 };
 use wingbeat_websocket::Limits;
 
@@ -53,6 +55,8 @@ enum ServingMode {
     Loop,
     /// The same with the two halves of a split socket.
     Split,
+    /// A loop on an `AxumSocket`, which the extractor opens.
+    AxumSocket,
     /// The callbacks of a handler, over TLS with a self-signed certificate.
     Tls,
     /// The callbacks of a handler, mounted in an axum server, which accepts the connections.
@@ -74,6 +78,19 @@ async fn split_echo(socket: WebSocket) {
             return;
         }
     }
+}
+
+async fn axum_echo(mut socket: AxumSocket) {
+    while let Some(Ok(message)) = socket.recv().await {
+        if matches!(message, ws::Message::Text(_) | ws::Message::Binary(_)) && socket.send(message).await.is_err() {
+            return;
+        }
+    }
+}
+
+fn axum_echo_router(options: Arc<SocketOptions>) -> axum::Router {
+    let handler = |upgrade: WebSocketUpgrade| async { upgrade.with_options(options).on_upgrade_axum(axum_echo) };
+    axum::Router::new().fallback(handler)
 }
 
 struct Echo;
@@ -188,6 +205,7 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             }
             ServingMode::Loop => server.socket(path, options.clone(), echo),
             ServingMode::Split => server.socket(path, options.clone(), split_echo),
+            ServingMode::AxumSocket => server,
         };
     }
     let server = server
@@ -195,16 +213,15 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .handler("/deflate", deflating, |_| Ok(Echo))
         .handler("/slow", slow, |_| Ok(Subscriber::default()))
         .handler("/dropped", options.clone(), |_| Ok(DroppedCounter))
-        .handler("/pub", options, |_| Ok(Publisher));
+        .handler("/pub", options.clone(), |_| Ok(Publisher));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    match arguments.lane {
-        ServingMode::Axum => runtime.block_on(serve_axum(server, arguments.listen))?,
-        _ => {
-            let mut running = server.start(not_found())?;
-            println!("listening on {}", running.local_addr());
-            runtime.block_on(running.wait());
-        }
-    }
+    let mut running = match arguments.lane {
+        ServingMode::Axum => return runtime.block_on(serve_axum(server, arguments.listen)),
+        ServingMode::AxumSocket => server.start(axum_echo_router(options.into()))?,
+        _ => server.start(not_found())?,
+    };
+    println!("listening on {}", running.local_addr());
+    runtime.block_on(running.wait());
     Err("every worker has ended".into())
 }
 

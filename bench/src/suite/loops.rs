@@ -32,6 +32,7 @@ pub(super) fn styles(program: &Program) -> Vec<Program> {
             vec![
                 program.with("loop", &["--lane", "loop"]),
                 beside("split", &["--lane", "split"]),
+                beside("AxumSocket", &["--lane", "axum-socket"]),
                 beside("callback", &[]),
             ]
         }
@@ -49,10 +50,11 @@ pub(super) fn goals(measured: &[CellResult]) -> Vec<Goal> {
     for cell in measured {
         let server = |name| cell.servers.iter().find(|result| result.server == name);
         let is_batch = cell.cell.ends_with(" x 16");
-        let limits: &[_] = if is_batch { &[("axum", 1.0 / 3.0), ("callback", 2.0)] } else { &[("axum", 1.0)] };
-        goals.extend(limits.iter().filter_map(|&(other, most)| {
-            let ratio = cell.ratio(server("loop")?, server(other)?, |round| round.cpu_ns)?;
-            let what = format!("{}: CPU at most {most:.2} of {other}", cell.cell);
+        let limits: &[_] =
+            if is_batch { &[("loop", "axum", 1.0 / 3.0), ("loop", "callback", 2.0)] } else { &[("loop", "axum", 1.0)] };
+        goals.extend(limits.iter().chain(&[("AxumSocket", "loop", 1.15)]).filter_map(|&(ours, other, most)| {
+            let ratio = cell.ratio(server(ours)?, server(other)?, |round| round.cpu_ns)?;
+            let what = format!("{}: {ours} takes at most {most:.2} of the CPU of {other}", cell.cell);
             Some(Goal::new(what, format!("{ratio:.2}"), ratio <= most))
         }));
     }
