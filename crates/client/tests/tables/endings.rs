@@ -231,9 +231,9 @@ async fn stop(way: Stop, route: &Route, closes_first: bool) {
     }
     sleep(SECOND).await;
     if way == Stop::Handle {
-        handle.stop()
+        handle.stop();
     } else {
-        drop(handle.linked())
+        drop(handle.linked());
     }
     handle.ended().await;
 }
