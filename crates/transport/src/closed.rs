@@ -65,7 +65,7 @@ pub enum Cause {
     /// The peer sent a frame or message that is too large (1009), or a message in too many fragments (1008). Or
     /// the server's input budget was exceeded, and this peer held the most of it (1013).
     TooBig,
-    /// The peer was silent for longer than the idle timeout, or did not answer a Ping.
+    /// The peer was silent for longer than the idle timeout, did not answer a Ping, or has lost its network.
     Idle,
     /// The peer did not read, or too slowly: its output queue or the budget of its worker was full, or its output made
     /// no progress for ten minutes.

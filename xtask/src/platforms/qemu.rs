@@ -10,7 +10,6 @@ const TARGET: &str = "aarch64-unknown-linux-gnu";
 const PACKAGES: &[&str] = &["wingbeat-websocket", "wingbeat-phoenix", "wingbeat-transport"];
 
 const EXCEPTIONS: &[Exception] = &[
-    ("sock_diag::", "qemu does not pass these requests to the kernel, so the server uses the send queue"),
     ("as_bsd::", "a program under qemu cannot start another one for aarch64"),
     ("a_message_of_any_size_needs_no_more_space", "qemu is too slow to move its 250 MiB within its time limit"),
     ("a_flood_of_connections", "qemu is too slow for the number of connections that the test expects"),

@@ -73,7 +73,7 @@ impl ConnectionMut<'_> {
             if !self.life.is_due(timer, &self.queues(), now) {
                 continue;
             }
-            let peer = if timer.judges_peer() { self.peer_progress() } else { PeerProgress::default() };
+            let peer = self.peer_progress(timer);
             let queues = self.queues();
             if let Some(end) = self.change_life(|life| life.handle_timer(timer, &queues, &peer)) {
                 tracing::debug!(connection = %self.id(), ?timer, "the server stops waiting for the peer");
@@ -88,9 +88,13 @@ impl ConnectionMut<'_> {
         self.schedule_timers();
     }
 
-    /// Tries a write, and asks the operating system what the peer has acknowledged.
-    fn peer_progress(&mut self) -> PeerProgress {
-        let is_taking_output = self.probe_progress() || self.stream.transfer().is_some();
+    /// Finds out what the rule of `timer` needs to know about the peer.
+    fn peer_progress(&mut self, timer: Timer) -> PeerProgress {
+        let is_taking_output = match timer {
+            Timer::Stall | Timer::Silence | Timer::Close => self.probe_progress() || self.stream.transfer().is_some(),
+            Timer::Link => false,
+            _ => return PeerProgress::default(),
+        };
         let sent = self.stream.sent();
         let delivery = if self.life.needs_delivery(sent) { self.stream.delivery() } else { None };
         PeerProgress { is_taking_output, sent, delivery }

@@ -31,6 +31,9 @@ pub struct SocketOptions {
     /// Once 16 KiB wait for a peer, it has 5 min, because TCP shows its progress only in large steps. With another
     /// value, or after `with_idle_timeout`, the server sends no Pings, and your time applies to all peers.
     ///
+    /// With the default, Linux also tells a lost link from a slow reader. The connection ends if output has waited for
+    /// 30 s, the peer's TCP window is open, and its system has acknowledged nothing for 75 s.
+    ///
     /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
     /// minutes. A longer timeout, or `None`, also applies to output within `max_output_bytes`.
     ///

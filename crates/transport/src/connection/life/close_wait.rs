@@ -17,7 +17,7 @@ const SHUTDOWN_LINGER: Duration = Duration::from_secs(1);
 
 /// What the server waits for, beyond the first close timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CloseWait {
+pub(super) enum CloseWait {
     /// For a peer that is not dead, until its system has acknowledged the FIN. This follows the peer's own Close, and
     /// the application's with 1000. It needs the default close timeout, and ends when a shutdown begins.
     Patient,
@@ -137,7 +137,7 @@ impl LifeMut<'_> {
         delivered_by > self.now
     }
 
-    fn close_wait(&self, ending: Ending) -> CloseWait {
+    pub(super) fn close_wait(&self, ending: Ending) -> CloseWait {
         let is_orderly =
             matches!((ending.cause, ending.sent), (Cause::Peer, _) | (Cause::Local, Some(CloseCode::NORMAL)));
         let has_time = self.options.has_default_close_timeout() && !self.is_shutting_down;

@@ -42,9 +42,10 @@ const MAX_STALL: Duration = Duration::from_secs(600);
 pub(super) enum SilenceRule {
     /// The application has set nothing. The peer gets a Ping after each 30 s, until it [is dead](LifeMut::is_dead).
     Default,
-    /// The peer gets no Ping, and a Close after this time, unless it [is reading](LifeMut::is_reading). Channels use
-    /// this rule, because their clients send heartbeats.
+    /// The peer gets no Ping, and a Close after this time, unless it [is reading](LifeMut::is_reading).
     Idle(Tick),
+    /// The default of channels, whose clients send heartbeats: like `Idle` with 60 s, but a lost link counts, too.
+    Heartbeats,
     /// The peer gets Pings as the option `keep_alive` says. It must answer each in time, unless it is reading.
     KeepAlive,
     /// The peer may be silent for ever.
@@ -107,7 +108,7 @@ impl Life {
     /// How long the peer may be silent.
     pub(crate) fn max_silence(&self) -> Tick {
         match self.silence_rule {
-            SilenceRule::Default => ticks(DEFAULT_IDLE_TIMEOUT),
+            SilenceRule::Default | SilenceRule::Heartbeats => ticks(DEFAULT_IDLE_TIMEOUT),
             SilenceRule::Idle(timeout) => timeout,
             SilenceRule::KeepAlive => self.keep_alive().map_or(NEVER, KeepAliveState::max_silence),
             SilenceRule::Off => NEVER,
@@ -134,7 +135,7 @@ impl Life {
     pub(super) fn silence_ends_at(&self, quiet_since: Tick) -> Option<Tick> {
         match self.silence_rule {
             SilenceRule::Default => Some(quiet_since.saturating_add(ticks(PING_INTERVAL))),
-            SilenceRule::Idle(timeout) => Some(quiet_since.saturating_add(timeout)),
+            SilenceRule::Idle(_) | SilenceRule::Heartbeats => Some(quiet_since.saturating_add(self.max_silence())),
             SilenceRule::KeepAlive => self.keep_alive()?.gives_up_at(quiet_since),
             SilenceRule::Off => None,
         }
@@ -172,6 +173,8 @@ impl LifeMut<'_> {
             SilenceRule::KeepAlive
         } else if self.options.has_default_idle_timeout() {
             SilenceRule::Default
+        } else if self.options.is_for_channels && self.options.idle_timeout == Some(DEFAULT_IDLE_TIMEOUT) {
+            SilenceRule::Heartbeats
         } else {
             SilenceRule::of_idle_timeout(self.options.idle_timeout)
         };
@@ -188,8 +191,8 @@ impl LifeMut<'_> {
                     self.actions.push(Action::SendPing);
                 }
             }
-            SilenceRule::Idle(timeout) => {
-                if !is_kept_waiting && !self.is_reading(timeout, peer) {
+            SilenceRule::Idle(_) | SilenceRule::Heartbeats => {
+                if !is_kept_waiting && !self.is_reading(self.life.max_silence(), peer) {
                     self.close_as_idle(if self.options.is_for_channels { "" } else { "idle timeout" });
                     return None;
                 }

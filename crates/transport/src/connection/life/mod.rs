@@ -11,6 +11,7 @@
 //! | `timers.rs` | Which timers run in each phase, and which rule does each call? |
 //! | `facts.rs` | What do these rules know? |
 //! | `liveness.rs`, `keep_alive.rs` | When does a silent peer get a Ping, and when does it count as dead? |
+//! | `link.rs` | When is the network to the peer gone? |
 //! | `close_wait.rs` | How long does the server wait for the end, once a connection is closing? |
 //! | `held_end.rs` | How long does the peer's Close wait for a loop? |
 //! | `message_timeout.rs`, `rate_limit.rs` | How slowly, and how fast, may the peer send? |
@@ -20,6 +21,7 @@ mod close_wait;
 mod facts;
 mod held_end;
 mod keep_alive;
+mod link;
 mod liveness;
 mod message_timeout;
 mod pauses;

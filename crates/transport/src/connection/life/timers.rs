@@ -6,12 +6,14 @@
 
 use std::time::Duration;
 
+use wingbeat_base::link::LinkWatch;
+
 use super::held_end::HeldEnd;
 use super::keep_alive::KeepAliveState;
 use super::liveness::Silence;
 use super::rate_limit::RateMeter;
 use super::{EndAction, Life, LifeMut, PeerProgress, Phase, Queues};
-use crate::connection::deadlines::{NEVER, Tick, after};
+use crate::connection::deadlines::{NEVER, Tick, after, ticks};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
@@ -27,6 +29,8 @@ pub(crate) enum Timer {
     HeldEnd,
     /// A peer whose input waits may need a sign of life.
     BusyPing,
+    /// The link may be lost.
+    Link,
     /// The queued output has made no progress for too long.
     Stall,
     /// The peer has been quiet for a while.
@@ -35,13 +39,6 @@ pub(crate) enum Timer {
     LateInput,
     /// A close timeout is over.
     Close,
-}
-
-impl Timer {
-    /// Whether its rule asks if the peer reads. Only then does the worker find out the [`PeerProgress`].
-    pub(crate) fn judges_peer(self) -> bool {
-        matches!(self, Self::Stall | Self::Silence | Self::Close)
-    }
 }
 
 /// The state of the timers that few connections need at a time.
@@ -58,6 +55,8 @@ pub(super) struct TimerState {
     pub(super) silence: Option<Silence>,
     /// How much the peer had acknowledged at the last check by a fixed timeout, if more was waiting.
     pub(super) acknowledged: Option<u64>,
+    /// Watches output that the peer has not acknowledged, although its window is open.
+    pub(super) link: Option<LinkWatch>,
     /// When the messages of a connection that the application has closed stop being delivered.
     pub(super) input_until: Option<Tick>,
     /// When the server drops a closing connection, even if the peer still reads.
@@ -70,9 +69,9 @@ impl Life {
         use Timer::*;
         match self.phase {
             Phase::Opening { .. } => &[Handshake],
-            Phase::Open { .. } => &[RatePause, KeepAlivePing, Message, HeldEnd, BusyPing, Stall, Silence],
-            Phase::Closing(_) => &[LateInput, Close],
-            Phase::Lingering(_) => &[Close],
+            Phase::Open { .. } => &[RatePause, KeepAlivePing, Message, HeldEnd, BusyPing, Link, Stall, Silence],
+            Phase::Closing(_) => &[LateInput, Link, Close],
+            Phase::Lingering(_) => &[Link, Close],
         }
     }
 
@@ -84,6 +83,7 @@ impl Life {
     pub(crate) fn is_due(&self, timer: Timer, queues: &Queues, now: Tick) -> bool {
         match timer {
             Timer::BusyPing => self.watches_waiting_input(queues),
+            Timer::Link => self.doubts_link(queues, now),
             Timer::Stall => self.stalls_at(queues.stalled) <= now,
             _ => self.has_expired(timer, now),
         }
@@ -111,6 +111,7 @@ impl Life {
             (Phase::Open { quiet_since }, Timer::Silence) => self.silence_ends_at(*quiet_since),
             (Phase::Closing(_), Timer::LateInput) if self.is_paused() => timers?.input_until,
             (Phase::Closing(ending) | Phase::Lingering(ending), Timer::Close) => Some(ending.check_at),
+            (_, Timer::Link) => timers?.link?.next_check().map(ticks),
             _ => None,
         }
     }
@@ -134,6 +135,7 @@ impl Life {
             busy_ping_at: None,
             silence: None,
             acknowledged: None,
+            link: None,
             input_until: None,
             delivered_by: None,
         }) = self.timers.as_deref()
@@ -157,6 +159,7 @@ impl LifeMut<'_> {
             Timer::Message => self.handle_overdue_message(queues),
             Timer::HeldEnd => self.handle_overdue_hold(queues),
             Timer::BusyPing => self.ping_while_busy(queues),
+            Timer::Link => return self.check_link(queues, peer),
             Timer::Stall => self.handle_stall(peer),
             Timer::Silence => return self.handle_silence(queues, peer),
             Timer::LateInput => self.skip_late_input(),
