@@ -9,7 +9,7 @@ use wingbeat_websocket::{Fragment, OwnedMessage};
 
 use crate::budget::Claim;
 use crate::closed::{Cause, Closed};
-use crate::connection::life::PauseReason;
+use crate::connection::life::{LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::loop_task::{CallbackState, SocketUse};
@@ -81,6 +81,8 @@ pub(crate) struct LoopQueue {
     pub(crate) closed: Option<Closed>,
     /// The size of the message that the task has taken at its last attempt.
     pub(crate) taken_bytes: usize,
+    /// The task has taken at least one message.
+    has_taken: bool,
     waker: Option<Waker>,
     /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
     control_frames: Option<u8>,
@@ -119,6 +121,7 @@ impl LoopQueue {
 
     /// Call this after the task has tried to take a message. Returns whether the handler must look at the queue.
     pub(crate) fn note_attempt(&mut self, has_taken: bool) -> bool {
+        self.has_taken |= has_taken;
         self.supply = match self.supply {
             Supply::AwaitsEmpty if self.waiting() == 0 => Supply::Flowing,
             Supply::HoldsEnd if has_taken => Supply::HoldsEnd,
@@ -205,7 +208,8 @@ impl Feeder {
         if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
             connection.change_life(|life| life.finish_loop());
         } else if connection.life.held_end().is_some() {
-            connection.change_life(|life| life.note_queued(queue.messages.len()));
+            let progress = LoopProgress { queued: queue.messages.len(), has_taken: queue.has_taken };
+            connection.change_life(|life| life.handle_loop_progress(progress));
             queue.supply = Supply::HoldsEnd;
             LoopQueue::wake(queue);
         } else if connection.life.has_dropped_input(connection.turn.deadlines.now) {

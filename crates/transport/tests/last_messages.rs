@@ -80,6 +80,40 @@ fn a_close_is_answered_after_a_second_or_when_the_socket_is_dropped() {
 }
 
 #[test]
+fn a_slow_loop_has_a_minute_for_each_message_before_a_close() {
+    let (server, sockets) = sockets(SocketOptions::default());
+    let mut peer = server.open("/").rude();
+    let mut socket = next(&sockets);
+    peer.write(&numbers_and_close(5));
+    for _ in 0..3 {
+        block_on(socket.recv()).expect("a message");
+        server.clock().advance(59 * SECOND);
+        assert_eq!(block_on(socket.send(Message::Text("stored"))), Ok(()));
+        assert_eq!(peer.recv_text(), "stored");
+    }
+    server.clock().advance(2 * SECOND);
+    peer.expect_close(4000);
+    assert_eq!(block_on(socket.closed()).limit(), Some("close_timeout"));
+}
+
+#[test]
+fn a_drain_gives_a_slow_loop_half_of_its_time_for_the_messages_before_a_close() {
+    let (mut server, sockets) = sockets(SocketOptions::default());
+    let mut peer = server.open("/").rude();
+    let mut socket = next(&sockets);
+    peer.write(&numbers_and_close(5));
+    block_on(socket.recv()).expect("a message");
+    server.clock().advance(2 * SECOND);
+    let drain = Drain::default();
+    let _draining = server.drain(drain.clone());
+    server.clock().advance(drain.within / 2 - SECOND);
+    assert_eq!(block_on(socket.send(Message::Text("stored"))), Ok(()));
+    assert_eq!(peer.recv_text(), "stored");
+    server.clock().advance(2 * SECOND);
+    peer.expect_close(drain.code.value());
+}
+
+#[test]
 fn a_loop_that_has_closed_loses_only_a_tail_and_learns_of_it() {
     let (server, sockets) = sockets(SocketOptions::default());
     for (wait, count, limit) in [(4 * SECOND, 100, None), (6 * SECOND, 16, Some("close_timeout"))] {

@@ -241,8 +241,7 @@ impl ShutdownProgress {
             group.next = now + CHECK_INTERVAL;
             return;
         }
-        let (from, most) = (group.cursor, if closes_all { usize::MAX } else { group.plan.batch });
-        let (to, closed) = self.close_batch(from, most, index, turn);
+        let (to, closed) = self.close_batch(&self.groups[index], closes_all, turn);
         let group = &mut self.groups[index];
         group.cursor = to;
         // `to` is 0 if this batch has reached the end of the slab. The next batch then starts from the beginning again,
@@ -254,14 +253,15 @@ impl ShutdownProgress {
         }
     }
 
-    /// Closes at most `most` connections of a group, from the slab index `from` on. Returns the index for the next
+    /// Closes the next batch of a group, or all its connections from its cursor on. Returns the slab index for the next
     /// batch, which is 0 after the end of the slab, and the number of closed connections.
-    fn close_batch(&self, from: u32, most: usize, group: usize, turn: &mut Turn) -> (u32, usize) {
+    fn close_batch(&self, group: &DrainGroup, closes_all: bool, turn: &mut Turn) -> (u32, usize) {
         let mut closed = 0;
-        for index in from..turn.slots.capacity() as u32 {
+        for index in group.cursor..turn.slots.capacity() as u32 {
             let Some(mut cx) = turn.context(index) else { continue };
-            if cx.is_open() && self.groups[group].has(cx.connection_ref()) {
-                if closed == most {
+            let may_close = closes_all || !cx.connection_ref().life.waits_for_working_loop();
+            if may_close && cx.is_open() && group.has(cx.connection_ref()) {
+                if !closes_all && closed == group.plan.batch {
                     return (index, closed);
                 }
                 self.send_away(&mut cx);

@@ -4,10 +4,19 @@
 use std::time::Duration;
 
 use super::{Action, Life, LifeMut, PauseReason, Queues};
+use crate::closed::EndLimit;
 use crate::connection::deadlines::{Tick, after};
 
-/// How long the loop may take no message. A loop that only sends never reaches the end.
-const MAX_HOLD: Duration = Duration::from_secs(1);
+/// How long a loop may take no message, unless it [works through its queue](LoopProgress::is_working). A loop that only
+/// sends never reaches the end.
+const SHORT_HOLD: Duration = Duration::from_secs(1);
+
+/// How long a working loop may take for one message. After the server's answer, its sends would fail, and the usual
+/// loop would then leave the other messages in its queue.
+const MESSAGE_HOLD: Duration = Duration::from_secs(60);
+
+/// How long a working loop may take for all messages. Wingbeat's clients wait as long for the answer to their Close.
+const TOTAL_HOLD: Duration = Duration::from_secs(300);
 
 /// The part of the application that takes the messages of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,11 +35,26 @@ pub(crate) enum PeerEnd {
     Fin,
 }
 
+/// How far a loop has come with the messages before the peer's end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LoopProgress {
+    /// The number of messages that the loop has not taken yet.
+    pub(crate) queued: usize,
+    /// The loop has taken a message since the connection has opened.
+    pub(crate) has_taken: bool,
+}
+
+impl LoopProgress {
+    fn is_working(self) -> bool {
+        self.has_taken && self.queued > 0
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct HeldEnd {
     end: PeerEnd,
-    /// The number of messages that the loop has not taken yet.
-    queued: usize,
+    since: Tick,
+    progress: LoopProgress,
     wait: HoldWait,
 }
 
@@ -53,7 +77,11 @@ impl HeldEnd {
     }
 
     fn wait_for_loop(&mut self, now: Tick, may_wait_for_peer: bool) {
-        self.wait = HoldWait::Loop { until: after(now, MAX_HOLD), may_wait_for_peer };
+        let mut until = after(now, SHORT_HOLD);
+        if self.progress.is_working() {
+            until = until.max(after(now, MESSAGE_HOLD).min(after(self.since, TOTAL_HOLD)));
+        }
+        self.wait = HoldWait::Loop { until, may_wait_for_peer };
     }
 }
 
@@ -71,6 +99,13 @@ impl Life {
         Some(self.timers.as_ref()?.held_end.as_ref()?.end)
     }
 
+    /// Whether a loop still works through the messages of a peer that has left. A drain closes such a connection only
+    /// after half of its time.
+    pub(crate) fn waits_for_working_loop(&self) -> bool {
+        let held = self.timers.as_ref().and_then(|timers| timers.held_end.as_ref());
+        held.is_some_and(|held| held.progress.is_working())
+    }
+
     fn held_end_mut(&mut self) -> Option<&mut HeldEnd> {
         self.timers.as_mut()?.held_end.as_mut()
     }
@@ -82,20 +117,21 @@ impl LifeMut<'_> {
         if self.life.recipient != Recipient::Loop || !self.life.is_open() {
             return false;
         }
-        let wait = HoldWait::Loop { until: self.after(MAX_HOLD), may_wait_for_peer: false };
-        self.life.timers_mut().held_end = Some(HeldEnd { end, queued: 0, wait });
+        let wait = HoldWait::Loop { until: self.after(SHORT_HOLD), may_wait_for_peer: false };
+        self.life.timers_mut().held_end =
+            Some(HeldEnd { end, since: self.now, progress: LoopProgress::default(), wait });
         self.life.pause(PauseReason::HeldEnd);
         self.actions.push(Action::TellLoop);
         true
     }
 
-    /// Gives the loop more time if the number of its `queued` messages has changed.
-    pub(crate) fn note_queued(&mut self, queued: usize) {
+    /// Gives the loop more time if it has made progress. Call this when the hold begins, and for each message.
+    pub(crate) fn handle_loop_progress(&mut self, progress: LoopProgress) {
         if let Some(held) = self.life.held_end_mut()
-            && held.queued != queued
+            && held.progress != progress
         {
-            held.queued = queued;
-            held.wait_for_loop(self.now, queued > 0);
+            held.progress = progress;
+            held.wait_for_loop(self.now, progress.queued > 0);
         }
     }
 
@@ -121,6 +157,9 @@ impl LifeMut<'_> {
         if queues.has_waiting_sender && matches!(held.wait, HoldWait::Loop { may_wait_for_peer: true, .. }) {
             held.wait = HoldWait::Peer;
             return;
+        }
+        if held.progress.is_working() {
+            self.note_end_limit(EndLimit::CloseTimeout);
         }
         self.finish_loop();
     }

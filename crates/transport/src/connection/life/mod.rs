@@ -32,7 +32,7 @@ mod timers;
 use wingbeat_websocket::CloseFrame;
 
 pub(crate) use self::facts::{PeerProgress, Queues, StalledOutput};
-pub(crate) use self::held_end::{PeerEnd, Recipient};
+pub(crate) use self::held_end::{LoopProgress, PeerEnd, Recipient};
 pub(crate) use self::liveness::PING_PAYLOAD;
 use self::liveness::SilenceRule;
 pub(crate) use self::pauses::PauseReason;
