@@ -302,3 +302,17 @@ fn peers_that_send_and_never_read_count_towards_the_budget() {
     let has_ended = |peer: &&Peer| peer.events.rest().iter().any(|event| matches!(event, Event::Closed(_)));
     assert!(peers.iter().filter(has_ended).count() < 40);
 }
+
+#[test]
+fn a_burst_of_the_set_size_may_exceed_a_queue_of_the_set_size() {
+    let (server, _) = start(config());
+    let burst_first = options().with_max_burst_bytes(4 * MIB).with_max_output(MIB / 2, 100);
+    let queue_first = options().with_max_output(MIB / 2, 100).with_max_burst_bytes(4 * MIB);
+    for options in [burst_first, queue_first] {
+        let peer = open(&server, options);
+        assert_eq!(broadcast(&server, &[&peer], 30, MIB / 10), 30);
+        assert!(peer.is_open(&server));
+        assert!(broadcast(&server, &[&peer], 50, MIB / 10) < 50);
+        assert!(!peer.is_open(&server));
+    }
+}

@@ -9,10 +9,6 @@ use crate::connection::timers::PROBE_INTERVAL;
 use crate::connection::{Connection, ConnectionMut};
 use crate::output::policy::OutputLimits;
 
-/// How many bytes a burst may add to a full output queue: 16 MiB of payloads, plus space for the topic, event and frame
-/// header around each, and for other messages that are sent meanwhile.
-const MAX_BURST_BYTES: usize = 24 << 20;
-
 impl Connection {
     /// The current limits of the output queue: those of the options, or higher ones while a burst of messages is
     /// queued.
@@ -42,7 +38,7 @@ impl Connection {
     }
 
     fn may_begin_burst(&self) -> bool {
-        self.output.burst_limits().is_none() && self.options.allows_bursts()
+        self.output.burst_limits().is_none() && self.options.burst_bytes() > 0
     }
 }
 
@@ -53,7 +49,7 @@ impl ConnectionMut<'_> {
         let may_begin = self.connection.may_begin_burst();
         if may_begin {
             // The limit is relative, because the queue may already hold one message of any size.
-            let max_bytes = self.connection.output.held() + MAX_BURST_BYTES;
+            let max_bytes = self.connection.output.held().saturating_add(self.options.burst_bytes());
             self.connection.output.begin_burst(OutputLimits { max_bytes, max_messages: usize::MAX });
             self.schedule(self.turn.deadlines.after(PROBE_INTERVAL));
         }

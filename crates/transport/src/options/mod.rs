@@ -82,7 +82,7 @@ pub struct SocketOptions {
     /// answers, so that such a peer does not fill the queue.
     ///
     /// If this option, `max_output_messages` and `when_full` are left at their defaults, a burst may add 24 MiB to a
-    /// full queue.
+    /// full queue. [`with_max_burst_bytes`](Self::with_max_burst_bytes) changes that.
     ///
     /// [`Config::output_budget_bytes`](crate::Config::output_budget_bytes) limits the memory of all queues together.
     pub max_output_bytes: usize,
@@ -117,9 +117,8 @@ pub struct SocketOptions {
     /// Decides how these connections are closed when the server [drains](crate::Running::drain). Default: `None`, so
     /// the argument of `drain` applies.
     pub drainer: Option<Arc<dyn Drainer>>,
-    /// The application has called `with_max_output`. Its limits are then strict, even if they equal the defaults, which
-    /// a burst may exceed.
-    is_output_limited: bool,
+    /// `None` until the application calls `with_max_output` or `with_max_burst_bytes`.
+    max_burst_bytes: Option<usize>,
     /// The application has set this timeout, perhaps to the default time.
     is_idle_timeout_set: bool,
     is_close_timeout_set: bool,
@@ -130,6 +129,9 @@ pub struct SocketOptions {
 pub(crate) const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const DEFAULT_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_OUTPUT: OutputLimits = OutputLimits { max_bytes: 1 << 20, max_messages: 1024 };
+/// 16 MiB of payloads, plus space for the topic, event and frame header around each, and for other messages that are
+/// sent meanwhile.
+const DEFAULT_BURST_BYTES: usize = 24 << 20;
 
 /// The default budget for context takeover, shared by all mounts without their own.
 pub(crate) static DEFLATE_BUDGET: LazyLock<Arc<DeflateBudget>> =
@@ -157,7 +159,7 @@ impl Default for SocketOptions {
             checks_text: true,
             check_origin: CheckOrigin::SameHost,
             drainer: None,
-            is_output_limited: false,
+            max_burst_bytes: None,
             is_idle_timeout_set: false,
             is_close_timeout_set: false,
             is_for_channels: false,
@@ -172,10 +174,15 @@ impl SocketOptions {
         OutputLimits { max_bytes: self.max_output_bytes, max_messages: self.max_output_messages }
     }
 
-    /// Whether a burst may exceed the limits of the output queue. Only the default limits allow that; limits that an
-    /// application has set are strict.
-    pub(crate) fn allows_bursts(&self) -> bool {
-        self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
+    /// How many bytes a burst may add to a full output queue. Limits that an application has set are strict, unless it
+    /// has also set this size.
+    pub(crate) fn burst_bytes(&self) -> usize {
+        match self.max_burst_bytes {
+            _ if self.when_full != WhenFull::Close => 0,
+            Some(bytes) => bytes,
+            None if self.output_limits() == DEFAULT_OUTPUT => DEFAULT_BURST_BYTES,
+            None => 0,
+        }
     }
 
     pub(crate) fn has_default_idle_timeout(&self) -> bool {
@@ -187,7 +194,8 @@ impl SocketOptions {
     }
 
     /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit. The server
-    /// then sends no Pings.
+    /// then sends no Pings, and so closes a peer that only listens. To keep the Pings and change their times, use
+    /// [`with_keep_alive`](Self::with_keep_alive).
     #[must_use]
     pub fn with_idle_timeout(self, idle_timeout: Option<Duration>) -> Self {
         Self { idle_timeout, is_idle_timeout_set: true, ..self }
@@ -199,10 +207,18 @@ impl SocketOptions {
         Self { close_timeout, is_close_timeout_set: true, ..self }
     }
 
-    /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it.
+    /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it, unless you also call
+    /// [`with_max_burst_bytes`](Self::with_max_burst_bytes).
     #[must_use]
     pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {
-        Self { max_output_bytes, max_output_messages, is_output_limited: true, ..self }
+        Self { max_output_bytes, max_output_messages, max_burst_bytes: self.max_burst_bytes.or(Some(0)), ..self }
+    }
+
+    /// Sets how many bytes a burst may add to a full output queue, before [`WhenFull::Close`] closes the connection.
+    /// Default: 24 MiB with the default size of the queue, otherwise 0.
+    #[must_use]
+    pub fn with_max_burst_bytes(self, max_burst_bytes: usize) -> Self {
+        Self { max_burst_bytes: Some(max_burst_bytes), ..self }
     }
 
     setters! {
