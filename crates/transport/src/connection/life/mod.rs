@@ -27,6 +27,8 @@ mod message_timeout;
 mod pauses;
 mod phase;
 mod rate_limit;
+#[cfg(test)]
+mod tests;
 mod timers;
 
 use wingbeat_websocket::CloseFrame;

@@ -1,0 +1,134 @@
+//! Each way to end a connection, in each phase.
+//!
+//! A result lists what the server does, and after how many seconds. `end` is the handler's `handle_close`, with the
+//! cause, the code and the limit. `discard` frees the output, `warn` writes to the log, and `drop` drops the socket. Of
+//! several Pings in a row, only the first is listed. After the events, the peer sends nothing, not even a FIN.
+
+mod case;
+
+use self::case::Event::*;
+use self::case::Start::*;
+use self::case::{Case, Event, Start};
+use crate::RateLimitAction;
+
+#[rustfmt::skip]
+const TABLE: &[(Start, &[Event], &str)] = &[
+    (Opening, &[Silence], "10 s: drop"),
+    (Opening, &[Chatter], "10 s: drop"),
+    (Opening, &[LostLink], "10 s: drop"),
+    (Opening, &[PeerFin], "0 s: drop"),
+    (Opening, &[ReadError], "0 s: drop"),
+    (Opening, &[WriteError], "0 s: drop"),
+    (Opening, &[NoMemory], "0 s: drop"),
+
+    (Open, &[Silence], "30 s: Ping; 60 s: Close 1001, end(Idle 1006 idle_timeout); 65 s: drop"),
+    (Open, &[Chatter], ""),
+    (Open, &[PeerClose], "0 s: end(Peer 1000); 5 s: drop"),
+    (Open, &[PeerFin], "0 s: end(Lost 1006), drop"),
+    (Open, &[SlowReader, PeerFin], "0 s: end(Lost 1006); 605 s: warn, drop"),
+    (Open, &[Violation], "0 s: warn, end(TooBig 1009 message_size); 5 s: drop"),
+    (Open, &[ReadError], "0 s: end(Io 1006), drop"),
+    (Open, &[WriteError], "0 s: discard, end(Io 1006), drop"),
+    (Open, &[Close(1000), PeerClose], "0 s: Close 1000, end(Local 1000); 5 s: drop"),
+    (Open, &[Drain], "0 s: Close 1012; 5 s: end(Shutdown 1006 close_timeout); 6 s: drop"),
+    (Open, &[NoMemory], "0 s: end(SlowConsumer 1013), drop"),
+    (Open, &[LostLink], "30 s: Ping; 75 s: discard, end(Idle 1006 idle_timeout), drop"),
+    (Open, &[ClosedWindow], "30 s: Ping; 330 s: Close 1001, end(Idle 1006 idle_timeout); 340 s: drop"),
+    (Open, &[ClosedWindow, Chatter], "600 s: warn, Close 1013; 610 s: end(SlowConsumer 1013 output_stall); 615 s: drop"),
+    (Open, &[SlowReader], "30 s: Ping"),
+    (Open, &[BeginMessage, Chatter], "900 s: warn, Close 1008; 905 s: end(Protocol 1008 message_timeout); 910 s: drop"),
+    (Open, &[BeginMessage, Pause], "240 s: Ping"),
+    (Open, &[Pause, PeerClose, Wait(100), Resume], "100 s: end(Peer 1000); 105 s: drop"),
+    (Open, &[Pause, PeerClose, Close(1000)], "0 s: Close 1000, end(Local 1000); 5 s: drop"),
+    (Open, &[Pause, LostLink, Wait(100), Resume], "75 s: discard; 100 s: end(Idle 1006 idle_timeout), drop"),
+
+    (OpenChannel, &[Silence], "60 s: Close 1001; 65 s: end(Idle 1006 idle_timeout); 70 s: drop"),
+    (OpenChannel, &[Wait(1), LostLink], "90 s: discard, end(Idle 1006 idle_timeout), drop"),
+    (OpenChannel, &[ClosedWindow], "120 s: Close 1001; 125 s: end(Idle 1006 idle_timeout); 130 s: drop"),
+    (OpenWithIdleTimeout, &[Silence], "200 s: Close 1001; 205 s: end(Idle 1006 idle_timeout); 210 s: drop"),
+    (OpenWithIdleTimeout, &[Wait(1), LostLink], "400 s: Close 1001; 405 s: end(Idle 1006 idle_timeout); 410 s: drop"),
+    (OpenWithIdleTimeout, &[SlowReader], ""),
+    (OpenWithIdleTimeout, &[Pause], ""),
+    (OpenWithKeepAlive, &[Silence], "30 s: Ping; 50 s: Close 1001, end(Idle 1006 idle_timeout); 55 s: drop"),
+    (OpenWithKeepAlive, &[LostLink], "50 s: Close 1001, end(Idle 1006 idle_timeout); 55 s: drop"),
+    (OpenWithKeepAlive, &[SlowReader], ""),
+    (OpenWithCloseTimeout, &[Close(1000)], "0 s: Close 1000; 20 s: end(Local 1006 close_timeout); 40 s: drop"),
+    (OpenWithRateLimit(RateLimitAction::Close), &[Message], "0 s: warn, Close 1008, end(Protocol 1008 rate); 5 s: drop"),
+    // The end of one pause does not end another.
+    (OpenWithRateLimit(RateLimitAction::Pause), &[Message, Pause, PeerClose, Resume],
+        "0 s: warn; 1 s: end(Peer 1000); 6 s: drop"),
+    (OpenWithRateLimit(RateLimitAction::Pause), &[Message, Pause, PeerClose, Wait(3), Resume],
+        "0 s: warn; 3 s: end(Peer 1000); 8 s: drop"),
+
+    (HoldingClose, &[Silence], "1 s: end(Peer 1000); 6 s: drop"),
+    (HoldingClose, &[LoopReachesEnd], "0 s: end(Peer 1000); 5 s: drop"),
+    (HoldingClose, &[LoopIgnores(3)], "1 s: end(Peer 1000); 6 s: drop"),
+    (HoldingClose, &[LoopTakes(3)], "60 s: warn, end(Peer 1000 close_timeout); 65 s: drop"),
+    (HoldingClose, &[LoopTakes(1), Wait(59), LoopTakes(0)], "60 s: end(Peer 1000); 65 s: drop"),
+    (HoldingClose,
+        &[LoopTakes(9), Wait(59), LoopTakes(8), Wait(59), LoopTakes(7), Wait(59), LoopTakes(6), Wait(59), LoopTakes(5),
+            Wait(59), LoopTakes(4)],
+        "240 s: Ping; 300 s: warn, end(Peer 1000 close_timeout); 305 s: drop"),
+    (HoldingClose, &[LoopIgnores(3), SenderWaits, Wait(100), Space], "101 s: end(Peer 1000); 106 s: drop"),
+    (HoldingClose, &[LoopTakes(3), Close(1000)], "0 s: end(Peer 1000); 5 s: drop"),
+    (HoldingClose, &[LoopTakes(3), Close(4000)], "0 s: Close 4000, end(Local 1000); 5 s: drop"),
+    (HoldingClose, &[LoopTakes(3), Drain], "0 s: Close 1012, end(Shutdown 1000); 1 s: drop"),
+    (HoldingClose, &[LoopTakes(3), WriteError], "0 s: discard, end(Peer 1000), drop"),
+    (HoldingClose, &[LoopTakes(3), NoMemory], "0 s: end(SlowConsumer 1013), drop"),
+    (HoldingClose, &[LoopTakes(3), SenderWaits, LostLink], "75 s: discard, end(Peer 1000 idle_timeout), drop"),
+
+    (Closing(1000), &[Silence], "60 s: end(Local 1006 idle_timeout); 65 s: drop"),
+    (Closing(1000), &[Chatter], "605 s: warn, end(Local 1006 delivery_timeout); 610 s: drop"),
+    (Closing(1000), &[PeerClose], "0 s: end(Local 1000); 5 s: drop"),
+    (Closing(1000), &[Pause, PeerClose], "0 s: end(Local 1000); 5 s: drop"),
+    (Closing(1000), &[PeerFin], "0 s: end(Local 1006), drop"),
+    (Closing(1000), &[Violation], "0 s: warn, end(Local 1006 message_size); 5 s: drop"),
+    (Closing(1000), &[ReadError], "0 s: end(Local 1006), drop"),
+    (Closing(1000), &[WriteError], "0 s: discard, end(Local 1006), drop"),
+    (Closing(1000), &[Close(4000)], "60 s: end(Local 1006 idle_timeout); 65 s: drop"),
+    (Closing(1000), &[Drain], "5 s: end(Local 1006 close_timeout); 10 s: drop"),
+    (Closing(1000), &[Drain, OverdueDrain], "0 s: warn, end(Local 1006 shutdown_timeout); 5 s: drop"),
+    (Closing(1000), &[NoMemory], "0 s: end(Local 1006), drop"),
+    (Closing(1000), &[LostLink], "75 s: warn, discard, end(Local 1006 idle_timeout), drop"),
+    (Closing(1000), &[ClosedWindow], "306 s: warn, end(Local 1006 idle_timeout); 311 s: drop"),
+    (Closing(1000), &[SlowReader], "605 s: warn, end(Local 1006 delivery_timeout); 610 s: warn, drop"),
+    (Closing(4000), &[Silence], "5 s: end(Local 1006 close_timeout); 10 s: drop"),
+    (Closing(4000), &[Chatter], "5 s: end(Local 1006 close_timeout); 10 s: drop"),
+    (Closing(4000), &[LostLink], "10 s: end(Local 1006 close_timeout); 15 s: drop"),
+    (Closing(4000), &[ClosedWindow], "10 s: end(Local 1006 close_timeout); 15 s: drop"),
+    (Closing(4000), &[SlowReader], "605 s: warn, end(Local 1006 delivery_timeout); 610 s: warn, drop"),
+
+    (CutOff, &[Silence], "605 s: warn, end(Io 1006 delivery_timeout), drop"),
+    (CutOff, &[Wait(70), Resume], "70 s: end(Io 1006), drop"),
+    (CutOff, &[PeerClose, Resume], "0 s: end(Peer 1000), drop"),
+    (CutOff, &[PeerFin], "0 s: end(Io 1006), drop"),
+    (CutOff, &[Violation], "0 s: warn, end(Io 1006 message_size), drop"),
+    (CutOff, &[ReadError], "0 s: end(Io 1006), drop"),
+    (CutOff, &[Close(1000)], "0 s: end(Io 1006), drop"),
+    (CutOff, &[Drain], "0 s: end(Io 1006), drop"),
+    (CutOff, &[OverdueDrain], "0 s: warn, end(Io 1006 shutdown_timeout), drop"),
+
+    (Lingering, &[Silence], "5 s: drop"),
+    (Lingering, &[Chatter], "5 s: drop"),
+    (Lingering, &[PeerFin], "0 s: drop"),
+    (Lingering, &[ReadError], "0 s: drop"),
+    (Lingering, &[WriteError], "0 s: drop"),
+    (Lingering, &[Close(4000)], "5 s: drop"),
+    (Lingering, &[NoMemory], "0 s: drop"),
+    (Lingering, &[LostLink], "75 s: warn, drop"),
+    (Lingering, &[ClosedWindow], "306 s: warn, drop"),
+    (Lingering, &[ClosedWindow, Drain, OverdueDrain], "10 s: drop"),
+    (Lingering, &[SlowReader], "605 s: warn, drop"),
+];
+
+#[test]
+fn each_event_in_each_phase_has_the_result_of_the_table() {
+    let mut wrong = Vec::new();
+    for (start, events, expected) in TABLE {
+        let result = Case::run(*start, events);
+        if result != *expected {
+            wrong.push(format!("{start:?} {events:?}\n  expected: {expected}\n  got:      {result}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
