@@ -7,6 +7,7 @@
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -71,7 +72,7 @@ impl Server {
         let source =
             RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
         let server = running.server.clone();
-        running.workers.hold = Some(Arc::new(ServiceHold(Arc::downgrade(&server))));
+        running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(ServiceHold(Arc::downgrade(&server))))));
         let workers = running.workers.clone();
         Ok((Mounted { server, workers, paths, next: Arc::default(), stopped, source }, running))
     }

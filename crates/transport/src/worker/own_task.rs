@@ -1,5 +1,5 @@
 //! Tells Wingbeat's tasks on a worker from those of the application. Wingbeat's tasks end with the worker, also if its
-//! runtime [is kept](crate::server::kept_runtimes) for the application.
+//! runtime is kept for the application.
 
 use std::cell::{Cell, RefCell};
 use std::num::NonZeroUsize;

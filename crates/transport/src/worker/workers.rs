@@ -11,7 +11,6 @@ use crate::handle::ConnectionHandle;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
-use crate::server::service_hold::ServiceHold;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
@@ -28,7 +27,8 @@ pub struct Workers {
     /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
     /// `catch_unwind`.
     pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
-    pub(crate) hold: Option<Arc<ServiceHold>>,
+    /// The `ServiceHold`, if this handle keeps the workers of a service running. It is only ever dropped.
+    pub(crate) hold: Option<Arc<AssertUnwindSafe<Box<dyn std::fmt::Debug + Send + Sync>>>>,
 }
 
 /// How far a shutdown has come.
