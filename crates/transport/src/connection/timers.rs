@@ -62,13 +62,10 @@ impl ConnectionMut<'_> {
         self.schedule(next.max(self.turn.deadlines.now + 1));
     }
 
-    /// Handles the timers that are due. No other check is planned until [`end_check`](Self::end_check).
+    /// Handles the timers that are due, and tries a write to a full socket. No other check is planned until
+    /// [`end_check`](Self::end_check).
     pub(crate) fn check(&mut self) -> Option<EndAction> {
         let now = self.turn.deadlines.now;
-        // The silence timer tries a write itself, and its rule must run even if that write succeeds.
-        if self.life.is_open() && !self.life.has_expired(Timer::Silence, now) {
-            self.probe_progress();
-        }
         for &timer in self.life.timers() {
             if !self.life.is_due(timer, &self.queues(), now) {
                 continue;
@@ -79,6 +76,10 @@ impl ConnectionMut<'_> {
                 tracing::debug!(connection = %self.id(), ?timer, "the server stops waiting for the peer");
                 return Some(end);
             }
+        }
+        // This comes last, because it may wake a sender. The rule for a held Close must see that this sender has waited.
+        if self.life.is_open() {
+            self.probe_progress();
         }
         None
     }

@@ -95,7 +95,7 @@ impl Life {
         timers.into_iter().any(|timer| self.has_expired(timer, now))
     }
 
-    pub(crate) fn has_expired(&self, timer: Timer, now: Tick) -> bool {
+    pub(super) fn has_expired(&self, timer: Timer, now: Tick) -> bool {
         self.time_of(timer).is_some_and(|at| at <= now)
     }
 
