@@ -208,7 +208,7 @@ impl Feeder {
         if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
             connection.change_life(|life| life.finish_loop());
         } else if connection.life.held_end().is_some() {
-            let progress = LoopProgress { queued: queue.messages.len(), has_taken: queue.has_taken };
+            let progress = LoopProgress { queued: queue.waiting(), has_taken: queue.has_taken };
             connection.change_life(|life| life.handle_loop_progress(progress));
             queue.supply = Supply::HoldsEnd;
             LoopQueue::wake(queue);
