@@ -1,5 +1,9 @@
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![allow(
+    clippy::redundant_closure_for_method_calls,
+    reason = "the path of a method of `LifeMut` has one lifetime, but `change_life` needs a function for all"
+)]
 
 /// Generates builder methods. Each method sets the fields that have the same names as its arguments. An optional field
 /// also accepts a value without `Some`.

@@ -9,7 +9,7 @@ use wingbeat_websocket::{Fragment, OwnedMessage};
 
 use crate::budget::Claim;
 use crate::closed::{Cause, Closed};
-use crate::connection::life::{LoopProgress, PauseReason};
+use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::loop_task::{CallbackState, SocketUse};
@@ -97,6 +97,11 @@ impl LoopQueue {
     #[cfg(feature = "axum-ws")]
     pub(crate) fn keep_control_frames(&mut self) {
         self.control_frames = Some(0);
+    }
+
+    /// Only an `AxumSocket` keeps control frames.
+    pub(crate) fn close_style(&self) -> CloseStyle {
+        if self.control_frames.is_some() { CloseStyle::Axum } else { CloseStyle::Own }
     }
 
     #[inline]

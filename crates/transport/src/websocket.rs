@@ -82,7 +82,8 @@ impl WebSocket {
     /// is dropped.
     ///
     /// You can still answer the messages before the peer's Close. The server answers that Close when this method
-    /// reaches it, when the socket is dropped, or when you have taken no message for 1 s.
+    /// reaches it, when the socket is dropped, or when you have taken no message for 1 s. Once you have taken a message,
+    /// you have 60 s instead while further ones are queued, but no more than five minutes in all.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         self.next().await
     }
@@ -277,6 +278,7 @@ where
         queue.lock().handle = Some(handle.clone());
         let serving =
             serve(WebSocket { handle, queue, stage: WebSocketState::Open(SinkState::default()), subprotocol });
+        cx.connection().life.close_style = self.feeder.queue.lock().close_style();
         spawn_loop(Box::pin(OwnTask::new(serving)), self.feeder.queue.clone());
     }
 

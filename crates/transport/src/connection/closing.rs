@@ -3,10 +3,10 @@
 
 use std::io;
 
-use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
+use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, ProtocolError, Role};
 
 use crate::closed::{Cause, Closed};
-use crate::connection::life::EndAction;
+use crate::connection::life::{CloseStyle, EndAction};
 use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{Connection, ConnectionMut};
 use crate::output::Output;
@@ -55,6 +55,17 @@ impl ConnectionMut<'_> {
         self.turn.watcher.note_violation(self.index, error);
         self.write_corked(0, |connection, cork| connection.protocol.fail(error, cork));
         self.change_life(|life| life.handle_violation(error))
+    }
+
+    /// The protocol answers the peer's Close `frame` with only its code, at `start` of the turn's shared write buffer.
+    /// For [`CloseStyle::Axum`], this replaces that answer by the whole frame.
+    #[cold]
+    pub(crate) fn repeat_close_reason(&mut self, start: usize, frame: &CloseFrame) {
+        if self.life.close_style == CloseStyle::Axum && self.turn.cork.len() > start {
+            self.turn.cork.truncate(start);
+            let mut encoder = websocket::Connection::new(Role::Server, self.options.limits);
+            encoder.close(Some(frame.clone()), &mut self.turn.cork);
+        }
     }
 
     /// Gives the connection up, and discards its output. A callback may be using it, so the worker ends it afterwards.

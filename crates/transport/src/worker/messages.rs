@@ -278,6 +278,9 @@ impl Context<'_> {
             Err(error) => return Some(RunEnd::Failed(error)),
         };
         *used += step;
+        if let Some(Received::Close(Some(frame))) = &received {
+            self.connection().repeat_close_reason(start, frame);
+        }
         // Add the protocol's own output, if there is any: a Pong, or the answer to a Close.
         self.connection().take_corked(start, 0);
         match received {

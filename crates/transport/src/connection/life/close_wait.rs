@@ -15,11 +15,21 @@ use crate::connection::deadlines::{NEVER, Tick, ticks};
 /// the close timeout, because a silent peer has already used up one close timeout by not answering the server's Close.
 const SHUTDOWN_LINGER: Duration = Duration::from_secs(1);
 
+/// Which closing handshake the application expects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CloseStyle {
+    /// The application's close is orderly only with 1000. With another code, it wants to be rid of the peer.
+    Own,
+    /// As with axum, each close of the application is orderly, and the answer to the peer's Close repeats its reason.
+    Axum,
+}
+
 /// What the server waits for, beyond the first close timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CloseWait {
     /// For a peer that is not dead, until its system has acknowledged the FIN. This follows the peer's own Close, and
-    /// the application's with 1000. It needs the default close timeout, and ends when a shutdown begins.
+    /// an [orderly](CloseStyle) one of the application. It needs the default close timeout, and ends when a shutdown
+    /// begins.
     Patient,
     /// For a peer that is reading, and for the application to take the rest of the input. This follows a shutdown and
     /// a loss of the output, which are not meant to stop the peer.
@@ -138,8 +148,11 @@ impl LifeMut<'_> {
     }
 
     pub(super) fn close_wait(&self, ending: Ending) -> CloseWait {
-        let is_orderly =
-            matches!((ending.cause, ending.sent), (Cause::Peer, _) | (Cause::Local, Some(CloseCode::NORMAL)));
+        let is_orderly = match ending.cause {
+            Cause::Peer => true,
+            Cause::Local => ending.sent == Some(CloseCode::NORMAL) || self.life.close_style == CloseStyle::Axum,
+            _ => false,
+        };
         let has_time = self.options.has_default_close_timeout() && !self.is_shutting_down;
         if is_orderly && has_time && ending.output != OutputState::Lost {
             CloseWait::Patient

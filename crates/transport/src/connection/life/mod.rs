@@ -33,6 +33,7 @@ mod timers;
 
 use wingbeat_websocket::CloseFrame;
 
+pub(crate) use self::close_wait::CloseStyle;
 pub(crate) use self::facts::{PeerProgress, Queues, StalledOutput};
 pub(crate) use self::held_end::{LoopProgress, PeerEnd, Recipient};
 pub(crate) use self::liveness::PING_PAYLOAD;
@@ -54,6 +55,7 @@ pub(crate) struct Life {
     silence_rule: SilenceRule,
     pauses: PauseReasons,
     recipient: Recipient,
+    pub(crate) close_style: CloseStyle,
     /// The first limit that has ended the connection, or a part of its input.
     end_limit: Option<EndLimit>,
     /// With the default options, an idle connection has none.
@@ -106,6 +108,7 @@ impl Life {
             silence_rule: SilenceRule::Off,
             pauses: PauseReasons::NONE,
             recipient: Recipient::Callbacks,
+            close_style: CloseStyle::Own,
             end_limit: None,
             timers: None,
         }

@@ -17,6 +17,7 @@ pub(super) enum Start {
     Opening,
     Open,
     OpenChannel,
+    OpenAxumSocket,
     /// The idle timeout is set to 200 s.
     OpenWithIdleTimeout,
     OpenWithKeepAlive,
@@ -134,6 +135,7 @@ impl Case {
                 case.life.begin_loop();
                 case.handle(Event::PeerClose);
             }
+            Start::OpenAxumSocket => case.life.close_style = CloseStyle::Axum,
             Start::Closing(code) => case.handle(Event::Close(code)),
             Start::CutOff => {
                 case.handle(Event::Pause);

@@ -45,6 +45,8 @@ const TABLE: &[(Start, &[Event], &str)] = &[
     (OpenChannel, &[Silence], "60 s: Close 1001; 65 s: end(Idle 1006 idle_timeout); 70 s: drop"),
     (OpenChannel, &[Wait(1), LostLink], "90 s: discard, end(Idle 1006 idle_timeout), drop"),
     (OpenChannel, &[ClosedWindow], "120 s: Close 1001; 125 s: end(Idle 1006 idle_timeout); 130 s: drop"),
+    (OpenAxumSocket, &[ClosedWindow, Close(4000)],
+        "0 s: Close 4000; 306 s: warn, end(Local 1006 idle_timeout); 311 s: drop"),
     (OpenWithIdleTimeout, &[Silence], "200 s: Close 1001; 205 s: end(Idle 1006 idle_timeout); 210 s: drop"),
     (OpenWithIdleTimeout, &[Wait(1), LostLink], "400 s: Close 1001; 405 s: end(Idle 1006 idle_timeout); 410 s: drop"),
     (OpenWithIdleTimeout, &[SlowReader], ""),
