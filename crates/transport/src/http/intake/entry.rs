@@ -21,8 +21,8 @@ pub(super) struct StreamEntry {
     pub(super) users: u8,
     /// The client has got more window than `h2` knows of.
     pub(super) has_grown: bool,
-    /// The stream's window as `h2` sees it.
-    pub(super) h2_window_bytes: u32,
+    /// The stream's window as `h2` sees it. SETTINGS can make it negative (RFC 9113 §6.9.2).
+    pub(super) h2_window_bytes: i32,
     /// The bytes that `h2` has got, and that the reader has not taken yet.
     pub(super) lent_bytes: u32,
     /// How much the reader has taken in total, up to 4 GiB.
@@ -67,7 +67,7 @@ impl StreamEntry {
             sender: SenderState::Open,
             users: 1,
             has_grown: false,
-            h2_window_bytes,
+            h2_window_bytes: h2_window_bytes.cast_signed(),
             lent_bytes: 0,
             taken_bytes: 0,
             backlog: None,
@@ -78,6 +78,10 @@ impl StreamEntry {
 
     pub(super) fn backlog_bytes(&self) -> usize {
         self.backlog.as_deref().map_or(0, InputBacklog::bytes)
+    }
+
+    fn h2_space_bytes(&self) -> usize {
+        usize::try_from(self.h2_window_bytes).unwrap_or(0)
     }
 
     pub(super) fn drops_input(&self) -> bool {
@@ -99,8 +103,8 @@ impl StreamEntry {
     pub(super) fn feed(&mut self, for_h2: &mut VecDeque<Bytes>) {
         match self.reader {
             ReaderState::Untracked => {
-                // Until the client has seen the server's SETTINGS, its window may be larger. `h2` knows that.
-                self.h2_window_bytes = u32::MAX;
+                // If the client has exceeded its window, `h2` must find that out.
+                self.h2_window_bytes = i32::MAX;
                 return self.lend(usize::MAX, for_h2);
             }
             ReaderState::New => self.lend(Claim::UNCOUNTED_BYTES, for_h2),
@@ -114,7 +118,7 @@ impl StreamEntry {
         if self.drops_input() {
             return;
         }
-        let mut left_bytes = max_bytes.min(self.h2_window_bytes as usize);
+        let mut left_bytes = max_bytes.min(self.h2_space_bytes());
         while self.sender != SenderState::Ended {
             let piece = self.backlog.as_mut().and_then(|backlog| backlog.take(left_bytes)).unwrap_or_default();
             let is_last = self.sender == SenderState::Ending && self.backlog_bytes() == 0;
@@ -124,7 +128,7 @@ impl StreamEntry {
                 return;
             }
             left_bytes -= piece.len();
-            self.h2_window_bytes -= piece.len() as u32;
+            self.h2_window_bytes -= (piece.len() as u32).cast_signed();
             self.lent_bytes += piece.len() as u32;
             for_h2.push_back(encode(DATA, if is_last { END_STREAM } else { 0 }, self.id, &piece).into());
         }

@@ -20,6 +20,8 @@ mod body;
 mod entry;
 mod frame;
 mod reader;
+#[cfg(test)]
+mod simulation;
 mod sorter;
 mod streams;
 

@@ -6,7 +6,8 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use h2::Reason;
 
 use super::frame::{
-    CONTINUATION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, MAX_PAYLOAD_BYTES, RST_STREAM,
+    ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, MAX_PAYLOAD_BYTES, RST_STREAM,
+    SETTINGS,
 };
 use super::streams::StreamTable;
 use crate::http::config::PREFACE;
@@ -113,6 +114,7 @@ impl FrameSorter {
                     }
                     streams.handle_reset(head.stream, &mut transit.for_h2);
                 }
+                SETTINGS if head.has(ACK) => streams.handle_settings_ack(&mut transit.for_h2),
                 _ => {}
             }
             transit.pass_on(frame_bytes);

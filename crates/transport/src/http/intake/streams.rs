@@ -22,6 +22,8 @@ pub(super) type SharedStreams = Arc<Mutex<StreamTable>>;
 pub(super) struct StreamTable {
     this: Weak<Mutex<Self>>,
     pub(super) limits: IntakeLimits,
+    /// The window with which `h2` begins a stream. The configured one applies once the client has acknowledged it.
+    first_window_bytes: u32,
     /// In the order of their ids.
     entries: Vec<StreamEntry>,
     /// The stream of the last request head that `h2` has got. If hyper accepts a request now, it is this one.
@@ -41,6 +43,7 @@ impl StreamTable {
             Mutex::new(Self {
                 this: this.clone(),
                 limits,
+                first_window_bytes: FIRST_WINDOW_BYTES,
                 entries: Vec::new(),
                 arriving: None,
                 is_due: false,
@@ -57,7 +60,7 @@ impl StreamTable {
         if self.entries.is_empty() {
             self.entries.reserve_exact(1);
         }
-        self.entries.push(StreamEntry::new(id, self.limits.window_bytes));
+        self.entries.push(StreamEntry::new(id, self.first_window_bytes));
         Some(id)
     }
 
@@ -113,10 +116,24 @@ impl StreamTable {
         }
     }
 
+    /// Changes all windows to the configured size, as `h2` is about to do. If they shrink, `h2` first gets the data that
+    /// was sent with the old size.
+    pub(super) fn handle_settings_ack(&mut self, for_h2: &mut VecDeque<Bytes>) {
+        let change_bytes = self.limits.window_bytes.cast_signed() - self.first_window_bytes.cast_signed();
+        self.first_window_bytes = self.limits.window_bytes;
+        for entry in &mut self.entries {
+            if change_bytes < 0 {
+                entry.lend(usize::MAX, for_h2);
+            }
+            entry.h2_window_bytes = entry.h2_window_bytes.saturating_add(change_bytes);
+            self.is_due |= entry.is_due();
+        }
+    }
+
     /// Records that `h2` has sent a WINDOW_UPDATE.
     pub(super) fn handle_update(&mut self, id: u32, bytes: u32) {
         if let Some(entry) = self.entry(id) {
-            entry.h2_window_bytes = entry.h2_window_bytes.saturating_add(bytes);
+            entry.h2_window_bytes = entry.h2_window_bytes.saturating_add_unsigned(bytes);
             self.wake_if_due(id);
         }
     }
@@ -174,6 +191,9 @@ impl StreamTable {
     /// cannot be taken back, so it does not grow while memory is short.
     pub(super) fn grow_if_starved(&mut self, id: u32) {
         let IntakeLimits { window_bytes, growth_bytes, .. } = self.limits;
+        if self.first_window_bytes != window_bytes {
+            return;
+        }
         let Some(entry) = self.entry(id) else { return };
         let is_starved = entry.sender == SenderState::Open && entry.backlog_bytes() == 0;
         if entry.has_grown || entry.taken_bytes < window_bytes / 2 || !is_starved {

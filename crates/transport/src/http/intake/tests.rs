@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::frame::{
     CONNECTION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, PADDED, encode, window_update,
 };
+use super::simulation::{SimulatedClient, UploadEnd};
 use super::*;
 use crate::budget::{InputBudgets, ServerMemory};
 use crate::http::config::{Http2Config, PREFACE};
@@ -194,5 +195,20 @@ async fn concurrent_uploads_arrive_whole_with_any_pauses_windows_and_trailers() 
         let uploads = futures_util::future::try_join_all((0..3).map(|_| upload(client.clone(), rng.fork())));
         let results = tokio::time::timeout(Duration::from_secs(3600), uploads).await;
         assert!(matches!(&results, Ok(Ok(are_equal)) if *are_equal == [true; 3]), "seed {seed}: {results:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_that_was_sent_before_a_small_window_was_known_arrives() {
+    for early_frames in [0, 1, usize::MAX] {
+        let mut client =
+            SimulatedClient::connect(Http2Config::default().with_stream_window_bytes(8192), READ_BYTES).await;
+        client.open(60_000, true).await;
+        client.send(0, 16_000, false).await;
+        client.end(0, UploadEnd::EndStream).await;
+        client.read(0, early_frames).await;
+        client.acknowledge_settings().await;
+        client.read(0, usize::MAX).await;
+        assert!(client.uploads[0].is_complete);
     }
 }

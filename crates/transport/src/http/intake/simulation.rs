@@ -1,0 +1,215 @@
+//! A client that uploads to hyper through the intake, and also decides when the server reads each body.
+//! It needs a runtime with paused time, in which a sleep ends when all tasks have nothing left to do.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+use super::frame::{
+    ACK, CONNECTION, DATA, END_HEADERS, END_STREAM, FrameHead, GOAWAY, HEAD_BYTES, HEADERS, PADDED, RST_STREAM,
+    SETTINGS, WINDOW_UPDATE, encode,
+};
+use super::{Intake, TrackedBody};
+use crate::budget::{InputBudgets, ServerMemory};
+use crate::http::config::{FIRST_WINDOW_BYTES, Http2Config, PREFACE};
+use crate::http::executor::Executor;
+
+const PING: u8 = 6;
+
+/// `:method: POST`, `:scheme: http`, `:path: /` and `:authority: h` (RFC 7541, appendix A).
+const POST_FIELDS: &[u8] = b"\x83\x86\x84\x01\x01h";
+
+/// The name `content-length`, which the length and the bytes of its value must follow.
+const CONTENT_LENGTH_NAME: &[u8] = b"\x0f\x0d";
+
+/// The client keeps to the windows of its streams. Its methods panic if the server holds up or ends the connection,
+/// resets a stream, or reads other bytes than were sent.
+pub(super) struct SimulatedClient {
+    io: DuplexStream,
+    bodies: UnboundedReceiver<TrackedBody>,
+    /// The size with which windows begin.
+    first_window_bytes: u32,
+    /// The window in the server's SETTINGS, until the client has acknowledged them.
+    announced_window_bytes: Option<u32>,
+    pub(super) uploads: Vec<Upload>,
+}
+
+pub(super) struct Upload {
+    id: u32,
+    /// `None` after the server has dropped it.
+    pub(super) body: Option<TrackedBody>,
+    pub(super) sent: Vec<u8>,
+    pub(super) read_bytes: usize,
+    total_bytes: usize,
+    /// The sum of the stream's window updates, less all that was sent.
+    credit_bytes: i64,
+    is_open: bool,
+    /// The server has read the end of the body.
+    pub(super) is_complete: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum UploadEnd {
+    EndStream,
+    Trailers,
+    Reset,
+}
+
+/// Returns `None` if `future` still waits when all tasks are idle, so a lost wake-up is not hidden.
+async fn before_idle<T>(future: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        () = tokio::time::sleep(Duration::from_secs(1)) => None,
+        output = future => Some(output),
+    }
+}
+
+impl SimulatedClient {
+    /// A read of the server returns at most `read_bytes`. The server never responds to a request.
+    pub(super) async fn connect(config: Http2Config, read_bytes: usize) -> Self {
+        let (io, server_io) = tokio::io::duplex(read_bytes);
+        let (accepted, bodies) = unbounded_channel();
+        let budget = InputBudgets::new(&ServerMemory::default()).clients;
+        let intake = Intake::new(server_io, config.intake_limits());
+        let acceptor = intake.acceptor();
+        let service = service_fn(move |request: http::Request<Incoming>| {
+            let reader = acceptor.accept().expect("each request has a stream");
+            let entry = reader.count_in(budget.clone());
+            let _ = accepted.send(TrackedBody::new(request.into_body(), reader));
+            async move {
+                let _entry = entry;
+                std::future::pending::<Result<http::Response<Empty<Bytes>>, Infallible>>().await
+            }
+        });
+        let mut builder = hyper::server::conn::http2::Builder::new(Executor);
+        builder.initial_stream_window_size(config.stream_window_bytes);
+        builder.initial_connection_window_size(config.connection_window_bytes());
+        tokio::spawn(builder.serve_connection(TokioIo::new(intake), service));
+        let mut client = Self {
+            io,
+            bodies,
+            first_window_bytes: FIRST_WINDOW_BYTES,
+            announced_window_bytes: Some(config.stream_window_bytes),
+            uploads: Vec::new(),
+        };
+        client.exchange(&[PREFACE, &encode(SETTINGS, 0, CONNECTION, b"")].concat()).await;
+        client
+    }
+
+    pub(super) async fn acknowledge_settings(&mut self) {
+        if let Some(window_bytes) = self.announced_window_bytes.take() {
+            self.first_window_bytes = window_bytes;
+            self.exchange(&encode(SETTINGS, ACK, CONNECTION, b"")).await;
+        }
+    }
+
+    pub(super) async fn open(&mut self, total_bytes: usize, has_content_length: bool) {
+        let id = 2 * self.uploads.len() as u32 + 1;
+        let mut fields = POST_FIELDS.to_vec();
+        if has_content_length {
+            let value = total_bytes.to_string();
+            fields.extend([CONTENT_LENGTH_NAME, &[value.len() as u8], value.as_bytes()].concat());
+        }
+        self.exchange(&encode(HEADERS, END_HEADERS, id, &fields)).await;
+        let body = Some(self.bodies.try_recv().expect("the server accepts the request"));
+        self.uploads.push(Upload {
+            id,
+            body,
+            sent: Vec::new(),
+            read_bytes: 0,
+            total_bytes,
+            credit_bytes: 0,
+            is_open: true,
+            is_complete: false,
+        });
+    }
+
+    /// Sends up to 80 frames with `data_bytes` each, as far as the body and the window reach.
+    pub(super) async fn send(&mut self, index: usize, data_bytes: usize, is_padded: bool) {
+        let (flags, before, after) = if is_padded { (PADDED, &[2][..], &[0, 0][..]) } else { (0, &[][..], &[][..]) };
+        let upload = &mut self.uploads[index];
+        let mut frames = Vec::new();
+        for number in 0..80 {
+            let window_bytes = usize::try_from(i64::from(self.first_window_bytes) + upload.credit_bytes).unwrap_or(0);
+            let space_bytes = window_bytes.saturating_sub(before.len() + after.len());
+            let data = vec![number; data_bytes.min(space_bytes).min(upload.total_bytes - upload.sent.len())];
+            if data.is_empty() || !upload.is_open {
+                break;
+            }
+            let payload = [before, &data, after].concat();
+            upload.credit_bytes -= i64::from(payload.len() as u32);
+            upload.sent.extend_from_slice(&data);
+            frames.extend_from_slice(&encode(DATA, flags, upload.id, &payload));
+        }
+        self.exchange(&frames).await;
+    }
+
+    /// Only a reset can end an upload that is not sent in full.
+    pub(super) async fn end(&mut self, index: usize, end: UploadEnd) {
+        let upload = &mut self.uploads[index];
+        let frame = match end {
+            UploadEnd::Reset => encode(RST_STREAM, 0, upload.id, &[0; 4]),
+            _ if !upload.is_open || upload.sent.len() < upload.total_bytes => return,
+            UploadEnd::EndStream => encode(DATA, END_STREAM, upload.id, b""),
+            UploadEnd::Trailers => encode(HEADERS, END_HEADERS | END_STREAM, upload.id, b"\0\x01a\x01b"),
+        };
+        upload.is_open = false;
+        self.exchange(&frame).await;
+    }
+
+    /// Lets the server read up to `max_frames` of the body.
+    pub(super) async fn read(&mut self, index: usize, max_frames: usize) {
+        self.uploads[index].read(max_frames).await;
+        self.exchange(b"").await;
+    }
+
+    /// Sends `frames` and a PING, and handles the server's frames until it is idle.
+    async fn exchange(&mut self, frames: &[u8]) {
+        let output = self.send_raw(&[frames, &encode(PING, 0, CONNECTION, &[0; 8])].concat()).await;
+        let mut rest = &output[..];
+        let mut is_answered = false;
+        while let Some(head) = FrameHead::parse(rest) {
+            let payload;
+            (payload, rest) = rest[HEAD_BYTES..].split_at(head.payload_bytes);
+            assert!(!matches!(head.kind, RST_STREAM | GOAWAY), "the server has sent {head:?} with {payload:?}");
+            is_answered |= head.kind == PING;
+            if head.kind == WINDOW_UPDATE && head.stream != CONNECTION {
+                let increment = u32::from_be_bytes(payload.try_into().expect("an increment has four bytes"));
+                self.uploads[head.stream as usize / 2].credit_bytes += i64::from(increment);
+            }
+        }
+        assert!(is_answered, "the connection is held up");
+    }
+
+    /// Returns all that the server sends until it is idle.
+    async fn send_raw(&mut self, input: &[u8]) -> Vec<u8> {
+        let (mut reading, mut writing) = tokio::io::split(&mut self.io);
+        let mut output = Vec::new();
+        before_idle(futures_util::future::join(writing.write_all(input), reading.read_to_end(&mut output))).await;
+        output
+    }
+}
+
+impl Upload {
+    pub(super) async fn read(&mut self, max_frames: usize) {
+        let Some(body) = &mut self.body else { return };
+        for _ in 0..max_frames {
+            let polled = before_idle(body.frame()).await;
+            self.is_complete |= matches!(polled, Some(None));
+            let Some(Some(Ok(frame))) = polled else {
+                assert_eq!(self.read_bytes, self.sent.len(), "stream {} lacks some input", self.id);
+                return;
+            };
+            let data = frame.into_data().unwrap_or_default();
+            assert!(self.sent[self.read_bytes..].starts_with(&data), "stream {} has wrong input", self.id);
+            self.read_bytes += data.len();
+        }
+    }
+}
