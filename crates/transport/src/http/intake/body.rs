@@ -1,8 +1,9 @@
 //! The body of a request, which tells the intake how far it was read.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -10,6 +11,7 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 
 use super::StreamReader;
+use super::entry::ReaderLink;
 use crate::mount::http_mount::{BodyError, BoxError};
 
 /// Fails with [`BodyError::Busy`] if the input budget refuses its stream.
@@ -19,23 +21,39 @@ pub(crate) struct TrackedBody {
 }
 
 /// A refusal empties this slot, which frees the data inside `h2` even if the handler never reads again.
-struct BodySlot(Mutex<Option<OpenBody>>);
+#[derive(Debug)]
+pub(super) struct BodySlot(Mutex<Option<OpenBody>>);
 
+#[derive(Debug)]
 struct OpenBody {
+    /// The data that was taken out of `incoming` before the handler asked for it. It still counts in the budget.
+    ahead: VecDeque<Bytes>,
     incoming: Incoming,
     task: Waker,
 }
 
 impl TrackedBody {
     pub(crate) fn new(incoming: Incoming, reader: StreamReader) -> Self {
-        let slot = Arc::new(BodySlot(Mutex::new(Some(OpenBody { incoming, task: Waker::noop().clone() }))));
-        reader.wake_at_refusal(&slot.clone().into());
+        let body = OpenBody { ahead: VecDeque::new(), incoming, task: Waker::noop().clone() };
+        let slot = Arc::new(BodySlot(Mutex::new(Some(body))));
+        reader.set_link(ReaderLink::Body(slot.clone()));
         Self { reader, slot }
     }
 }
 
-impl Wake for BodySlot {
-    fn wake(self: Arc<Self>) {
+impl BodySlot {
+    /// Takes all data out of `h2`. Is ready if the body has failed, which hyper reports again at the next read.
+    pub(super) fn read_ahead(&self) -> Poll<()> {
+        if let Some(body) = &mut *self.0.lock() {
+            let mut cx = Context::from_waker(&body.task);
+            while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
+                body.ahead.extend(frame.into_data().ok());
+            }
+        }
+        Poll::Ready(())
+    }
+
+    pub(super) fn clear(&self) {
         let body = self.0.lock().take();
         if let Some(body) = body {
             body.task.wake();
@@ -52,7 +70,10 @@ impl Body for TrackedBody {
         let mut slot = self.slot.0.lock();
         let Some(body) = &mut *slot else { return busy() };
         body.task.clone_from(cx.waker());
-        let polled = Pin::new(&mut body.incoming).poll_frame(cx);
+        let polled = match body.ahead.pop_front() {
+            Some(data) => Poll::Ready(Some(Ok(Frame::data(data)))),
+            None => Pin::new(&mut body.incoming).poll_frame(cx),
+        };
         drop(slot);
         match &polled {
             Poll::Ready(Some(Ok(frame))) => self.reader.note_taken(frame.data_ref().map_or(0, Bytes::len)),
@@ -65,10 +86,14 @@ impl Body for TrackedBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.slot.0.lock().as_ref().is_some_and(|body| body.incoming.is_end_stream())
+        self.slot.0.lock().as_ref().is_some_and(|body| body.ahead.is_empty() && body.incoming.is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.slot.0.lock().as_ref().map(|body| body.incoming.size_hint()).unwrap_or_default()
+        let slot = self.slot.0.lock();
+        let Some(body) = &*slot else { return SizeHint::default() };
+        let Some(unread_bytes) = body.incoming.size_hint().exact() else { return SizeHint::default() };
+        let ahead_bytes: usize = body.ahead.iter().map(Bytes::len).sum();
+        SizeHint::with_exact(unread_bytes + ahead_bytes as u64)
     }
 }

@@ -6,6 +6,7 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
+use super::body::BodySlot;
 use super::frame::{DATA, END_STREAM, encode};
 use crate::budget::{Claim, InputBacklog, InputBudget};
 
@@ -30,8 +31,31 @@ pub(super) struct StreamEntry {
     pub(super) backlog: Option<Box<InputBacklog>>,
     /// `None` until the request is routed.
     pub(super) budget: Option<Arc<InputBudget>>,
-    /// Woken when the budget refuses the stream.
-    pub(super) refusal: Option<Waker>,
+    pub(super) link: ReaderLink,
+}
+
+/// How the intake reaches a reader that is not reading. Use and drop it only while the table is unlocked, because it
+/// may own a body of hyper.
+#[derive(Clone, Debug)]
+pub(super) enum ReaderLink {
+    WebSocket(Waker),
+    Body(Arc<BodySlot>),
+}
+
+impl Default for ReaderLink {
+    fn default() -> Self {
+        Self::WebSocket(Waker::noop().clone())
+    }
+}
+
+impl ReaderLink {
+    /// Tells the reader that the budget has refused its stream.
+    pub(super) fn refuse(self) {
+        match self {
+            Self::WebSocket(waker) => waker.wake(),
+            Self::Body(slot) => slot.clear(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +96,7 @@ impl StreamEntry {
             taken_bytes: 0,
             backlog: None,
             budget: None,
-            refusal: None,
+            link: ReaderLink::default(),
         }
     }
 

@@ -35,6 +35,7 @@ use h2::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(crate) use self::body::TrackedBody;
+use self::entry::{ReaderLink, SenderState};
 use self::frame::UpdateScanner;
 pub(crate) use self::reader::{EntryGuard, StreamAcceptor, StreamReader};
 use self::sorter::{FrameSorter, NextStep, Transit};
@@ -95,7 +96,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
             match next {
                 Ok(NextStep::Deliver) => {}
                 Ok(NextStep::Accept) => return interrupt(cx),
-                Ok(NextStep::AwaitReader) => return Poll::Pending,
+                Ok(NextStep::ReadAhead(id)) => ready!(self.read_ahead(id)),
                 Ok(NextStep::ReadSocket) => {
                     if ready!(self.poll_socket(transit, cx))? == 0 {
                         break;
@@ -109,6 +110,19 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Makes space in `h2` for the data before the trailers of stream `id`. `h2` then sends a WINDOW_UPDATE, which wakes
+    /// the task. A WebSocket or a failed body needs no space: it takes the rest from its backlog.
+    fn read_ahead(&self, id: u32) -> Poll<()> {
+        let link = self.streams.lock().entry(id).map(|entry| entry.link.clone());
+        if let Some(ReaderLink::Body(slot)) = link {
+            ready!(slot.read_ahead());
+        }
+        if let Some(entry) = self.streams.lock().entry(id) {
+            entry.sender = SenderState::Ended;
+        }
+        Poll::Ready(())
     }
 
     /// Reads once from the socket, and returns the number of bytes.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::entry::ReaderState;
+use super::entry::{ReaderLink, ReaderState};
 use super::frame::CONNECTION;
 use super::streams::SharedStreams;
 use crate::budget::InputBudget;
@@ -54,11 +54,15 @@ impl StreamReader {
 
     /// Wakes `waker` if the budget refuses the stream, or has done so.
     pub(crate) fn wake_at_refusal(&self, waker: &Waker) {
+        self.set_link(ReaderLink::WebSocket(waker.clone()));
+    }
+
+    pub(super) fn set_link(&self, link: ReaderLink) {
         if let Some(entry) = self.0.streams.lock().entry(self.0.id) {
-            entry.refusal = Some(waker.clone());
+            entry.link = link.clone();
         }
         if self.is_refused() {
-            waker.wake_by_ref();
+            link.refuse();
         }
     }
 
@@ -110,8 +114,8 @@ impl EntryGuard {
 
 impl Drop for StreamReader {
     fn drop(&mut self) {
-        // The waker may own a body of hyper, so it is dropped after the lock.
-        let _refusal = self.0.streams.lock().drop_input(self.0.id, ReaderState::Gone);
+        // The link may own a body of hyper, so it is dropped after the lock.
+        let _link = self.0.streams.lock().drop_input(self.0.id, ReaderState::Gone);
     }
 }
 

@@ -48,8 +48,8 @@ pub(super) enum NextStep {
     /// hyper must get the chance to accept a request.
     Accept,
     ReadSocket,
-    /// Trailers have come, but `h2` has no window yet for all the data before them.
-    AwaitReader,
+    /// Trailers have come on this stream, but `h2` has no window yet for all the data before them.
+    ReadAhead(u32),
 }
 
 impl FrameSorter {
@@ -104,8 +104,8 @@ impl FrameSorter {
                     self.last_stream = head.stream;
                     streams.arriving = Some(head.stream);
                 }
-                HEADERS if !streams.handle_trailers(head.stream, &mut transit.for_h2) => {
-                    return Ok(NextStep::AwaitReader);
+                HEADERS if !streams.handle_trailers(head.stream, &mut transit.for_h2)? => {
+                    return Ok(NextStep::ReadAhead(head.stream));
                 }
                 RST_STREAM => {
                     self.early_resets += u16::from(head.stream > self.settled_stream);

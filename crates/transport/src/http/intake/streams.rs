@@ -9,7 +9,7 @@ use h2::Reason;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::entry::{ReaderState, SenderState, StreamEntry};
+use super::entry::{ReaderLink, ReaderState, SenderState, StreamEntry};
 use super::frame::{CONNECTION, END_STREAM, FrameHead, window_update};
 use crate::http::config::{FIRST_WINDOW_BYTES, IntakeLimits, MAX_WINDOW_BYTES};
 
@@ -100,13 +100,15 @@ impl StreamTable {
 
     /// Gives `h2` the data that precedes the trailers, and returns whether that was all. Trailers cannot wait with the
     /// data, because `h2` must decode the fields of all streams in their order.
-    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> bool {
-        let Some(entry) = self.entry(id) else { return true };
+    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<bool, Reason> {
+        let Some(entry) = self.entry(id) else { return Ok(true) };
         entry.lend(usize::MAX, for_h2);
         if entry.backlog_bytes() == 0 {
             entry.sender = SenderState::Ended;
+        } else if !entry.has_grown {
+            return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        entry.sender == SenderState::Ended
+        Ok(entry.sender == SenderState::Ended)
     }
 
     pub(super) fn handle_reset(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
@@ -134,6 +136,10 @@ impl StreamTable {
     pub(super) fn handle_update(&mut self, id: u32, bytes: u32) {
         if let Some(entry) = self.entry(id) {
             entry.h2_window_bytes = entry.h2_window_bytes.saturating_add_unsigned(bytes);
+            // Trailers may wait for this window, even if the reader does not.
+            if entry.backlog_bytes() > 0 {
+                self.task.wake_by_ref();
+            }
             self.wake_if_due(id);
         }
     }
@@ -207,17 +213,17 @@ impl StreamTable {
         }
     }
 
-    /// Drops the stream's backlog and all its later input. Returns the waker for a refusal.
-    pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) -> Option<Waker> {
+    /// Drops the stream's backlog and all its later input. Returns the link to its reader.
+    pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) -> Option<ReaderLink> {
         let entry = self.entry(id).filter(|entry| entry.reader != ReaderState::Untracked)?;
         let dropped_bytes = entry.backlog_bytes();
-        let refusal = entry.refusal.take();
+        let link = std::mem::take(&mut entry.link);
         entry.backlog = None;
         if !entry.drops_input() {
             entry.reader = reader;
         }
         self.credit(CONNECTION, dropped_bytes);
-        refusal
+        Some(link)
     }
 
     /// Removes the entry if this was its last user.
@@ -249,8 +255,8 @@ impl StreamTable {
 
 async fn refuse(table: Weak<Mutex<StreamTable>>, id: u32) {
     let Some(table) = table.upgrade() else { return };
-    let refusal = table.lock().drop_input(id, ReaderState::Refused);
-    if let Some(refusal) = refusal {
-        refusal.wake();
+    let link = table.lock().drop_input(id, ReaderState::Refused);
+    if let Some(link) = link {
+        link.refuse();
     }
 }

@@ -50,7 +50,7 @@ impl Sorting {
             match next {
                 NextStep::Deliver => frames.extend(self.transit.for_h2.drain(..)),
                 NextStep::Accept => self.readers.extend(StreamAcceptor(self.streams.clone()).accept()),
-                NextStep::ReadSocket | NextStep::AwaitReader => return Ok(frames),
+                NextStep::ReadSocket | NextStep::ReadAhead(_) => return Ok(frames),
             }
         }
     }
@@ -208,6 +208,30 @@ async fn a_body_that_was_sent_before_a_small_window_was_known_arrives() {
         client.end(0, UploadEnd::EndStream).await;
         client.read(0, early_frames).await;
         client.acknowledge_settings().await;
+        client.read(0, usize::MAX).await;
+        assert!(client.uploads[0].is_complete);
+    }
+}
+
+/// The client has sent all of a body of 1 MB. The server has read the first 256 KiB, so the window has grown.
+async fn paused_upload(has_content_length: bool) -> SimulatedClient {
+    let mut client = SimulatedClient::connect(Http2Config::default(), READ_BYTES).await;
+    client.acknowledge_settings().await;
+    client.open(1_000_000, has_content_length).await;
+    client.send(0, 16_000, false).await;
+    client.read(0, usize::MAX).await;
+    client.send(0, 16_000, false).await;
+    assert_eq!(client.uploads[0].sent.len(), 1_000_000);
+    client
+}
+
+#[tokio::test(start_paused = true)]
+async fn trailers_behind_a_paused_body_do_not_hold_up_the_connection() {
+    for has_content_length in [false, true] {
+        let mut client = paused_upload(has_content_length).await;
+        client.end(0, UploadEnd::Trailers).await;
+        let hint = http_body::Body::size_hint(client.uploads[0].body.as_ref().unwrap());
+        assert_eq!(hint.exact(), has_content_length.then_some(1_000_000 - (256 << 10)));
         client.read(0, usize::MAX).await;
         assert!(client.uploads[0].is_complete);
     }
