@@ -18,6 +18,8 @@ use crate::mount::http_mount::{BodyError, BoxError};
 pub(crate) struct TrackedBody {
     reader: StreamReader,
     slot: Arc<BodySlot>,
+    /// How much was read from the backlog after the stream had failed in hyper.
+    rest_bytes: u64,
 }
 
 /// A refusal empties this slot, which frees the data inside `h2` even if the handler never reads again.
@@ -37,7 +39,15 @@ impl TrackedBody {
         let body = OpenBody { ahead: VecDeque::new(), incoming, task: Waker::noop().clone() };
         let slot = Arc::new(BodySlot(Mutex::new(Some(body))));
         reader.set_link(ReaderLink::Body(slot.clone()));
-        Self { reader, slot }
+        Self { reader, slot, rest_bytes: 0 }
+    }
+
+    /// Takes data that came before a reset or the end of the connection, but nothing beyond the `Content-Length`.
+    fn take_rest(&mut self) -> Option<Bytes> {
+        let max_bytes = self.size_hint().exact().and_then(|bytes| usize::try_from(bytes).ok());
+        let piece = self.reader.take_rest(max_bytes.unwrap_or(usize::MAX))?;
+        self.rest_bytes += piece.len() as u64;
+        Some(piece.into())
     }
 }
 
@@ -65,7 +75,7 @@ impl Body for TrackedBody {
     type Data = Bytes;
     type Error = BoxError;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let busy = || Poll::Ready(Some(Err(BodyError::Busy.into())));
         let mut slot = self.slot.0.lock();
         let Some(body) = &mut *slot else { return busy() };
@@ -79,7 +89,11 @@ impl Body for TrackedBody {
             Poll::Ready(Some(Ok(frame))) => self.reader.note_taken(frame.data_ref().map_or(0, Bytes::len)),
             // Trailers may end the body just before the slot is emptied, but some data is missing.
             Poll::Ready(None) if self.reader.is_refused() => return busy(),
-            Poll::Ready(_) => {}
+            Poll::Ready(_) => {
+                if let Some(data) = self.take_rest() {
+                    return Poll::Ready(Some(Ok(Frame::data(data))));
+                }
+            }
             Poll::Pending => self.reader.note_waiting(),
         }
         polled.map_err(Into::into)
@@ -94,6 +108,6 @@ impl Body for TrackedBody {
         let Some(body) = &*slot else { return SizeHint::default() };
         let Some(unread_bytes) = body.incoming.size_hint().exact() else { return SizeHint::default() };
         let ahead_bytes: usize = body.ahead.iter().map(Bytes::len).sum();
-        SizeHint::with_exact(unread_bytes + ahead_bytes as u64)
+        SizeHint::with_exact(unread_bytes + ahead_bytes as u64 - self.rest_bytes)
     }
 }

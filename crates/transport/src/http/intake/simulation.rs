@@ -170,6 +170,15 @@ impl SimulatedClient {
         self.exchange(b"").await;
     }
 
+    /// Closes the connection, and then lets the server read all bodies.
+    pub(super) async fn leave(&mut self) {
+        self.io.shutdown().await.expect("a stream in memory does not fail");
+        self.send_raw(b"").await;
+        for upload in &mut self.uploads {
+            upload.read(usize::MAX).await;
+        }
+    }
+
     /// Sends `frames` and a PING, and handles the server's frames until it is idle.
     async fn exchange(&mut self, frames: &[u8]) {
         let output = self.send_raw(&[frames, &encode(PING, 0, CONNECTION, &[0; 8])].concat()).await;
@@ -198,7 +207,7 @@ impl SimulatedClient {
 }
 
 impl Upload {
-    pub(super) async fn read(&mut self, max_frames: usize) {
+    async fn read(&mut self, max_frames: usize) {
         let Some(body) = &mut self.body else { return };
         for _ in 0..max_frames {
             let polled = before_idle(body.frame()).await;

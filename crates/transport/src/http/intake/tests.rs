@@ -236,3 +236,16 @@ async fn trailers_behind_a_paused_body_do_not_hold_up_the_connection() {
         assert!(client.uploads[0].is_complete);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_body_keeps_its_data_after_a_reset_and_after_the_end_of_the_connection() {
+    let mut reset = paused_upload(true).await;
+    reset.end(0, UploadEnd::EndStream).await;
+    reset.end(0, UploadEnd::Reset).await;
+    reset.read(0, usize::MAX).await;
+    assert_eq!(reset.uploads[0].read_bytes, 1_000_000);
+
+    let mut closed = paused_upload(false).await;
+    closed.leave().await;
+    assert_eq!(closed.uploads[0].read_bytes, 1_000_000);
+}
