@@ -7,7 +7,7 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use super::body::BodySlot;
-use super::frame::{DATA, END_STREAM, encode};
+use super::frame::{DATA, END_STREAM, MAX_PAYLOAD_BYTES, encode};
 use crate::budget::{Claim, InputBacklog, InputBudget};
 
 /// How much `h2` gets at once for a reader that waits.
@@ -28,6 +28,8 @@ pub(super) struct StreamEntry {
     pub(super) lent_bytes: u32,
     /// How much the reader has taken in total, up to 4 GiB.
     pub(super) taken_bytes: u32,
+    /// The input that was dropped, and whose share of the connection's window the client has not got back yet.
+    pub(super) dropped_bytes: u32,
     pub(super) backlog: Option<Box<InputBacklog>>,
     /// `None` until the request is routed.
     pub(super) budget: Option<Arc<InputBudget>>,
@@ -94,6 +96,7 @@ impl StreamEntry {
             h2_window_bytes: h2_window_bytes.cast_signed(),
             lent_bytes: 0,
             taken_bytes: 0,
+            dropped_bytes: 0,
             backlog: None,
             budget: None,
             link: ReaderLink::default(),
@@ -135,6 +138,20 @@ impl StreamEntry {
             _ => self.lend(BATCH_BYTES, for_h2),
         }
         self.reader = ReaderState::Busy;
+    }
+
+    /// Gives `h2` as much as it accepts. If the reader is gone, zeros replace the dropped input, because `h2` checks the
+    /// `Content-Length` at the trailers. It discards them without using up the window, but each frame must fit into it.
+    pub(super) fn catch_up(&mut self, for_h2: &mut VecDeque<Bytes>) {
+        self.lend(usize::MAX, for_h2);
+        while self.reader == ReaderState::Gone && self.sender == SenderState::Open && self.dropped_bytes > 0 {
+            let bytes = MAX_PAYLOAD_BYTES.min(self.dropped_bytes as usize);
+            if bytes > self.h2_space_bytes() {
+                return;
+            }
+            self.dropped_bytes -= bytes as u32;
+            for_h2.push_back(encode(DATA, 0, self.id, &vec![0; bytes]).into());
+        }
     }
 
     /// Gives `h2` up to `max_bytes` of the backlog in full frames, as far as its window allows.

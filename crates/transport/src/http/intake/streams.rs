@@ -77,16 +77,16 @@ impl StreamTable {
         if head.has(END_STREAM) {
             entry.sender = SenderState::Ending;
         }
-        if entry.drops_input() {
-            self.credit(CONNECTION, payload.len());
-            return Ok(true);
-        }
         let growth_bytes = if entry.has_grown { limits.growth_bytes } else { 0 };
         let max_bytes = limits.window_bytes.max(FIRST_WINDOW_BYTES) + growth_bytes;
-        if entry.backlog_bytes() + data.len() > max_bytes as usize {
+        if entry.backlog_bytes() + entry.dropped_bytes as usize + data.len() > max_bytes as usize {
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        entry.backlog.get_or_insert_default().push(data);
+        if entry.drops_input() {
+            entry.dropped_bytes += data.len() as u32;
+        } else {
+            entry.backlog.get_or_insert_default().push(data);
+        }
         self.is_due |= entry.is_due();
         self.count(head.stream);
         // Padding uses up both windows (RFC 9113 §6.9.1).
@@ -102,7 +102,7 @@ impl StreamTable {
     /// data, because `h2` must decode the fields of all streams in their order.
     pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<bool, Reason> {
         let Some(entry) = self.entry(id) else { return Ok(true) };
-        entry.lend(usize::MAX, for_h2);
+        entry.catch_up(for_h2);
         if entry.backlog_bytes() == 0 {
             entry.sender = SenderState::Ended;
         } else if !entry.has_grown {
@@ -125,7 +125,7 @@ impl StreamTable {
         self.first_window_bytes = self.limits.window_bytes;
         for entry in &mut self.entries {
             if change_bytes < 0 {
-                entry.lend(usize::MAX, for_h2);
+                entry.catch_up(for_h2);
             }
             entry.h2_window_bytes = entry.h2_window_bytes.saturating_add(change_bytes);
             self.is_due |= entry.is_due();
@@ -216,13 +216,16 @@ impl StreamTable {
     /// Drops the stream's backlog and all its later input. Returns the link to its reader.
     pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) -> Option<ReaderLink> {
         let entry = self.entry(id).filter(|entry| entry.reader != ReaderState::Untracked)?;
-        let dropped_bytes = entry.backlog_bytes();
+        entry.dropped_bytes += entry.backlog_bytes() as u32;
         let link = std::mem::take(&mut entry.link);
         entry.backlog = None;
         if !entry.drops_input() {
             entry.reader = reader;
         }
-        self.credit(CONNECTION, dropped_bytes);
+        // Trailers may have waited for the backlog.
+        if entry.dropped_bytes > 0 {
+            self.task.wake_by_ref();
+        }
         Some(link)
     }
 
@@ -232,7 +235,8 @@ impl StreamTable {
         let entry = &mut self.entries[index];
         entry.users -= 1;
         if entry.users == 0 && entry.reader != ReaderState::Untracked {
-            self.entries.remove(index);
+            let entry = self.entries.remove(index);
+            self.credit(CONNECTION, entry.dropped_bytes as usize);
         }
     }
 

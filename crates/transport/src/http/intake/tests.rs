@@ -249,3 +249,12 @@ async fn a_paused_body_keeps_its_data_after_a_reset_and_after_the_end_of_the_con
     closed.leave().await;
     assert_eq!(closed.uploads[0].read_bytes, 1_000_000);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_body_that_the_handler_has_dropped_does_not_reset_the_stream() {
+    for end in [UploadEnd::EndStream, UploadEnd::Trailers] {
+        let mut client = paused_upload(true).await;
+        client.uploads[0].body = None;
+        client.end(0, end).await;
+    }
+}
