@@ -16,6 +16,7 @@ mod event_id;
 mod handshake;
 mod incoming;
 mod inflater;
+mod intake;
 mod jwt;
 mod negotiation;
 mod notes;
@@ -100,6 +101,7 @@ pub use event_id::event_id;
 pub use handshake::handshake;
 pub use incoming::incoming;
 pub use inflater::inflater;
+pub use intake::intake;
 pub use jwt::jwt;
 pub use negotiation::negotiation;
 pub use notes::notes;
@@ -128,6 +130,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("handshake", handshake),
     ("incoming", incoming),
     ("inflater", inflater),
+    ("intake", intake),
     ("jwt", jwt),
     ("negotiation", negotiation),
     ("notes", notes),

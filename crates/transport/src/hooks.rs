@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 pub use crate::budget::{Claim, ClientCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::http::endless::note_endless_wait;
+#[cfg(feature = "testing")]
+pub use crate::http::intake::simulation::simulate_http2_input;
 pub use crate::mount::refusal::refuse_for_now;
 pub use crate::observer::limits::{count_limit, note_limit};
 use crate::server::last_task::LastTask;

@@ -20,8 +20,8 @@ mod body;
 mod entry;
 mod frame;
 mod reader;
-#[cfg(test)]
-mod simulation;
+#[cfg(feature = "testing")]
+pub(crate) mod simulation;
 mod sorter;
 mod streams;
 

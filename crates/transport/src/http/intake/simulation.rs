@@ -11,6 +11,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::task::JoinHandle;
 
 use super::frame::{
     ACK, CONNECTION, DATA, END_HEADERS, END_STREAM, FrameHead, GOAWAY, HEAD_BYTES, HEADERS, PADDED, RST_STREAM,
@@ -23,6 +24,8 @@ use crate::http::executor::Executor;
 
 const PING: u8 = 6;
 
+const MAX_UPLOADS: usize = 4;
+
 /// `:method: POST`, `:scheme: http`, `:path: /` and `:authority: h` (RFC 7541, appendix A).
 const POST_FIELDS: &[u8] = b"\x83\x86\x84\x01\x01h";
 
@@ -33,6 +36,7 @@ const CONTENT_LENGTH_NAME: &[u8] = b"\x0f\x0d";
 /// resets a stream, or reads other bytes than were sent.
 pub(super) struct SimulatedClient {
     io: DuplexStream,
+    server: JoinHandle<hyper::Result<()>>,
     bodies: UnboundedReceiver<TrackedBody>,
     /// The size with which windows begin.
     first_window_bytes: u32,
@@ -60,6 +64,43 @@ pub(super) enum UploadEnd {
     EndStream,
     Trailers,
     Reset,
+}
+
+/// Runs `script` on one HTTP/2 connection, for the fuzzer and the seeded tests. The runtime's time must be paused.
+///
+/// The first two bytes select the window and the size of reads. Each step then has three bytes: an action, an upload
+/// and a size. The action 255 sends the rest of the script as it is.
+///
+/// # Panics
+/// The server has lost or changed input, or has held up or ended a client that keeps to the protocol.
+#[doc(hidden)]
+pub async fn simulate_http2_input(script: &[u8]) {
+    let Some((&[window, read_size], mut steps)) = script.split_first_chunk() else { return };
+    let mut config = Http2Config::default();
+    if window >= 192 {
+        config = config.with_stream_window_bytes(u32::from(window - 191) * 2000);
+    }
+    let mut client = SimulatedClient::connect(config, 1001 + usize::from(read_size) * 500).await;
+    client.open(700_000, true).await;
+    while let Some((&[action, upload, size], rest)) = steps.split_first_chunk() {
+        if action == u8::MAX {
+            return client.break_protocol(rest).await;
+        }
+        steps = rest;
+        let index = usize::from(upload) % client.uploads.len();
+        let size = usize::from(size);
+        match action % 32 {
+            0 if client.uploads.len() < MAX_UPLOADS => client.open(size * 5000, upload < 128).await,
+            1 => client.uploads[index].body = None,
+            2 => client.end(index, UploadEnd::Reset).await,
+            3..5 => client.end(index, UploadEnd::EndStream).await,
+            5..10 => client.end(index, UploadEnd::Trailers).await,
+            10..14 => client.acknowledge_settings().await,
+            14..20 => client.read(index, size / 4).await,
+            _ => client.send(index, 1 + size * 64, upload >= 128).await,
+        }
+    }
+    client.leave().await;
 }
 
 /// Returns `None` if `future` still waits when all tasks are idle, so a lost wake-up is not hidden.
@@ -91,9 +132,10 @@ impl SimulatedClient {
         let mut builder = hyper::server::conn::http2::Builder::new(Executor);
         builder.initial_stream_window_size(config.stream_window_bytes);
         builder.initial_connection_window_size(config.connection_window_bytes());
-        tokio::spawn(builder.serve_connection(TokioIo::new(intake), service));
+        let server = tokio::spawn(builder.serve_connection(TokioIo::new(intake), service));
         let mut client = Self {
             io,
+            server,
             bodies,
             first_window_bytes: FIRST_WINDOW_BYTES,
             announced_window_bytes: Some(config.stream_window_bytes),
@@ -166,7 +208,9 @@ impl SimulatedClient {
 
     /// Lets the server read up to `max_frames` of the body.
     pub(super) async fn read(&mut self, index: usize, max_frames: usize) {
-        self.uploads[index].read(max_frames).await;
+        let upload = &mut self.uploads[index];
+        upload.read(max_frames).await;
+        assert!(!upload.is_complete || !upload.is_open, "stream {} has ended early", upload.id);
         self.exchange(b"").await;
     }
 
@@ -176,6 +220,17 @@ impl SimulatedClient {
         self.send_raw(b"").await;
         for upload in &mut self.uploads {
             upload.read(usize::MAX).await;
+        }
+    }
+
+    /// Sends any bytes, and closes the connection. The server must not panic, and each body must come to an end.
+    async fn break_protocol(mut self, input: &[u8]) {
+        self.send_raw(input).await;
+        drop(self.io);
+        let _ = before_idle(self.server).await.expect("the connection ends").expect("the server does not panic");
+        let later_bodies = std::iter::from_fn(|| self.bodies.try_recv().ok());
+        for body in self.uploads.into_iter().filter_map(|upload| upload.body).chain(later_bodies) {
+            assert!(before_idle(body.collect()).await.is_some(), "a body waits for a closed connection");
         }
     }
 

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::frame::{
     CONNECTION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, PADDED, encode, window_update,
 };
-use super::simulation::{SimulatedClient, UploadEnd};
+use super::simulation::{SimulatedClient, UploadEnd, simulate_http2_input};
 use super::*;
 use crate::budget::{InputBudgets, ServerMemory};
 use crate::http::config::{Http2Config, PREFACE};
@@ -256,5 +256,22 @@ async fn the_end_of_a_body_that_the_handler_has_dropped_does_not_reset_the_strea
         let mut client = paused_upload(true).await;
         client.uploads[0].body = None;
         client.end(0, end).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_order_of_frames_and_reads_loses_no_input_and_holds_up_nothing() {
+    for seed in 0..300 {
+        eprintln!("seed {seed}");
+        let mut rng = Rng::with_seed(seed);
+        let mut script: Vec<_> = (0..2 + 3 * rng.usize(..50)).map(|_| rng.u8(..u8::MAX)).collect();
+        if seed % 3 == 0 {
+            script.extend([u8::MAX; 3]);
+            for _ in 0..5 {
+                let kind = rng.u8(..16).saturating_sub(6);
+                script.extend(encode(kind, rng.u8(..10), 2 * rng.u32(..2) + 1, &random_bytes(&mut rng, 5)));
+            }
+        }
+        simulate_http2_input(&script).await;
     }
 }
