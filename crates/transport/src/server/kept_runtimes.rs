@@ -5,7 +5,8 @@
 //! workers' runtimes end when the application's runtime does, as if the callbacks had run there.
 
 use std::future::pending;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -13,6 +14,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::server::running::END_TIME;
+
+/// How long the wait for the end of a runtime occupies one of its blocking threads at a time.
+const WAIT_SLICE: Duration = Duration::from_millis(20);
 
 /// What the workers of one service and their [`Running`](crate::Running) know about the runtimes.
 #[derive(Debug)]
@@ -92,8 +96,37 @@ fn drop_at_end_of(runtime: &Handle, keeper: Arc<RuntimeKeeper>) {
         let _alive = alive;
         pending::<()>().await;
     });
+    hold_until(ended, runtime, keeper);
+}
+
+/// Waits in slices, because the application may need its only blocking thread to finish its own shutdown. A runtime
+/// that ends drops the next slice, and `keeper` with it.
+fn hold_until(ended: mpsc::Receiver<()>, runtime: &Handle, keeper: Arc<RuntimeKeeper>) {
     runtime.spawn_blocking(move || {
-        let _ = ended.recv();
-        drop(keeper);
+        if ended.recv_timeout(WAIT_SLICE) == Err(RecvTimeoutError::Timeout) {
+            // If tokio refuses the task, it drops it under a lock. The clone keeps the keeper's wait out of that lock.
+            hold_until(ended, &Handle::current(), keeper.clone());
+        }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::runtime::Builder;
+    use wingbeat_testkit::PATIENCE;
+
+    use super::*;
+
+    #[test]
+    fn the_application_can_still_use_its_only_blocking_thread() {
+        let application = Builder::new_current_thread().max_blocking_threads(1).build().expect("a runtime");
+        let runtimes = application.block_on(async { Arc::new(KeptRuntimes::new(0)) });
+        application.block_on(async { runtimes.keep(Duration::ZERO) });
+        let (sender, saved) = mpsc::channel();
+        application.spawn_blocking(move || sender.send(()));
+        assert_eq!(saved.recv_timeout(PATIENCE), Ok(()));
+        assert!(runtimes.are_kept());
+        drop(application);
+        assert!(!runtimes.are_kept());
+    }
 }
