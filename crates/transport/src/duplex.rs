@@ -120,6 +120,7 @@ impl WebSocket {
     }
 
     pub(crate) fn start_close(&mut self, code: CloseCode, reason: &str) -> Result<(), SendError> {
+        self.queue.lock().note_known_end();
         let outcome = self.handle.write_in_turn(0, self.closer(code, reason));
         self.wait_for(outcome.map(PendingSend::Close))
     }

@@ -32,7 +32,7 @@ pub(crate) enum SocketUse {
     Unaware,
     /// It is still unaware, although the connection is over. It probably waits for an event that may never come.
     Dormant,
-    /// The callback receives, or the application has seen the end or has dropped the socket.
+    /// The callback receives, or the application has seen the end, or has closed or dropped the socket.
     Aware,
     /// Another task than the callback receives, and has not seen the end.
     ReceivesElsewhere,
@@ -62,7 +62,8 @@ impl LoopQueue {
         }
     }
 
-    pub(crate) fn note_failed_send(&mut self) {
+    /// The application knows of the end without receiving: a send has failed, or it has closed the socket itself.
+    pub(crate) fn note_known_end(&mut self) {
         if matches!(self.socket_use, SocketUse::Unaware | SocketUse::Dormant) {
             self.note_use(SocketUse::Aware);
         }
@@ -148,7 +149,7 @@ impl Drop for PollEnd<'_> {
     fn drop(&mut self) {
         POLLED.set(std::ptr::null());
         if HAS_FAILED_SEND.take() {
-            self.0.lock().note_failed_send();
+            self.0.lock().note_known_end();
         }
         // The socket, or a half of it, may live on in another task.
         if std::thread::panicking() {

@@ -68,8 +68,9 @@ impl WebSocket {
     /// [`Server::handler`](crate::Server::handler) if the task needs data from the request.
     ///
     /// When the server shuts down, the task can clean up until the shutdown deadline. There is one exception: a task
-    /// that holds its socket, has never tried to receive, and has had no failed send a second after the connection's
-    /// end. The shutdown also waits for any other task that receives, until it has seen the end or dropped the socket.
+    /// that holds its socket, has never tried to receive from it or to close it, and has had no failed send a second
+    /// after the connection's end. The shutdown also waits for any other task that receives, until it has seen the end
+    /// or dropped the socket.
     pub fn handler<F, Fut>(serve: F) -> impl Handler
     where
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
@@ -140,7 +141,7 @@ impl WebSocket {
     #[cold]
     pub(crate) fn note_error(&self, error: SendError) -> SendError {
         if matches!(error, SendError::Closed | SendError::Full) {
-            self.queue.lock().note_failed_send();
+            self.queue.lock().note_known_end();
         }
         error
     }
@@ -170,6 +171,7 @@ impl WebSocket {
     /// answers, [`recv`](Self::recv) returns its messages, for at most
     /// [`SocketOptions::close_timeout`](crate::SocketOptions::close_timeout).
     pub fn close(&self, code: CloseCode, reason: &str) {
+        self.queue.lock().note_known_end();
         self.handle.close_always(code, reason);
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::{SinkExt, StreamExt};
 use tokio::sync::Notify;
 use wingbeat_testkit::Peer;
-use wingbeat_transport::{Drain, MessageKind, WebSocket};
+use wingbeat_transport::{CloseCode, Drain, MessageKind, WebSocket};
 
 use crate::support::clock::{Clock, poll_once};
 use crate::support::{TestServer, options};
@@ -152,6 +152,24 @@ fn a_drain_waits_for_the_clean_up_of_a_feed_that_knows_of_the_end() {
             }
             scene.expect_wait_for_one_step();
         }
+    }
+}
+
+#[test]
+fn a_drain_waits_for_the_clean_up_of_a_feed_that_has_closed_its_socket() {
+    for closes_sink in [false, true] {
+        let mut scene = Scene::new(move |mut socket, event| async move {
+            if closes_sink {
+                SinkExt::close(&mut socket).await.expect("open");
+            } else {
+                WebSocket::close(&socket, CloseCode::NORMAL, "");
+            }
+            event.notified().await;
+        });
+        scene.peer.as_mut().expect("a client").expect_close(1000);
+        scene.lose_client();
+        scene.drain();
+        scene.expect_wait_for_one_step();
     }
 }
 
