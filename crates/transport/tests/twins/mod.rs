@@ -74,6 +74,20 @@ fn the_client_reads_slowly() {
     compare(scenario, |_, _| {});
 }
 
+/// Many loops end at the first message that is no text, so they must not see the Pong to a Ping of the server.
+#[test]
+fn the_client_is_idle() {
+    let scenario = |run: &mut Run| {
+        run.let_pass(Duration::from_secs(45));
+        if run.workers.is_some() {
+            expect_row("a client is silent");
+            assert!(matches!(run.peer().recv(), Received::Ping(_)));
+        }
+        run.command("close");
+    };
+    compare(scenario, |_, _| {});
+}
+
 #[test]
 fn the_application_returns_early() {
     compare(|run| run.command("return"), |_, seen| seen.allow_code("you drop the socket without a Close", 1011));
