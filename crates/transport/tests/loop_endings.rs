@@ -1,7 +1,7 @@
 //! Which loops a drain waits for, and how a connection ends whose callback panics after it has given its socket away.
 
 use std::future::pending;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -68,9 +68,11 @@ impl Scene {
     fn expect_wait_for_one_step(mut self) {
         self.clock.advance(A_WHILE);
         assert!(poll_once(Pin::new(&mut self.drain)).is_none(), "the drain waits");
-        assert!(Arc::strong_count(&self.event) > 2, "the loop is alive");
         self.step();
+        let event = self.event.clone();
         self.expect_end();
+        // A cancelled loop leaves the event for the next one that waits.
+        assert!(poll_once(pin!(event.notified())).is_none(), "the loop has taken its step");
     }
 
     #[track_caller]
