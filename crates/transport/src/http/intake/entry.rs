@@ -140,8 +140,8 @@ impl StreamEntry {
         self.reader = ReaderState::Busy;
     }
 
-    /// Gives `h2` as much as it accepts. If the reader is gone, zeros replace the dropped input, because `h2` checks the
-    /// `Content-Length` at the trailers. It discards them without using up the window, but each frame must fit into it.
+    /// Gives `h2` as much as it accepts. If the reader is gone, zeros replace the dropped input, because `h2` checks
+    /// the `Content-Length` at the trailers. It discards them without using up the window, but each frame must fit.
     pub(super) fn catch_up(&mut self, for_h2: &mut VecDeque<Bytes>) {
         self.lend(usize::MAX, for_h2);
         while self.reader == ReaderState::Gone && self.sender == SenderState::Open && self.dropped_bytes > 0 {

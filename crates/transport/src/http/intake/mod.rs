@@ -112,8 +112,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
         Poll::Ready(Ok(()))
     }
 
-    /// Makes space in `h2` for the data before the trailers of stream `id`. `h2` then sends a WINDOW_UPDATE, which wakes
-    /// the task. A WebSocket or a failed body needs no space: it takes the rest from its backlog.
+    /// Makes space in `h2` for the data before the trailers of stream `id`. `h2` then sends a WINDOW_UPDATE, which
+    /// wakes the task. A WebSocket or a failed body needs no space: it takes the rest from its backlog.
     fn read_ahead(&self, id: u32) -> Poll<()> {
         let link = self.streams.lock().entry(id).map(|entry| entry.link.clone());
         if let Some(ReaderLink::Body(slot)) = link {

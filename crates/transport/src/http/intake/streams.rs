@@ -118,8 +118,8 @@ impl StreamTable {
         }
     }
 
-    /// Changes all windows to the configured size, as `h2` is about to do. If they shrink, `h2` first gets the data that
-    /// was sent with the old size.
+    /// Changes all windows to the configured size, as `h2` is about to do. If they shrink, `h2` first gets the data
+    /// that was sent with the old size.
     pub(super) fn handle_settings_ack(&mut self, for_h2: &mut VecDeque<Bytes>) {
         let change_bytes = self.limits.window_bytes.cast_signed() - self.first_window_bytes.cast_signed();
         self.first_window_bytes = self.limits.window_bytes;
@@ -149,8 +149,12 @@ impl StreamTable {
         if !std::mem::take(&mut self.is_due) {
             return;
         }
+        // `h2` holds back the update for up to a third of a window, and does not check again when SETTINGS shrink it.
+        // If that could close the window for ever, the reader must take its data after the change.
+        let will_shrink = self.limits.window_bytes <= self.first_window_bytes / 3;
         self.entries.retain_mut(|entry| {
-            if entry.is_due() {
+            let must_wait = will_shrink && entry.sender == SenderState::Open && entry.reader != ReaderState::Untracked;
+            if entry.is_due() && !must_wait {
                 entry.feed(for_h2);
             }
             entry.reader != ReaderState::Untracked

@@ -275,3 +275,14 @@ async fn any_order_of_frames_and_reads_loses_no_input_and_holds_up_nothing() {
         simulate_http2_input(&script).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_goes_on_after_settings_have_shrunk_its_window() {
+    let mut client = SimulatedClient::connect(Http2Config::default().with_stream_window_bytes(8192), READ_BYTES).await;
+    client.open(20_000, true).await;
+    tokio::spawn(client.uploads[0].body.take().unwrap().collect());
+    client.send(0, 200, false).await;
+    client.acknowledge_settings().await;
+    client.send(0, 200, false).await;
+    assert_eq!(client.uploads[0].sent.len(), 20_000);
+}
