@@ -16,6 +16,9 @@ use crate::http::config::{FIRST_WINDOW_BYTES, IntakeLimits, MAX_WINDOW_BYTES};
 /// For how many past streams credits may wait. They pile up only if a client opens streams and reads nothing.
 const MAX_STALE_CREDITS: usize = 1024;
 
+/// How many [abandoned](StreamTable::abandoned) streams a connection remembers.
+const MAX_ABANDONED_STREAMS: usize = 1024;
+
 pub(super) type SharedStreams = Arc<Mutex<StreamTable>>;
 
 #[derive(Debug)]
@@ -26,6 +29,9 @@ pub(super) struct StreamTable {
     first_window_bytes: u32,
     /// In the order of their ids.
     entries: Vec<StreamEntry>,
+    /// The latest streams that the server has finished while the client was still sending. Their DATA must be ignored
+    /// (RFC 9113 §5.1). `h2` remembers only 50, and ends the connection after 1,024 frames for the others.
+    abandoned: Vec<u32>,
     /// The stream of the last request head that `h2` has got. If hyper accepts a request now, it is this one.
     pub(super) arriving: Option<u32>,
     /// At least one entry may be [due](StreamEntry::is_due).
@@ -45,6 +51,7 @@ impl StreamTable {
                 limits,
                 first_window_bytes: FIRST_WINDOW_BYTES,
                 entries: Vec::new(),
+                abandoned: Vec::new(),
                 arriving: None,
                 is_due: false,
                 credits: Vec::new(),
@@ -67,7 +74,13 @@ impl StreamTable {
     /// Takes a DATA frame. Returns `false` if the frame must go on to `h2` instead.
     pub(super) fn handle_data(&mut self, head: FrameHead, payload: &[u8]) -> Result<bool, Reason> {
         let limits = self.limits;
-        let Some(entry) = self.entry(head.stream) else { return Ok(false) };
+        let Some(entry) = self.entry(head.stream) else {
+            let is_abandoned = self.abandoned.contains(&head.stream);
+            if is_abandoned {
+                self.credit(CONNECTION, payload.len());
+            }
+            return Ok(is_abandoned);
+        };
         match entry.sender {
             SenderState::Open => {}
             SenderState::Ending => return Err(Reason::STREAM_CLOSED),
@@ -241,6 +254,12 @@ impl StreamTable {
         if entry.users == 0 && entry.reader != ReaderState::Untracked {
             let entry = self.entries.remove(index);
             self.credit(CONNECTION, entry.dropped_bytes as usize);
+            if entry.sender == SenderState::Open {
+                if self.abandoned.len() == MAX_ABANDONED_STREAMS {
+                    self.abandoned.remove(0);
+                }
+                self.abandoned.push(id);
+            }
         }
     }
 

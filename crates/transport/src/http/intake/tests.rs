@@ -286,3 +286,11 @@ async fn an_upload_goes_on_after_settings_have_shrunk_its_window() {
     client.send(0, 200, false).await;
     assert_eq!(client.uploads[0].sent.len(), 20_000);
 }
+
+#[test]
+fn h2_gets_no_late_data_of_a_request_that_was_answered_early() {
+    let mut sorting = Sorting::new();
+    sorting.readers.clear();
+    assert!(sorting.receive(&encode(DATA, END_STREAM, 1, b"late")).unwrap().is_empty());
+    assert_eq!(sorting.streams.lock().take_updates(), window_update(CONNECTION, 4));
+}
