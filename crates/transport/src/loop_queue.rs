@@ -177,7 +177,10 @@ impl Feeder {
         LoopQueue::wake(queue);
         if is_full {
             cx.settle();
-            cx.connection().life.pause(PauseReason::LoopFull);
+            let mut connection = cx.connection();
+            connection.life.pause(PauseReason::LoopFull);
+            // After the application's Close, this pause has a time limit.
+            connection.schedule_timers();
         }
     }
 
@@ -213,7 +216,8 @@ impl Feeder {
         if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
             connection.change_life(|life| life.finish_loop());
         } else if connection.life.held_end().is_some() {
-            let progress = LoopProgress { queued: queue.waiting(), has_taken: queue.has_taken };
+            let queued = queue.messages.iter().filter(|incoming| !incoming.is_control()).count();
+            let progress = LoopProgress { queued, has_taken: queue.has_taken };
             connection.change_life(|life| life.handle_loop_progress(progress));
             queue.supply = Supply::HoldsEnd;
             LoopQueue::wake(queue);

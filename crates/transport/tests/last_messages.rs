@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::frame::{CLOSE, FIN, PING, TEXT, close_payload, masked};
 use wingbeat_testkit::{block_on, eventually};
 use wingbeat_transport::{Cause, CloseCode, Drain, EncodedMessage, Message, RateLimit, SocketOptions, WebSocket};
 use wingbeat_websocket::Received;
@@ -94,6 +94,18 @@ fn a_slow_loop_has_a_minute_for_each_message_before_a_close() {
     server.clock().advance(2 * SECOND);
     peer.expect_close(4000);
     assert_eq!(block_on(socket.closed()).limit(), Some("close_timeout"));
+}
+
+#[test]
+fn an_unread_ping_does_not_delay_the_answer_to_a_close() {
+    let (server, sockets) = sockets(SocketOptions::default().with_control_frames(true));
+    let mut peer = server.open("/").rude();
+    let mut socket = next(&sockets);
+    peer.write(&[numbers(1), masked(FIN | PING, b""), numbers_and_close(0)].concat());
+    block_on(socket.recv()).expect("a message");
+    assert!(matches!(peer.recv(), Received::Pong(_)));
+    server.clock().advance(2 * SECOND);
+    peer.expect_close(4000);
 }
 
 #[test]

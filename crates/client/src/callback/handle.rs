@@ -101,7 +101,8 @@ impl<I> Handle<I> {
     ///
     /// Without a connection, the client ends at once, and discards the waiting infos. An open connection gets them
     /// first. By default, the client then gives up a server that reads none of the waiting output for 15 s, or is
-    /// [silent for 5 s](crate::WebSocketOptions::close_timeout) after that output. Any other server has until the
+    /// [silent for 5 s](crate::WebSocketOptions::close_timeout) after that output. If the server has been slow to read,
+    /// these 5 s grow up to 60 s, so that it can empty its buffers. Any other server has until the
     /// [`delivery_timeout`](crate::WebSocketOptions::delivery_timeout).
     ///
     /// These times also apply if the connection was already closing. So to finish an upload, call

@@ -6,7 +6,7 @@ use crate::system::{DeliveryProgress, SentBytes};
 /// What waits inside the server. The default describes an idle connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Queues {
-    /// Input may wait in the socket, or was read and not decoded.
+    /// Input may wait in the socket, or was read and not decoded. That includes a held Close.
     pub(crate) has_unread_input: bool,
     /// The server has read a message, or a part of one, and has not delivered it.
     pub(crate) has_undelivered_input: bool,

@@ -76,12 +76,12 @@ impl HeldEnd {
         }
     }
 
-    fn wait_for_loop(&mut self, now: Tick, may_wait_for_peer: bool) {
+    fn wait_for_loop(&mut self, now: Tick) {
         let mut until = after(now, SHORT_HOLD);
         if self.progress.is_working() {
             until = until.max(after(now, MESSAGE_HOLD).min(after(self.since, TOTAL_HOLD)));
         }
-        self.wait = HoldWait::Loop { until, may_wait_for_peer };
+        self.wait = HoldWait::Loop { until, may_wait_for_peer: self.progress.queued > 0 };
     }
 }
 
@@ -103,7 +103,7 @@ impl Life {
     /// after half of its time.
     pub(crate) fn waits_for_working_loop(&self) -> bool {
         let held = self.timers.as_ref().and_then(|timers| timers.held_end.as_ref());
-        held.is_some_and(|held| held.progress.is_working())
+        held.is_some_and(|held| held.progress.has_taken)
     }
 
     fn held_end_mut(&mut self) -> Option<&mut HeldEnd> {
@@ -131,14 +131,14 @@ impl LifeMut<'_> {
             && held.progress != progress
         {
             held.progress = progress;
-            held.wait_for_loop(self.now, progress.queued > 0);
+            held.wait_for_loop(self.now);
         }
     }
 
     /// Call this when the senders that have waited for space can continue.
     pub(crate) fn handle_space(&mut self) {
         if let Some(held @ HeldEnd { wait: HoldWait::Peer, .. }) = self.life.held_end_mut() {
-            held.wait_for_loop(self.now, false);
+            held.wait = HoldWait::Loop { until: after(self.now, SHORT_HOLD), may_wait_for_peer: false };
         }
     }
 

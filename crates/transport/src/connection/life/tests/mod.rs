@@ -72,6 +72,8 @@ const TABLE: &[(Start, &[Event], &str)] = &[
             Wait(59), LoopTakes(4)],
         "240 s: Ping; 300 s: warn, end(Peer 1000 close_timeout); 305 s: drop"),
     (HoldingClose, &[LoopIgnores(3), SenderWaits, Wait(100), Space], "101 s: end(Peer 1000); 106 s: drop"),
+    (HoldingClose, &[LoopTakes(3), SenderWaits, Wait(100), Space],
+        "101 s: warn, end(Peer 1000 close_timeout); 106 s: drop"),
     (HoldingClose, &[LoopTakes(3), Close(1000)], "0 s: end(Peer 1000); 5 s: drop"),
     (HoldingClose, &[LoopTakes(3), Close(4000)], "0 s: Close 4000, end(Local 1000); 5 s: drop"),
     (HoldingClose, &[LoopTakes(3), Drain], "0 s: Close 1012, end(Shutdown 1000); 1 s: drop"),
