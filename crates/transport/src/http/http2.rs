@@ -5,6 +5,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::task::Waker;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
@@ -32,7 +33,7 @@ use crate::mount::request::RequestSource;
 use crate::observer::limits::note_limit;
 use crate::server::descriptors::RESERVE_TIME;
 use crate::server::state::ServerState;
-use crate::stream::Http2Input;
+use crate::stream::{Http2Input, IntakeStream};
 
 /// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
 /// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
@@ -106,8 +107,10 @@ fn answer(
         let mut open_stream = Some(open_stream);
         let place = |counted_for| {
             let permit = server.quota.take_for(counted_for)?;
-            let guard = WebSocketGuard { _open: open_stream.take(), _writer: StreamWriter::of_request() };
-            let guard = reader.take().map(|reader| Box::new(Http2Input::Own { reader, _guard: guard }));
+            let guard = reader.take().map(|reader| {
+                let stream = WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() };
+                Box::new(Http2Input::Own(Box::new(stream)))
+            });
             Ok(Placement { worker, permit, served: None, guard })
         };
         let Some((route, params)) = found else {
@@ -191,9 +194,32 @@ impl StreamCounts {
 }
 
 /// Keeps the stream of a WebSocket counted as open, and hyper's task for it running.
-pub(crate) struct WebSocketGuard {
+struct WebSocketStream {
+    reader: StreamReader,
     _open: Option<OpenStreamGuard>,
     _writer: Option<StreamWriter>,
+}
+
+impl IntakeStream for WebSocketStream {
+    fn wake_at_refusal(&self, waker: &Waker) {
+        self.reader.wake_at_refusal(waker);
+    }
+
+    fn is_refused(&self) -> bool {
+        self.reader.is_refused()
+    }
+
+    fn note_taken(&self, bytes: usize) {
+        self.reader.note_taken(bytes);
+    }
+
+    fn note_waiting(&self) {
+        self.reader.note_waiting();
+    }
+
+    fn take_rest(&self, max_bytes: usize) -> Option<Vec<u8>> {
+        self.reader.take_rest(max_bytes)
+    }
 }
 
 /// An open request or WebSocket.

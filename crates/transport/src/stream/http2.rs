@@ -7,8 +7,6 @@ use std::task::{Poll, Waker};
 use tokio::io::ReadBuf;
 
 use crate::budget::{InputBacklog, InputBudget};
-use crate::http::http2::WebSocketGuard;
-use crate::http::intake::StreamReader;
 
 /// How much the worker takes out of another server's stream while reading is paused. That server opens the window for
 /// each byte that is taken, so the rest must stay there to slow the client down.
@@ -19,10 +17,19 @@ const AHEAD_READ_BYTES: usize = 4 << 10;
 /// Where the input of a WebSocket over HTTP/2 waits.
 pub(crate) enum Http2Input {
     /// In the intake of the server's own connection.
-    Own { reader: StreamReader, _guard: WebSocketGuard },
+    Own(Box<dyn IntakeStream>),
     /// Another server has the connection. With hyper's defaults, about 2,000 small frames that wait would end it. So
     /// the worker moves them into a backlog.
     Foreign { backlog: Option<Box<InputBacklog>> },
+}
+
+/// A stream in the intake, which lies in a higher layer. The methods are those of its `StreamReader`.
+pub(crate) trait IntakeStream: Send {
+    fn wake_at_refusal(&self, waker: &Waker);
+    fn is_refused(&self) -> bool;
+    fn note_taken(&self, bytes: usize);
+    fn note_waiting(&self);
+    fn take_rest(&self, max_bytes: usize) -> Option<Vec<u8>>;
 }
 
 /// Reads once from hyper's stream.
@@ -30,14 +37,14 @@ type HyperRead<'a> = &'a mut dyn FnMut(&mut ReadBuf<'_>) -> Poll<io::Result<()>>
 
 impl Http2Input {
     pub(super) fn set_waker(&self, waker: &Waker) {
-        if let Self::Own { reader, .. } = self {
+        if let Self::Own(reader) = self {
             reader.wake_at_refusal(waker);
         }
     }
 
     pub(super) fn poll_read(&mut self, buffer: &mut ReadBuf<'_>, read: HyperRead<'_>) -> Poll<io::Result<()>> {
         let piece = match self {
-            Self::Own { reader, .. } => {
+            Self::Own(reader) => {
                 let before = buffer.filled().len();
                 let Poll::Ready(result) = read(buffer) else {
                     reader.note_waiting();
@@ -76,7 +83,7 @@ impl Http2Input {
     /// Counts the waiting input. Returns `false` if the budget has refused it. A later refusal wakes `waker`.
     pub(super) fn count(&mut self, budget: &Arc<InputBudget>, waker: &Waker) -> bool {
         match self {
-            Self::Own { reader, .. } => !reader.is_refused(),
+            Self::Own(reader) => !reader.is_refused(),
             Self::Foreign { backlog: slot } => {
                 let Some(backlog) = slot else { return true };
                 backlog.count(0, || {
