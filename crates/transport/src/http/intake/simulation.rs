@@ -98,7 +98,7 @@ pub async fn simulate_http2_input(script: &[u8]) {
             10..14 => client.acknowledge_settings().await,
             // With a small window, readers wait for the acknowledgement.
             14..20 if config.stream_window_bytes <= client.first_window_bytes / 3 => {
-                client.acknowledge_settings().await
+                client.acknowledge_settings().await;
             }
             14..20 => client.read(index, size / 4).await,
             _ => client.send(index, 1 + size * 64, upload >= 128).await,
