@@ -84,7 +84,8 @@ impl WebSocket {
     ///
     /// You can still answer the messages before the peer's Close. The server answers that Close when this method
     /// reaches it, when the socket is dropped, or when you have taken no message for 1 s. Once you have taken a message,
-    /// you have 60 s instead while further ones are queued, but no more than five minutes in all.
+    /// you have 60 s instead while further ones are queued, and five minutes in all. A send that waits for the peer
+    /// to read can extend these times.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         self.next().await
     }
