@@ -136,7 +136,7 @@ fn the_client_answers_the_messages_before_a_close() {
 
 #[test]
 fn a_close_waits_only_a_second_for_a_loop_that_takes_nothing() {
-    simulate(&[Loop, Sender, Split], RECEIVERS, |scenario, random| {
+    simulate(&[Sender], RECEIVERS, |scenario, random| {
         scenario.server.send(1_000, size(random)).every(millis(random.u64(100..5_000)));
         scenario.server.first_work = seconds(20);
         scenario.client.send(random.u32(2..QUEUE as u32), size(random));
@@ -144,6 +144,20 @@ fn a_close_waits_only_a_second_for_a_loop_that_takes_nothing() {
         let outcome = scenario.run();
         assert_time(outcome.client.ended_at(), outcome.client.closed_at(), 0..=2);
         assert_nothing_lost(&outcome, CloseCode::NORMAL);
+        assert!(outcome.server.received_after(outcome.client.ended_at()) > 0, "{UNREACHED}");
+    });
+}
+
+#[test]
+fn a_close_waits_a_minute_for_a_loop_that_has_taken_a_message() {
+    simulate(&[Loop, Split], RECEIVERS, |scenario, random| {
+        scenario.server.send(1_000, size(random)).every(millis(random.u64(1_000..5_000)));
+        scenario.server.first_work = seconds(90);
+        scenario.client.send(random.u32(2..QUEUE as u32), size(random));
+        scenario.client.close_at(seconds(random.u64(..5)), CloseCode::NORMAL);
+        let outcome = scenario.run();
+        assert_time(outcome.client.ended_at(), outcome.client.closed_at(), 60..=62);
+        assert_eq!(outcome.server.received.len(), scenario.client.count as usize);
         assert!(outcome.server.received_after(outcome.client.ended_at()) > 0, "{UNREACHED}");
     });
 }
