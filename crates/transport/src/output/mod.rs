@@ -271,7 +271,8 @@ impl Output {
     }
 
     /// Adds `range` of the turn's shared write buffer to the queue, as `messages` messages.
-    #[inline]
+    /// A broadcast calls this for each receiver, and a call would cost more than the work.
+    #[inline(always)]
     pub(crate) fn push_corked(&mut self, range: Range<u32>, messages: u32) {
         if self.corked.end == range.start && !self.corked.is_empty() {
             self.corked.end = range.end;

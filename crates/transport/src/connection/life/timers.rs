@@ -77,6 +77,10 @@ impl Life {
 
     /// When the worker must check the connection next, apart from [`stalls_at`](Self::stalls_at).
     pub(crate) fn next_timer(&self) -> Tick {
+        // The usual connection has only one timer.
+        if self.is_open() && self.timers.is_none() {
+            return self.time_of(Timer::Silence).unwrap_or(NEVER);
+        }
         self.timers().iter().filter_map(|timer| self.time_of(*timer)).min().unwrap_or(NEVER)
     }
 
