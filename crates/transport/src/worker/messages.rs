@@ -64,7 +64,8 @@ impl Context<'_> {
 
     fn take_messages(&mut self, input: &mut [u8]) -> Option<usize> {
         let mut used = 0;
-        let (takes_parts, is_metered) = (self.connection_ref().takes_parts, self.connection_ref().life.is_metered());
+        let takes_parts = self.connection_ref().takes_parts;
+        let is_metered = self.connection_ref().life.is_metered();
         let drops_input = self.connection_ref().life.drops_input(self.turn.state.deadlines.now);
         loop {
             let before = used;
