@@ -109,7 +109,7 @@ struct Block {
     is_flushing: bool,
 }
 
-/// What is due.
+/// Methods that compute the next deadline.
 impl Deadlines {
     /// The earliest deadline.
     pub(crate) fn next(&self, phase: &Phase) -> Option<Deadline> {
@@ -120,7 +120,7 @@ impl Deadlines {
         Some(self.link_deadline(phase).map_or(deadline, |check| deadline.or_earlier(check)))
     }
 
-    /// The next check of the link. There is none while a timeout runs that the application has chosen.
+    /// The next check of the link. The client makes none while one of the application's own timeouts runs.
     pub(crate) fn link_deadline(&self, phase: &Phase) -> Option<Deadline> {
         let has_own_write_timeout = self.is_blocked() && self.limits.own_write_timeout.is_some();
         let has_own_close_timeout = !phase.is_open() && self.limits.has_own_close_timeout;
