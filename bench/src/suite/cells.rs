@@ -117,13 +117,14 @@ impl Cell {
 
     /// The load for `program`; `None` if it is not measured in this cell.
     pub(super) fn load(&self, program: &Program, peers: Peers) -> Option<&LoadServer> {
-        let is_measured = match (program.kind, self.variant) {
-            (Kind::Variant, variant) => variant == Some(program.name.as_str()),
-            (_, Some(_)) => false,
-            (Kind::Floor, None) => return self.floor.as_ref(),
-            (Kind::Peer, None) if self.peers.is_some() => return self.peers.as_ref(),
-            (Kind::Ours | Kind::Unread | Kind::Baseline | Kind::CommandLine, None) => true,
-            (Kind::Peer, None) => peers == Peers::All || self.criteria.has_peers,
+        if program.variant != self.variant {
+            return None;
+        }
+        let is_measured = match program.kind {
+            Kind::Floor => return self.floor.as_ref(),
+            Kind::Peer if self.peers.is_some() => return self.peers.as_ref(),
+            Kind::Ours | Kind::Variant | Kind::Unread | Kind::Baseline | Kind::CommandLine => true,
+            Kind::Peer => peers == Peers::All || self.criteria.has_peers,
         };
         is_measured.then_some(&self.others)
     }

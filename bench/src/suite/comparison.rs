@@ -98,15 +98,17 @@ impl Comparison {
         self
     }
 
-    /// Adds our echo server once for each variant, with the variant's name and arguments. Each variant is measured only
-    /// in its own cell.
-    pub(super) fn with_variants(mut self, variants: &[(&str, &[&str], IdleTransport)]) -> Self {
-        if let Some(ours) = self.programs.iter().find(|program| program.kind == Kind::Ours).cloned() {
-            let variant = |(name, arguments, _): &(&str, &[&str], IdleTransport)| Program {
-                kind: Kind::Variant,
-                ..ours.with(*name, arguments)
+    /// Adds our echo server and the baseline once for each variant, with the variant's arguments.
+    pub(super) fn with_variants(mut self, variants: &[(&'static str, &[&str], IdleTransport)]) -> Self {
+        for program in self.programs.clone() {
+            let kind = match program.kind {
+                Kind::Ours => Kind::Variant,
+                Kind::Baseline => Kind::Baseline,
+                _ => continue,
             };
-            self.programs.extend(variants.iter().map(variant));
+            for (name, arguments, _) in variants {
+                self.programs.push(Program { kind, variant: Some(name), ..program.with(&program.name, arguments) });
+            }
         }
         self
     }
@@ -158,10 +160,8 @@ impl Comparison {
         placement: Placement,
         servers: &[Option<Server>],
     ) -> io::Result<CellResult> {
-        let results_of = |program: &Program| {
-            let server = if program.kind == Kind::Variant { OURS } else { &program.name };
-            ServerResult { server: server.into(), kind: program.kind, rounds: Vec::new() }
-        };
+        let results_of =
+            |program: &Program| ServerResult { server: program.name.clone(), kind: program.kind, rounds: Vec::new() };
         let mut measured: Vec<_> = self.programs.iter().map(results_of).collect();
         for _ in 0..suite.rounds {
             for (index, program) in self.programs.iter().enumerate() {

@@ -29,6 +29,8 @@ pub(super) struct Program {
     pub(super) path: PathBuf,
     pub(super) arguments: Vec<String>,
     pub(super) kind: Kind,
+    /// The variant that the arguments select. Such a program is measured only in the cell of that variant.
+    pub(super) variant: Option<&'static str>,
 }
 
 /// The role of a server in a comparison.
@@ -52,7 +54,7 @@ pub(super) enum Kind {
 
 impl Program {
     pub(super) fn new(kind: Kind, name: impl Into<String>, path: PathBuf) -> Self {
-        Self { name: name.into(), path, arguments: Vec::new(), kind }
+        Self { name: name.into(), path, arguments: Vec::new(), kind, variant: None }
     }
 
     /// A copy with another name and more arguments.

@@ -104,7 +104,8 @@ pub(super) fn channels(measured: &[CellResult]) -> Vec<Goal> {
 
 /// Compares a cell with another version of Wingbeat: the rate, or else the memory.
 pub(super) fn baseline(measured: &CellResult) -> Option<Goal> {
-    let (ours, baseline) = (measured.of_kind(Kind::Ours).next()?, measured.of_kind(Kind::Baseline).next()?);
+    let ours = measured.of_kind(Kind::Ours).chain(measured.of_kind(Kind::Variant)).next()?;
+    let baseline = measured.of_kind(Kind::Baseline).next()?;
     let cell = &measured.cell;
     if let Some(rate) = measured.ratio(ours, baseline, |figures| figures.rate) {
         return Some(Goal::new(format!("{cell}: {BASELINE} of the baseline"), format!("{rate:.3}"), rate >= BASELINE));
