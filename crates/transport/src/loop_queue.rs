@@ -114,6 +114,15 @@ impl LoopQueue {
         self.messages.pop_front()
     }
 
+    #[inline]
+    fn push(&mut self, incoming: Incoming) {
+        // Most loops never have two messages waiting, and an idle one keeps the memory of its queue.
+        if self.messages.capacity() == 0 {
+            self.messages.reserve_exact(1);
+        }
+        self.messages.push_back(incoming);
+    }
+
     pub(crate) fn clear(&mut self) {
         self.messages = VecDeque::new();
         self.control_frames = None;
@@ -168,7 +177,7 @@ impl Feeder {
         if queue.supply == Supply::Ended {
             return;
         }
-        queue.messages.push_back(incoming);
+        queue.push(incoming);
         if bytes > Claim::UNCOUNTED_BYTES {
             let claim = self.claim.get_or_insert_with(|| Box::new(cx.claim_input()));
             claim.set(claim.bytes() + bytes);
@@ -202,7 +211,7 @@ impl Feeder {
         } else if let Some(oldest) = queue.messages.iter().position(Incoming::is_control) {
             queue.messages.remove(oldest);
         }
-        queue.messages.push_back(kind(payload.to_owned()));
+        queue.push(kind(payload.to_owned()));
         LoopQueue::wake(queue);
     }
 
@@ -251,5 +260,20 @@ impl Feeder {
 impl Drop for Feeder {
     fn drop(&mut self) {
         self.end(Closed::unanswered(Cause::Lost, None));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loop_that_keeps_up_has_space_for_one_message() {
+        let mut queue = LoopQueue::default();
+        for _ in 0..3 {
+            queue.push(Incoming::UncheckedText(Vec::new()));
+            queue.pop();
+        }
+        assert_eq!(queue.messages.capacity(), 1);
     }
 }
