@@ -51,9 +51,8 @@ pub struct Http2Config {
     /// How long the client may take to answer the PING. Default: 30 s. Beyond it the server closes the connection with
     /// all its WebSockets. The time starts again while the client is still reading earlier output.
     pub keep_alive_timeout: Duration,
-    /// If no request or WebSocket is open, and none has started for this time, the server closes the connection
-    /// (GOAWAY). Default: 620 s. The server checks this only once in this time, so it may take up to twice as long. A
-    /// WebSocket counts as open even if it is silent.
+    /// If no request or WebSocket has been open for this time, the server closes the connection (GOAWAY). Default:
+    /// 620 s. A WebSocket counts as open even if it is silent.
     pub idle_timeout: Duration,
 }
 

@@ -2,19 +2,24 @@
 //! (RFC 8441). A WebSocket keeps its `OpenStreamGuard` until it ends, so that the idle timeout does not close the
 //! connection below it.
 
+use std::future::poll_fn;
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures_util::task::AtomicWaker;
 use http::{Method, StatusCode};
 use http_body::Body as _;
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::io::ReadBuf;
 
+use crate::budget::InputBudget;
 use crate::http::application::{ApplicationBody, ErasedService};
 use crate::http::config::Http2Config;
 use crate::http::endless::MaybeEndless;
@@ -33,7 +38,7 @@ use crate::mount::request::RequestSource;
 use crate::observer::limits::note_limit;
 use crate::server::descriptors::RESERVE_TIME;
 use crate::server::state::ServerState;
-use crate::stream::{Http2Input, IntakeStream};
+use crate::stream::{Http2Input, HyperRead};
 
 /// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
 /// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
@@ -67,8 +72,9 @@ impl HttpContext {
         let mut connection = builder(config, max_head_bytes, timer).serve_connection(TokioIo::new(io), service);
         tokio::spawn(async move {
             tokio::select! {
-                result = &mut connection => return log_end(result),
+                biased;
                 () = stopped(&mut stop) => {}
+                result = &mut connection => return log_end(result),
                 () = counts.idle(idle_timeout) => {}
                 // Boxed, so that the timer takes memory only in the few connections that have a reserved file
                 // descriptor.
@@ -107,9 +113,8 @@ fn answer(
         let mut open_stream = Some(open_stream);
         let place = |counted_for| {
             let permit = server.quota.take_for(counted_for)?;
-            let guard = reader.take().map(|reader| {
-                let stream = WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() };
-                Box::new(Http2Input::Own(Box::new(stream)))
+            let guard = reader.take().map(|reader| -> Box<dyn Http2Input> {
+                Box::new(WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() })
             });
             Ok(Placement { worker, permit, served: None, guard })
         };
@@ -178,18 +183,34 @@ fn builder(
 struct StreamCounts {
     open: AtomicUsize,
     begun: AtomicU64,
+    /// Wakes the connection's task when the last open one ends.
+    task: AtomicWaker,
 }
 
 impl StreamCounts {
-    /// Waits until no request or WebSocket is open, and none has started for `timeout`.
+    /// Waits until no request or WebSocket has been open for `timeout`. Requests begin in the connection's task without
+    /// waking it, so that task must poll this future after the connection.
     async fn idle(&self, timeout: Duration) {
         loop {
+            poll_fn(|cx| self.poll_all_ended(cx)).await;
             let begun = self.begun.load(Ordering::Relaxed);
-            sleep(timeout).await;
-            if self.open.load(Ordering::Relaxed) == 0 && self.begun.load(Ordering::Relaxed) == begun {
+            // Boxed, so that the timer takes no memory while a WebSocket is open.
+            let mut timer = Box::pin(sleep(timeout));
+            let has_expired = poll_fn(|cx| {
+                if self.begun.load(Ordering::Relaxed) != begun {
+                    return Poll::Ready(false);
+                }
+                timer.as_mut().poll(cx).map(|()| true)
+            });
+            if has_expired.await {
                 return;
             }
         }
+    }
+
+    fn poll_all_ended(&self, cx: &Context<'_>) -> Poll<()> {
+        self.task.register(cx.waker());
+        if self.open.load(Ordering::Relaxed) == 0 { Poll::Ready(()) } else { Poll::Pending }
     }
 }
 
@@ -200,25 +221,29 @@ struct WebSocketStream {
     _writer: Option<StreamWriter>,
 }
 
-impl IntakeStream for WebSocketStream {
-    fn wake_at_refusal(&self, waker: &Waker) {
+impl Http2Input for WebSocketStream {
+    fn set_waker(&self, waker: &Waker) {
         self.reader.wake_at_refusal(waker);
     }
 
-    fn is_refused(&self) -> bool {
-        self.reader.is_refused()
+    fn poll_read(&mut self, buffer: &mut ReadBuf<'_>, read: HyperRead<'_>) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let Poll::Ready(result) = read(buffer) else {
+            self.reader.note_waiting();
+            return Poll::Pending;
+        };
+        if buffer.filled().len() > before {
+            self.reader.note_taken(buffer.filled().len() - before);
+            return Poll::Ready(result);
+        }
+        let Some(piece) = self.reader.take_rest(buffer.remaining()) else { return Poll::Ready(result) };
+        buffer.put_slice(&piece);
+        Poll::Ready(Ok(()))
     }
 
-    fn note_taken(&self, bytes: usize) {
-        self.reader.note_taken(bytes);
-    }
-
-    fn note_waiting(&self) {
-        self.reader.note_waiting();
-    }
-
-    fn take_rest(&self, max_bytes: usize) -> Option<Vec<u8>> {
-        self.reader.take_rest(max_bytes)
+    /// The intake counts the input by itself.
+    fn count(&mut self, _: &Arc<InputBudget>, _: &Waker) -> bool {
+        !self.reader.is_refused()
     }
 }
 
@@ -235,6 +260,8 @@ impl OpenStreamGuard {
 
 impl Drop for OpenStreamGuard {
     fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Ordering::Relaxed);
+        if self.0.open.fetch_sub(1, Ordering::Relaxed) == 1 {
+            self.0.task.wake();
+        }
     }
 }

@@ -30,7 +30,7 @@ use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::observer::RequestHead;
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
-use crate::stream::{AsyncStream, Http2Input, PolledStream, Stream};
+use crate::stream::{AsyncStream, ForeignInput, Http2Input, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};
 
 /// The HTTP response of a mount, in the form that hyper gets.
@@ -45,7 +45,7 @@ pub(crate) struct Placement {
     /// connection stays open and keeps the worker running.
     pub(crate) served: Option<HttpPermit>,
     /// On the server's own HTTP/2 connections: keeps the stream and its waiting input as long as the WebSocket lives.
-    pub(crate) guard: Option<Box<Http2Input>>,
+    pub(crate) guard: Option<Box<dyn Http2Input>>,
 }
 
 /// Checks CONNECT requests before a mount gets them. Returns the response if the request must be refused.
@@ -266,7 +266,7 @@ async fn pass_to_worker(
     let Ok(upgraded) = upgrading.await else { return };
     let Placement { worker, permit, served, guard: mut http2 } = placement;
     if http2.is_none() && upgrade.response.status() != StatusCode::SWITCHING_PROTOCOLS {
-        http2 = Some(Box::new(Http2Input::Foreign { backlog: None }));
+        http2 = Some(Box::new(ForeignInput::default()));
     }
     let Ok((stream, early)) = take_out(upgraded, peer_addr, http2) else { return };
     let _ = Adoption { stream, early, upgrade, peer_addr, permit }.post(&server.workers, worker, served);
@@ -277,7 +277,7 @@ async fn pass_to_worker(
 fn take_out(
     upgraded: Upgraded,
     peer_addr: Option<SocketAddr>,
-    http2: Option<Box<Http2Input>>,
+    http2: Option<Box<dyn Http2Input>>,
 ) -> std::io::Result<(Stream, Vec<u8>)> {
     let upgraded = match upgraded.downcast::<TokioIo<RewoundStream>>() {
         Ok(parts) => {

@@ -19,7 +19,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
-pub(crate) use self::http2::{Http2Input, IntakeStream};
+pub(crate) use self::http2::{ForeignInput, Http2Input, HyperRead};
 use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;

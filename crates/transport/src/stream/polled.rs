@@ -40,11 +40,11 @@ pub(crate) struct PolledStream {
     pub(super) has_unsent: bool,
     pub(super) is_long_poll: bool,
     pub(super) goes_over_http: bool,
-    pub(super) http2: Option<Box<Http2Input>>,
+    pub(super) http2: Option<Box<dyn Http2Input>>,
 }
 
 impl PolledStream {
-    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, http2: Option<Box<Http2Input>>) -> Self {
+    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, http2: Option<Box<dyn Http2Input>>) -> Self {
         let any: &dyn Any = &io;
         let is_long_poll = any.downcast_ref().is_some_and(MemoryStream::is_long_poll);
         let is_sse = any.downcast_ref().is_some_and(MemoryStream::takes_lines);
