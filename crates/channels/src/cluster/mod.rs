@@ -33,7 +33,7 @@ mod survey;
 pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
-pub(crate) use driver::{AppendError, ConfirmReceiver, Destination, SharedLogDriver};
+pub(crate) use driver::{AppendError, ConfirmReceiver, Destination, LogEnding, SharedLogDriver};
 pub use extension::Extension;
 pub(crate) use health::Health;
 pub use hub::{Hub, HubNode};

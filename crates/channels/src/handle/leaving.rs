@@ -13,11 +13,14 @@ impl EndpointHandle {
         async move {
             let Some(endpoint) = endpoint.upgrade() else { return };
             let mut flush = FlushGuard { is_done: false };
+            let log = endpoint.pubsub.begin_ending();
             endpoint.presence.end_replication().await;
             endpoint.pubsub.cluster().inspect(|cluster| cluster.say_goodbye());
             endpoint.pubsub.flush().await;
             flush.finish();
-            endpoint.pubsub.finish_notes().await;
+            if let Some(log) = log {
+                log.finish().await;
+            }
         }
     }
 }

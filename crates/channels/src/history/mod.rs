@@ -31,6 +31,7 @@ mod entry;
 mod feed;
 #[cfg(feature = "testing")]
 mod fuzzing;
+mod last_check;
 mod log;
 mod marks;
 mod memory;

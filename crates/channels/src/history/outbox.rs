@@ -85,6 +85,8 @@ pub(crate) struct Outbox<C> {
     pub(super) unread: Arc<Mutex<UnreadEntries>>,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
+    /// Whether an entry without messages is due, whatever else the node appends before it.
+    owes_empty_entry: bool,
     max_quiet: Duration,
     batch_bytes: usize,
     permit: WritePermit,
@@ -150,6 +152,7 @@ impl<C> Outbox<C> {
             mark: None,
             unread: Arc::default(),
             entry_due_at: now + max_quiet,
+            owes_empty_entry: false,
             max_quiet,
             batch_bytes: MAX_BATCH_BYTES,
             permit: WritePermit::Broadcasts,
@@ -190,6 +193,11 @@ impl<C> Outbox<C> {
     /// Makes the next step append an entry, which is empty if no message waits.
     pub(crate) fn request_entry(&mut self, now: Instant) {
         self.entry_due_at = now;
+    }
+
+    /// Appends an empty entry after the messages that wait. Unlike one of these, it is certainly new to the broker.
+    pub(crate) fn request_empty_entry(&mut self) {
+        self.owes_empty_entry = true;
     }
 
     /// Appends a [notice of lost entries](LogMessage::notice) with this id, before the messages that wait.
@@ -296,7 +304,7 @@ impl<C> Outbox<C> {
             at if self.notice.is_some() || !self.broadcasts.entries.is_empty() => at.unwrap_or(now),
             _ if self.permit < WritePermit::Broadcasts => now + RETRY_DELAY,
             Some(at) => at,
-            None if self.waiting.is_empty() => self.entry_due_at,
+            None if self.waiting.is_empty() && !self.owes_empty_entry => self.entry_due_at,
             None => now,
         }
     }
@@ -345,6 +353,7 @@ impl<C> Outbox<C> {
             }
         } else if self.notice.is_some() || self.waiting.is_empty() {
             let messages = Vec::from_iter(self.notice.map(|_| LogMessage::notice()));
+            self.owes_empty_entry &= self.notice.is_some();
             let entry = self.new_entry(self.notice, messages, now, random());
             self.broadcasts.entries.push_back(entry);
         } else {

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use super::feed::Feed;
+use super::last_check::LastCheck;
 use super::log::{LogBounds, LogCapacity};
 use super::moment::Moment;
 use super::summary::HistorySummary;
@@ -44,8 +45,7 @@ pub(crate) struct LogUpkeep {
     last: u64,
     /// Whether the broker has just shown that the log still has all that the node has read.
     may_trim: bool,
-    /// Whether the node shuts down, and has yet to check what the log has.
-    pub(crate) owes_last_check: bool,
+    last_check: LastCheck,
 }
 
 impl LogUpkeep {
@@ -59,7 +59,7 @@ impl LogUpkeep {
             checkpoint: 0,
             last: 0,
             may_trim: false,
-            owes_last_check: false,
+            last_check: LastCheck::default(),
         }
     }
 
@@ -74,7 +74,7 @@ impl LogUpkeep {
     ) -> UpkeepStep {
         let may_trim = std::mem::take(&mut self.may_trim);
         if !is_in_step {
-            self.owes_last_check = false;
+            self.last_check.handle_failure();
             return UpkeepStep::Wait(now.instant + TRIM_INTERVAL);
         }
         if may_trim && let Some(first) = feed.trim_offset(running, now) {
@@ -90,7 +90,8 @@ impl LogUpkeep {
         self.look_at = now.instant + TRIM_INTERVAL;
         self.read_bytes = 0;
         let checkpoint = feed.state().checkpoints.newest_checkpoint();
-        if feed.trim_offset(running, now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
+        let is_due = self.bounds_at <= now.instant || self.last_check.needs_bounds();
+        if feed.trim_offset(running, now).is_none() && checkpoint == self.checkpoint && !is_due {
             return UpkeepStep::Wait(self.look_at);
         }
         self.bounds_at = now.instant + BOUNDS_INTERVAL;
@@ -102,7 +103,10 @@ impl LogUpkeep {
     /// Returns whether a look is due. A burst must not wait for the timer, because only trims bound some logs.
     pub(crate) fn handle_read(&mut self, bytes: usize, feed: &Feed, now: Instant) -> bool {
         self.read_bytes = self.read_bytes.saturating_add(bytes);
-        if self.read_bytes > feed.share_bytes() / 16 {
+        if bytes > 0 {
+            self.last_check.end_wait_for_entry();
+        }
+        if self.read_bytes > feed.share_bytes() / 16 || self.last_check.has_found_other_log() {
             self.look_at = now;
         }
         self.look_at <= now
@@ -117,7 +121,8 @@ impl LogUpkeep {
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Moment) {
         // Other bounds mean that the log was replaced, or that the node has fallen behind. The reader handles both.
         self.may_trim = self.last <= bounds.last && bounds.first <= feed.state().last().place.offset;
-        let is_last_check = std::mem::take(&mut self.owes_last_check);
+        let is_last_check = self.last_check.needs_bounds();
+        self.last_check.handle_bounds(self.may_trim);
         if self.may_trim {
             let mut state = feed.state();
             let contents = state.contents(now);
@@ -130,19 +135,52 @@ impl LogUpkeep {
 
     pub(crate) fn handle_failure(&mut self) {
         self.has_asked_capacity = true;
-        self.owes_last_check = false;
+        self.last_check.handle_failure();
     }
 
     /// The broker has refused an entry for lack of space, perhaps because its limit was lowered.
     pub(crate) fn handle_full(&mut self, feed: &Feed, now: Instant) {
         self.capacity_at = self.capacity_at.min(now + TRIM_INTERVAL);
+        self.last_check.end_wait_for_entry();
         feed.state().checkpoints.handle_full(now);
     }
 
-    /// The node shuts down. It may be the last one that has what the log has dropped.
-    pub(crate) fn handle_ending(&mut self, now: Instant) {
-        self.owes_last_check = true;
+    /// The node shuts down, and begins its [last check](super::last_check) of the log.
+    pub(crate) fn begin_ending(&mut self, feed: &Feed) {
+        if feed.revocation_count() > 0 {
+            self.last_check.guard_revocations();
+        }
+    }
+
+    /// The node has appended its last broadcasts, which may have pushed other entries out of the log.
+    pub(crate) fn handle_ending(&mut self, feed: &Feed, is_in_step: bool, now: Instant) {
+        feed.handle_ending();
+        self.last_check.request_bounds();
         self.look_at = now;
-        self.bounds_at = now;
+        if !is_in_step {
+            self.last_check.handle_failure();
+        }
+    }
+
+    /// Whether to call [`Outbox::request_empty_entry`](super::Outbox::request_empty_entry) now.
+    pub(crate) fn take_entry_request(&mut self) -> bool {
+        self.last_check.take_entry_request()
+    }
+
+    /// Whether the node shuts down, and has yet to find out what the log has.
+    pub(crate) fn is_checking(&self) -> bool {
+        self.last_check.is_pending()
+    }
+
+    /// Whether a node that shuts down must keep running. Only lost revocations are worth waiting for a broker that has
+    /// stopped answering, and a mere check does not wait for a connection.
+    pub(crate) fn delays_end(&self, feed: &Feed, is_connected: bool, is_answering: bool, now: Moment) -> bool {
+        let has_work = (is_connected && self.is_checking()) || feed.is_writing(now);
+        (has_work && is_answering) || self.lost_revocations(feed) > 0
+    }
+
+    /// The number of revocations that the node enforces, and has not found in the broker's current log.
+    pub(crate) fn lost_revocations(&self, feed: &Feed) -> usize {
+        if self.last_check.has_found_other_log() { feed.revocation_count() } else { feed.lost_revocation_count() }
     }
 }

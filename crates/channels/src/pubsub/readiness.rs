@@ -1,7 +1,7 @@
 //! Waits for a node's broker: until the node has read the shared log, or the broker has all broadcasts of the node.
 
 use super::PubSub;
-use crate::cluster::SharedLogDriver;
+use crate::cluster::{LogEnding, SharedLogDriver};
 
 impl PubSub {
     /// Waits until the node has read the old entries in the shared log. Returns `false` if the node uses no shared log.
@@ -26,12 +26,9 @@ impl PubSub {
         }
     }
 
-    /// Waits until the shared log has the checkpoint that this node has begun to write, and this node's reports of
-    /// broadcasts that have bypassed the log.
-    pub(crate) async fn finish_notes(&self) {
-        if let Some(driver) = self.driver() {
-            driver.finish_notes().await;
-        }
+    /// Begins the last work of this node in the shared log, if it uses one.
+    pub(crate) fn begin_ending(&self) -> Option<LogEnding<'_>> {
+        self.driver().map(SharedLogDriver::begin_ending)
     }
 
     pub(super) fn driver(&self) -> Option<&SharedLogDriver> {

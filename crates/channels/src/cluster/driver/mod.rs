@@ -1,6 +1,8 @@
 //! Connects a node to the shared log, with three tasks on one thread. This file has their common state, and the task
-//! that appends the entries of the [`Outbox`]. The other two are in `reading` and `upkeep`.
+//! that appends the entries of the [`Outbox`]. The other two are in `reading` and `upkeep`, and
+//! `ending` has the shutdown.
 
+mod ending;
 mod reading;
 mod upkeep;
 
@@ -15,6 +17,7 @@ use tokio::time::timeout_at;
 use wingbeat_base::grace::timeout;
 use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
 
+pub(crate) use self::ending::LogEnding;
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
 use super::health::Health;
 use super::nodes::Nodes;
@@ -234,28 +237,6 @@ impl SharedLogDriver {
         }
     }
 
-    /// Waits until the log has this node's checkpoint, its reports of broadcasts that have bypassed the log, and all
-    /// that the broker has dropped too early, or until the broker stops confirming entries. A node writes these before
-    /// it ends, because there may be no other node that would write them.
-    pub(crate) async fn finish_notes(&self) {
-        self.feed.handle_ending();
-        if self.is_in_step.load(Ordering::Relaxed) {
-            self.upkeep.lock().handle_ending(Instant::now());
-            self.upkeep_due.notify_one();
-        }
-        let begun = Instant::now();
-        loop {
-            let settled = self.settled.notified();
-            let is_open =
-                self.outbox.lock().is_some() && self.confirmed_at.lock().max(begun).elapsed() < FLUSH_PATIENCE;
-            let is_checking = self.upkeep.lock().owes_last_check;
-            if !is_open || !(is_checking || self.feed.is_writing(now())) {
-                return;
-            }
-            settled.await;
-        }
-    }
-
     fn with_outbox<R>(&self, change: impl FnOnce(&mut Outbox<ConfirmSender>, Instant) -> R) -> Option<R> {
         let now = Instant::now();
         self.outbox.lock().as_mut().map(|outbox| change(outbox, now))
@@ -287,6 +268,9 @@ impl SharedLogDriver {
                 self.log.set_limits(plan.limits);
             }
             self.outbox.lock().as_mut()?.set_permit(plan.permit, plan.batch_bytes);
+            if self.upkeep.lock().take_entry_request() {
+                self.outbox.lock().as_mut()?.request_empty_entry();
+            }
             let look_at = if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
@@ -390,8 +374,12 @@ impl SharedLogDriver {
         }
     }
 
+    fn is_connected(&self) -> bool {
+        self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected())
+    }
+
     fn note_failure(&self, call: SharedLogCall, error: &AdapterError) {
-        let is_connected = self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected());
+        let is_connected = self.is_connected();
         if !self.outage.lock().handle_failure(call, &error.to_string(), is_connected, Instant::now()) {
             return tracing::debug!(%error, ?call, "a call to the shared log failed; trying again");
         }

@@ -214,6 +214,11 @@ impl CheckpointKeeper {
         }
     }
 
+    /// The offset of the log's oldest entry, as the broker has last reported it.
+    pub(super) fn first_offset(&self) -> u64 {
+        self.extent.first()
+    }
+
     /// The offset at which the newest whole checkpoint of any history of this node was claimed, or 0.
     pub(super) fn newest_checkpoint(&self) -> u64 {
         self.histories.iter().map(|history| history.covered_at.0).max().unwrap_or(0)

@@ -82,13 +82,13 @@ impl Feed {
     }
 
     /// The node shuts down, so it writes the rest of its checkpoint without pauses.
-    pub(crate) fn handle_ending(&self) {
+    pub(in crate::history) fn handle_ending(&self) {
         self.is_ending.store(true, Ordering::Relaxed);
     }
 
     /// Whether this node has begun a checkpoint that is not complete yet, or still has to write what the log has lost,
     /// or to report broadcasts that bypassed the log.
-    pub(crate) fn is_writing(&self, now: Moment) -> bool {
+    pub(in crate::history) fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.state();
         let contents = state.contents(now);
         let is_writing = state.checkpoints.is_writing(&contents, now.instant) || state.revocations.is_writing();

@@ -45,6 +45,17 @@ impl Feed {
         self.patterns.revocations().is_some()
     }
 
+    /// The number of revocations that the node could write back: none before it has first read the shared log.
+    pub(crate) fn revocation_count(&self) -> usize {
+        self.live_since.get().map_or(0, |_| self.state().revocations.count())
+    }
+
+    /// How many of these have no copy in the log, as far as the node has read it.
+    pub(in crate::history) fn lost_revocation_count(&self) -> usize {
+        let state = self.state();
+        self.live_since.get().map_or(0, |_| state.revocations.count_before(state.checkpoints.first_offset()))
+    }
+
     /// Checks that the node and the shared log have space for revocations with these keys. Those with a topic leave a
     /// quarter free, so that changes of teams cannot prevent the revocation of a stolen token.
     pub(crate) fn check_revocation_space(

@@ -92,6 +92,15 @@ impl Revocations {
         self.bytes
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// The number of revocations of which the node has read no copy at the offset `first` or later.
+    pub(super) fn count_before(&self, first: u64) -> usize {
+        self.by_id.values().filter(|known| known.offset < first).count()
+    }
+
     /// Whether revocations with these keys need no further space, or fit into `max_bytes`.
     pub(super) fn has_space(&self, keys: &[impl AsRef<str>], max_bytes: usize) -> bool {
         let new_keys = keys.iter().map(AsRef::as_ref).filter(|key| !self.by_id.contains_key(*key));

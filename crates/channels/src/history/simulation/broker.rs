@@ -156,15 +156,19 @@ impl HistoryBroker {
                 world.truth.head = self.entries.last().map(|entry| (EntryContent::read_mark(entry), kept));
                 world.reach.lost_ends += 1;
             }
-            7 => {
-                (self.entries, self.dropped, world.truth.head) = (Vec::new(), 0, None);
-                self.flushes += 1;
-                world.reach.flushes += 1;
-                return;
-            }
+            7 => return self.flush(world),
             _ => {}
         }
         self.cuts += 1;
+    }
+
+    /// Empties the log, and keeps the connections.
+    pub(super) fn flush(&mut self, world: &mut HistoryWorld) {
+        self.entries.clear();
+        self.dropped = 0;
+        self.flushes += 1;
+        world.truth.head = None;
+        world.reach.flushes += 1;
     }
 
     /// Restarts with the data of an earlier clone.
@@ -175,6 +179,10 @@ impl HistoryBroker {
 
     pub(super) fn has_dropped(&self) -> bool {
         self.dropped > 0
+    }
+
+    pub(super) fn go_away(&mut self) {
+        self.is_away = true;
     }
 
     pub(super) fn recover(&mut self) {

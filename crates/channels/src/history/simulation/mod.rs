@@ -16,6 +16,7 @@ mod hiccups;
 mod node;
 mod notices;
 mod space;
+mod stops;
 mod truth;
 
 use std::sync::{Arc, Weak};
@@ -96,6 +97,8 @@ enum HistoryFault {
     NoticeNeedsOverlap,
     /// The histories of stopped nodes count in a full broker, too.
     CountsStoppedNodes,
+    /// A node that stops only asks for the log's bounds. [`stops`] tries this fault.
+    TrustsBounds,
 }
 
 const FAULTS: [HistoryFault; 10] = [

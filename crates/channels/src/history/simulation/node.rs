@@ -183,8 +183,27 @@ impl HistoryNode {
     }
 
     pub(super) fn handle_ending(&mut self, world: &HistoryWorld) {
-        self.feed.handle_ending();
-        self.upkeep.handle_ending(world.now);
+        if !world.has(HistoryFault::TrustsBounds) {
+            self.upkeep.begin_ending(&self.feed);
+        }
+        self.upkeep.handle_ending(&self.feed, self.reader.is_in_step(), world.now);
+    }
+
+    /// Shuts down in order, within 30 s. Returns the number of revocations that the node reports as lost.
+    pub(super) fn stop(mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> usize {
+        self.handle_ending(world);
+        let end = world.now + Duration::from_secs(30);
+        while world.now < end && self.upkeep.delays_end(&self.feed, broker.bounds().is_some(), true, world.moment()) {
+            let works = match world.random.index(3) {
+                0 => self.send(broker, world),
+                1 => self.read(broker, world),
+                _ => self.maintain(broker, world),
+            };
+            if !works {
+                world.now += Duration::from_millis(10);
+            }
+        }
+        self.upkeep.lost_revocations(&self.feed)
     }
 
     /// The link to the broker stalls, so the next append times out. The broker may get it nevertheless.
@@ -263,6 +282,9 @@ impl HistoryNode {
         let WritePlan { permit, limits, batch_bytes } = self.plan(world);
         self.limits = limits;
         self.outbox.set_permit(permit, batch_bytes);
+        if self.upkeep.take_entry_request() {
+            self.outbox.request_empty_entry();
+        }
         if self.reader.is_live() {
             self.feed.handle_time(world.now);
             if self.outbox.takes_note()
@@ -357,6 +379,9 @@ impl HistoryNode {
                             self.logouts.borrow_mut().push(broadcast.topic().clone());
                         }
                     });
+                    if self.upkeep.is_checking() {
+                        self.upkeep.handle_read(entries.iter().map(|read| read.entry.len()).sum(), &self.feed, now);
+                    }
                 }
                 None => self.reader.handle_failure(now),
             },
