@@ -14,11 +14,9 @@ use crate::history::moment::Moment;
 use crate::history::note::{Note, PART_OVERHEAD};
 use crate::history::state::HistoryId;
 
-/// The largest entry with a part of a checkpoint, in bytes. Messages of this node wait for one such entry at a time.
+/// The largest entry with a part of a checkpoint or with revocations that are written back, in bytes. Each takes a round
+/// trip, and messages of this node wait for one such entry at a time.
 const MAX_PART_BYTES: usize = 512 << 10;
-
-/// The largest entry with revocations that are written back, in bytes. Several nodes may write the same ones at once.
-const MAX_WRITE_BACK_BYTES: usize = 64 << 10;
 
 /// How often a node checks whether it must append a message for other nodes. `BUSY_INTERVAL` applies while a checkpoint
 /// or a report of bypassed broadcasts is pending, and `IDLE_INTERVAL` otherwise.
@@ -55,11 +53,11 @@ impl Feed {
     ) -> Option<Vec<LogMessage>> {
         let mut state = self.state();
         let contents = state.contents(now);
-        let lost = state.revocations.take_due(batch_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
+        let part_bytes = batch_bytes.min(MAX_PART_BYTES);
+        let lost = state.revocations.take_due(part_bytes, now, &mut random);
         if !lost.is_empty() {
             return Some(lost);
         }
-        let part_bytes = batch_bytes.min(MAX_PART_BYTES);
         let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
         let paced_at = (!is_urgent).then_some(now.instant);
         let may_continue = permit >= WritePermit::Checkpoints;

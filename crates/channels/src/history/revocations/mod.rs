@@ -11,7 +11,7 @@ mod accepted;
 mod decision;
 mod message;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -59,6 +59,8 @@ pub(crate) struct Revocations {
     renewing: Option<u64>,
     /// No revocation is due to be written back before this time.
     next_due: Option<Instant>,
+    /// The ids that were due at the last pass over the map, and are not taken yet. A long write-back needs only one pass.
+    backlog: VecDeque<Box<str>>,
     expire_at: Option<Instant>,
     check_at: Option<Instant>,
 }
@@ -244,19 +246,27 @@ impl Revocations {
             return messages;
         }
         let is_due = |known: &KnownRevocation| known.due_at.is_some_and(|at| at <= now.instant);
-        let mut due = Vec::from_iter(self.by_id.iter_mut().filter(|(_, known)| is_due(known)));
-        let start = random() as usize % due.len().max(1);
-        due.rotate_left(start);
-        let mut bytes = 0;
-        for (id, known) in due {
-            bytes += size(id);
-            if bytes > max_bytes && !messages.is_empty() {
-                break;
-            }
-            known.due_at = Some(now.instant + RETRY_AFTER);
-            messages.extend(known.revocation.to_message(id, now.wall));
+        while self.backlog.front().is_some_and(|id| !self.by_id.get(id).is_some_and(is_due)) {
+            self.backlog.pop_front();
         }
-        self.next_due = self.by_id.values().filter_map(|known| known.due_at).min();
+        if self.backlog.is_empty() {
+            self.backlog = self.by_id.iter().filter(|(_, known)| is_due(known)).map(|(id, _)| id.clone()).collect();
+        }
+        self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
+        let mut bytes = 0;
+        while self.backlog.front().is_some_and(|id| messages.is_empty() || bytes + size(id) <= max_bytes)
+            && let Some(id) = self.backlog.pop_front()
+        {
+            if let Some(known) = self.by_id.get_mut(&id).filter(|known| is_due(known)) {
+                bytes += size(&id);
+                known.due_at = Some(now.instant + RETRY_AFTER);
+                messages.extend(known.revocation.to_message(&id, now.wall));
+            }
+        }
+        if self.backlog.is_empty() {
+            self.backlog.shrink_to_fit();
+            self.next_due = self.by_id.values().filter_map(|known| known.due_at).min();
+        }
         messages
     }
 }
@@ -358,6 +368,28 @@ mod tests {
         map.handle_restart();
         map.check_log(1, 0, now.instant);
         assert!(map.is_writing());
+    }
+
+    #[test]
+    fn a_long_write_back_passes_over_the_map_once_and_skips_what_other_nodes_have_written() {
+        let (mut map, now) = map();
+        for id in 100..200 {
+            map.merge(&id.to_string(), at(30), Message(1), now);
+        }
+        map.check_log(2, 0, now.instant);
+        let mut taken = map.take_due(1_790, now, || 0);
+        // Only another pass could find this one, which comes first in the map.
+        map.merge("0", at(30), Message(5), now);
+        map.merge("0", at(20), Message(6), now);
+        for id in 150..160 {
+            map.merge(&id.to_string(), at(30), Message(7), now);
+        }
+        for _ in 0..10 {
+            taken.extend(map.take_due(1_790, now, || 0));
+        }
+        let ids = (100..150).chain(160..200).chain([0]);
+        assert_eq!(taken, Vec::from_iter(ids.map(|id| at(30).to_message(&id.to_string(), now.wall).unwrap())));
+        assert_eq!(map.backlog.capacity(), 0);
     }
 
     #[test]

@@ -92,3 +92,18 @@ fn a_node_that_cannot_write_its_revocations_back_uses_all_its_time_and_reports_t
     assert_eq!(node.stop(broker, world), USERS);
     assert!(world.now - begun >= Duration::from_secs(30));
 }
+
+#[test]
+fn thousands_of_revocations_are_written_back_in_a_few_round_trips() {
+    let world = &mut HistoryWorld::new(0, None, connection());
+    world.has_faults = false;
+    let broker = &mut HistoryBroker::default();
+    let mut node = revoking_node(broker, world);
+    node.max_entry_bytes = 1 << 20;
+    (USERS..10_000).for_each(|user| node.revoke(&user.to_string(), world));
+    rest(3, &mut node, broker, world);
+    broker.flush(world);
+    assert_eq!(node.stop(broker, world), 0);
+    // A notice of the loss makes the node write them twice.
+    assert!(broker.bounds().expect("a log").last < 16, "{:?}", broker.bounds());
+}
