@@ -58,7 +58,8 @@ pub(super) const ENTRY_OVERHEAD: usize = 192;
 /// link to the broker that the outbox allows for.
 const STALL: Duration = Duration::from_secs(15);
 
-/// How long a new node that lacks messages waits for another node to begin a checkpoint.
+/// How long a new node that lacks messages waits for another node to begin a checkpoint that it can use. Other
+/// checkpoints pause this time, because only one is written at once.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest time for which a new node waits for checkpoints.
@@ -101,8 +102,10 @@ pub(super) struct CheckpointKeeper {
     /// The offset of the newest part or winning claim, and when the node has read it.
     last_part: u64,
     heard_at: Instant,
-    /// Whether the node has had its one chance to ask the other nodes for the messages that it lacks.
-    has_asked: bool,
+    /// When the node had its one chance to ask the other nodes for the messages that it lacks.
+    asked_at: Option<Instant>,
+    /// How much of the [`ANSWER_TIMEOUT`] had passed at `heard_at`.
+    waited: Duration,
 }
 
 /// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may claim the next.
@@ -200,7 +203,8 @@ impl CheckpointKeeper {
             phase: Idle,
             last_part: 0,
             heard_at: now,
-            has_asked: false,
+            asked_at: None,
+            waited: Duration::ZERO,
         }
     }
 
@@ -240,8 +244,9 @@ impl CheckpointKeeper {
     /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node finished
     /// reading the old entries of the log.
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
+        let time_left = ANSWER_TIMEOUT.saturating_sub(self.waited);
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
-        let may_come = now < self.busy_until().unwrap_or(self.heard_at).max(since) + ANSWER_TIMEOUT;
+        let may_come = now < self.busy_until().unwrap_or(self.heard_at).max(since) + time_left;
         self.histories.iter().any(CheckpointedHistory::is_lacking) && may_come && now < since + MAX_WAIT
     }
 
@@ -265,8 +270,8 @@ impl CheckpointKeeper {
     /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
-        let asks = !self.has_asked && self.histories.iter().any(CheckpointedHistory::is_lacking);
-        self.has_asked = true;
+        let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
+        self.asked_at.get_or_insert(now);
         if !asks && self.histories.iter().all(|it| it.named_until.is_some_and(|until| now < until)) {
             return None;
         }
@@ -365,7 +370,11 @@ impl CheckpointKeeper {
         let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
         let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
         let checkpoint = Box::new(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
-        self.phase = Following { checkpoint, stalls_at: self.handle_progress(reading) };
+        let stalls_at = self.handle_progress(reading);
+        if !checkpoint.loaders.is_empty() {
+            self.waited = Duration::ZERO;
+        }
+        self.phase = Following { checkpoint, stalls_at };
     }
 
     pub(super) fn handle_part(
@@ -410,6 +419,10 @@ impl CheckpointKeeper {
 
     /// Records a part or a winning claim. Returns when its writer counts as stalled.
     fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) -> Instant {
+        if let Some(asked_at) = self.asked_at {
+            let idle_since = self.busy_until().unwrap_or(asked_at).max(self.heard_at).max(asked_at);
+            self.waited += now.instant.saturating_duration_since(idle_since);
+        }
         self.last_part = place.offset;
         self.heard_at = now.instant;
         now.instant + STALL.saturating_sub(age)

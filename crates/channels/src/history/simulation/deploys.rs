@@ -162,6 +162,29 @@ fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
     assert!(broker.has_dropped() && late.is_ready());
 }
 
+#[test]
+fn frequent_checkpoints_do_not_delay_a_node_with_higher_limits() {
+    let world = &mut HistoryWorld::new(0, None, connection());
+    world.has_faults = false;
+    let history = History::new().with_max_messages(2).with_max_bytes(2_000);
+    let mut broker = HistoryBroker::default();
+    let mut nodes = vec![new_node(history, world)];
+    let mut step = |nodes: &mut [HistoryNode], world: &mut HistoryWorld| {
+        world.now += Duration::from_millis(20);
+        nodes[0].broadcast(0, None, world);
+        while nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut broker), world)) {}
+    };
+    (0..200).for_each(|_| step(&mut nodes, world));
+    nodes.push(new_node(history.with_max_messages(3), world));
+    let begun = world.now;
+    let checkpoints = world.reach.checkpoints;
+    while !nodes[1].is_ready() {
+        step(&mut nodes, world);
+    }
+    assert!(world.reach.checkpoints > checkpoints + 2);
+    assert!((2..4).contains(&(world.now - begun).as_secs()), "{:?}", world.now - begun);
+}
+
 /// Returns a cluster with a new node and a running node, whose log has lost all but its last entry. An operator, or a
 /// node of an older release, may keep the log shorter than the nodes ask for.
 fn with_short_log(max_messages: usize, world: &mut HistoryWorld) -> DeployCluster {
