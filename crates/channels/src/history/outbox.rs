@@ -6,6 +6,10 @@
 //! its id. An entry keeps its id until the broker confirms it: the broker ignores an id that it knows, so a retry
 //! appends nothing twice.
 //!
+//! An adapter may need a round trip for each entry without a sender's id, because those must keep their order. So the
+//! messages of a call that have no id share one entry, and overtake those with an id. These come from calls of the HTTP
+//! API that have no answer yet, so nobody relies on their order.
+//!
 //! The node's messages for other nodes ([notes](super::note)) have calls of their own, which alternate with those for
 //! broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind them.
 //!
@@ -20,7 +24,7 @@ use parking_lot::Mutex;
 use wingbeat_transport::{SendError, hooks::QueueAccount};
 
 use super::checkpoints::{ENTRY_OVERHEAD, WritePermit};
-use super::entry::{EntryContent, LogMessage};
+use super::entry::{EntryContent, HEAD_BYTES, LogMessage};
 use super::log::{NewEntry, max_quiet};
 use super::marks::to_mark;
 use super::unread::UnreadEntries;
@@ -114,6 +118,16 @@ struct OutboxMessage<C> {
     group_bytes: Option<usize>,
     /// The id that the sender has given to the entry.
     id: Option<u64>,
+}
+
+/// The messages for one entry of the next call.
+struct EntryDraft<C> {
+    id: Option<u64>,
+    messages: Vec<LogMessage>,
+    confirms: Vec<C>,
+    /// When its first and its last message were added to the outbox.
+    first: Instant,
+    last: Instant,
 }
 
 /// The entries that are being appended together.
@@ -357,36 +371,50 @@ impl<C> Outbox<C> {
             let entry = self.new_entry(self.notice, messages, now, random());
             self.broadcasts.entries.push_back(entry);
         } else {
-            let mut free_bytes = self.batch_bytes;
-            while self.broadcasts.entries.len() < MAX_CALL_ENTRIES
-                && let Some(pending) = self.take_entry(free_bytes, &mut *random)
-            {
-                free_bytes = free_bytes.saturating_sub(pending.entry.entry.len() + ENTRY_OVERHEAD);
-                self.unread.lock().add(pending.mark, pending.entry.entry.len() + ENTRY_OVERHEAD);
-                self.broadcasts.entries.push_back(pending);
+            for EntryDraft { id, messages, confirms, last, .. } in self.take_drafts() {
+                let entry = self.new_entry(id, messages, last, random());
+                self.unread.lock().add(entry.mark, entry.entry.entry.len() + ENTRY_OVERHEAD);
+                self.broadcasts.entries.push_back(PendingEntry { has_senders_id: id.is_some(), confirms, ..entry });
             }
         }
     }
 
-    fn take_entry(&mut self, max_bytes: usize, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
-        let fits = |next: &&OutboxMessage<C>| self.broadcasts.entries.is_empty() || next.group_bytes <= Some(max_bytes);
-        let &OutboxMessage { since: first, id, .. } = self.waiting.front().filter(fits)?;
-        let mut messages = Vec::new();
-        let mut confirms = Vec::new();
+    /// Takes the waiting messages for one call, and divides them into entries.
+    fn take_drafts(&mut self) -> Vec<EntryDraft<C>> {
+        let mut drafts = Vec::<EntryDraft<C>>::new();
         let mut bytes = 0;
-        let mut last = first;
-        while let Some(next) = self.waiting.front()
-            && (messages.is_empty()
-                || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= max_bytes))
-            && next.since <= first + MAX_ENTRY_SPAN
-            && let Some(OutboxMessage { message, confirm, since, .. }) = self.pop_waiting()
-        {
-            bytes += message.len();
-            last = since;
-            messages.push(message);
-            confirms.push(confirm);
+        // The index of the newest entry without a sender's id, and that of the entry that took the last message.
+        let mut shared: Option<usize> = None;
+        let mut current = 0;
+        while let Some(&OutboxMessage { since, group_bytes, id, .. }) = self.waiting.front() {
+            if let Some(group_bytes) = group_bytes {
+                let joins = shared.filter(|index| id.is_none() && since <= drafts[*index].first + MAX_ENTRY_SPAN);
+                let is_further_entry = joins.is_none() && !drafts.is_empty();
+                bytes += group_bytes + if is_further_entry { HEAD_BYTES + ENTRY_OVERHEAD } else { 0 };
+                if !drafts.is_empty() && (bytes > self.batch_bytes || drafts.len() == MAX_CALL_ENTRIES) {
+                    break;
+                }
+                current = joins.unwrap_or(drafts.len());
+                if joins.is_none() {
+                    drafts.push(EntryDraft {
+                        id,
+                        messages: Vec::new(),
+                        confirms: Vec::new(),
+                        first: since,
+                        last: since,
+                    });
+                }
+                if id.is_none() {
+                    shared = Some(current);
+                }
+            }
+            let Some(OutboxMessage { message, confirm, .. }) = self.pop_waiting() else { break };
+            let draft = &mut drafts[current];
+            draft.messages.push(message);
+            draft.confirms.push(confirm);
+            draft.last = since;
         }
-        Some(PendingEntry { has_senders_id: id.is_some(), confirms, ..self.new_entry(id, messages, last, random()) })
+        drafts
     }
 
     /// Makes an entry, with the next mark. The entry's id cannot serve as its mark, because the same id can be appended
@@ -469,10 +497,25 @@ mod tests {
     fn messages_with_an_id_have_an_entry_of_their_own_and_share_the_call() {
         let now = Instant::now();
         let outbox = &mut with_groups(&[None, Some(7), Some(8), None, None], now);
-        assert_eq!(next_call(outbox, now), [(1, 1), (7, 2), (8, 3), (1, 4)]);
-        assert_eq!(outbox.handle_confirmed(&[true; 2], now).len(), 4);
-        assert_eq!(next_call(outbox, now), [(8, 3), (1, 4)]);
-        assert_eq!(outbox.handle_confirmed(&[true; 2], now).len(), 6);
+        assert_eq!(next_call(outbox, now), [(1, 1), (7, 2), (8, 3)]);
+        assert_eq!(outbox.handle_confirmed(&[true; 2], now).len(), 8);
+        assert_eq!(next_call(outbox, now), [(8, 3)]);
+        assert_eq!(outbox.handle_confirmed(&[true], now).len(), 2);
+    }
+
+    #[test]
+    fn messages_without_an_id_share_one_entry_and_keep_their_order_although_others_lie_between_them() {
+        let now = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
+        let message = LogMessage { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() };
+        for number in 0..100_u64 {
+            let id = number.is_multiple_of(2).then_some(number);
+            outbox.push_together([(message.clone(), number)], id, now).expect("there is space");
+        }
+        let SendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { panic!("expected a call") };
+        assert_eq!(entries.iter().filter(|entry| entry.has_private_id).count(), 1);
+        let expected = [0].into_iter().chain((1..100).step_by(2)).chain((2..100).step_by(2));
+        assert_eq!(outbox.handle_confirmed(&[true; 51], now), Vec::from_iter(expected));
     }
 
     #[test]
