@@ -45,12 +45,21 @@ pub(super) struct OnlineDriver {
     node: OnlineNode,
     telemetry: Arc<Telemetry>,
     calls: JoinSet<(ReportAttempt, Result<(), Retry>)>,
+    /// The one task that finds out whether the broker has the queued changes, while it runs.
+    confirmation: JoinSet<bool>,
     full_log: LogThrottle,
 }
 
 impl OnlineDriver {
     pub(super) fn new(service: Arc<OnlineService>, node: OnlineNode, telemetry: Arc<Telemetry>) -> Self {
-        Self { service, node, telemetry, calls: JoinSet::new(), full_log: LogThrottle::new(WARN_EVERY) }
+        Self {
+            service,
+            node,
+            telemetry,
+            calls: JoinSet::new(),
+            confirmation: JoinSet::new(),
+            full_log: LogThrottle::new(WARN_EVERY),
+        }
     }
 
     /// Runs until a shutdown has closed all connections, and then hands over to the other nodes. The guard makes the
@@ -86,9 +95,14 @@ impl OnlineDriver {
         loop {
             tokio::select! {
                 biased;
+                Some(Ok(is_confirmed)) = self.confirmation.join_next() => {
+                    if is_confirmed {
+                        self.node.handle_confirmed();
+                    }
+                }
                 _ = ticks.tick() => {
                     self.handle_tick();
-                    self.confirm().await;
+                    self.begin_confirmation();
                 }
                 // Panics are caught, so an error means that the runtime shuts down.
                 Some(Ok((attempt, result))) = self.calls.join_next() => self.node.handle_result(attempt, result, now()),
@@ -160,12 +174,31 @@ impl OnlineDriver {
         }
     }
 
-    /// Allows the calls for the queued changes, once the broker has these changes. Cancel-safe.
-    async fn confirm(&mut self) {
+    /// Asks whether the broker has the queued changes. That takes round trips, in which ticks and calls must go on.
+    fn begin_confirmation(&mut self) {
         self.send();
-        match self.service.link.get() {
-            Some(link) if !self.node.awaits_confirmation() || !link.confirm_sent().await => {}
-            _ => self.node.handle_confirmed(),
+        if !self.confirmation.is_empty() || !self.node.begin_confirmation() {
+            return;
+        }
+        if self.service.link.get().is_none() {
+            return self.node.handle_confirmed();
+        }
+        let service = self.service.clone();
+        self.confirmation.spawn(async move {
+            match service.link.get() {
+                Some(link) => link.confirm_sent().await,
+                None => true,
+            }
+        });
+    }
+
+    /// Allows the calls for all queued changes, once the broker has these changes. Cancel-safe.
+    async fn confirm(&mut self) {
+        // The running confirmation may be older than some changes.
+        self.confirmation = JoinSet::new();
+        self.begin_confirmation();
+        if let Some(Ok(true)) = self.confirmation.join_next().await {
+            self.node.handle_confirmed();
         }
     }
 

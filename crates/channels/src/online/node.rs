@@ -87,6 +87,8 @@ struct Reporting {
     /// The users whose next call of the reporter waits until the broker has received their queued change. Another node
     /// can then repeat the call if this node crashes.
     unconfirmed: Vec<PresenceKey>,
+    /// Those of them whose change was sent before the running confirmation began.
+    confirming: Vec<PresenceKey>,
 }
 
 impl OnlineNode {
@@ -199,15 +201,18 @@ impl OnlineNode {
         std::mem::take(&mut self.output.messages)
     }
 
-    /// Whether calls of the reporter wait for [`handle_confirmed`](Self::handle_confirmed).
-    pub(super) fn awaits_confirmation(&self) -> bool {
-        matches!(&self.role, ReportingRole::Reporting(reporting) if !reporting.unconfirmed.is_empty())
+    /// Call this right after sending the messages, unless a confirmation is running. Returns whether calls of the
+    /// reporter wait for [`handle_confirmed`](Self::handle_confirmed).
+    pub(super) fn begin_confirmation(&mut self) -> bool {
+        let ReportingRole::Reporting(reporting) = &mut self.role else { return false };
+        reporting.confirming.append(&mut reporting.unconfirmed);
+        !reporting.confirming.is_empty()
     }
 
-    /// The broker has all messages of this node, which has got no input since they were taken.
+    /// The broker has all messages that this node had sent when the confirmation began.
     pub(super) fn handle_confirmed(&mut self) {
         if let ReportingRole::Reporting(reporting) = &mut self.role {
-            reporting.calls.add(std::mem::take(&mut reporting.unconfirmed));
+            reporting.calls.add(std::mem::take(&mut reporting.confirming));
         }
     }
 
@@ -270,7 +275,8 @@ impl OnlineNode {
             let term = self.copies.begin(generation, (self.random)(), &mut self.output);
             self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
             let unconfirmed = self.copies.ledger().waiting().cloned().collect();
-            self.role = ReportingRole::Reporting(Box::new(Reporting { term, calls: Default::default(), unconfirmed }));
+            let reporting = Reporting { term, calls: Default::default(), unconfirmed, confirming: Vec::new() };
+            self.role = ReportingRole::Reporting(Box::new(reporting));
         }
     }
 }

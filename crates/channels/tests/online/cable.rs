@@ -20,6 +20,8 @@ pub(super) struct State {
     pub(super) is_cut: AtomicBool,
     /// The node seems connected, but all that it sends is lost, and a flush waits.
     pub(super) is_mute: AtomicBool,
+    /// How long a flush takes.
+    pub(super) round_trip: OnceLock<Duration>,
 }
 
 impl Cable {
@@ -73,6 +75,9 @@ impl Adapter for Cable {
     }
 
     fn flush(&self) -> BoxFuture<'_, ()> {
+        if let Some(round_trip) = self.state.round_trip.get() {
+            return Box::pin(tokio::time::sleep(*round_trip));
+        }
         if self.state.is_mute.load(Relaxed) { Box::pin(std::future::pending()) } else { self.node.flush() }
     }
 }

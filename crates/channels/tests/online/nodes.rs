@@ -65,6 +65,18 @@ async fn a_short_drain_starts_no_calls_that_it_would_cancel_and_a_long_one_keeps
 }
 
 #[tokio::test(start_paused = true)]
+async fn reports_keep_up_with_steady_arrivals_although_the_broker_is_distant() {
+    let mut world = World::of(1).await;
+    world.nodes[&0].cable.state.round_trip.set(Duration::from_millis(300)).unwrap();
+    for user in 0..300 {
+        world.connect(0, &user.to_string()).await;
+        world.pass(0.05).await;
+    }
+    let reported = world.backend().accepted.len();
+    assert!(reported > 250, "{reported}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_visit_is_handed_over_by_a_node_that_has_never_reported() {
     let mut world = World::of(1).await;
     world.start();

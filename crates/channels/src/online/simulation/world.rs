@@ -77,7 +77,9 @@ pub(super) struct Node {
     inbox: VecDeque<(Millis, Rc<Message>)>,
     tick_at: Millis,
     /// While the node waits for the broker's confirmation: when it gives up.
-    confirms_until: Option<Millis>,
+    /// How many messages were ever added to `sent`.
+    sent_count: usize,
+    confirmation: Option<Confirmation>,
     calls: Vec<(Millis, ReportCall, Result<(), Retry>)>,
     lease: Option<HeldLease>,
 }
@@ -136,7 +138,8 @@ impl World {
             sent: VecDeque::new(),
             inbox: VecDeque::new(),
             tick_at: self.now + within(0..ms(ONLINE_TICK)),
-            confirms_until: None,
+            sent_count: 0,
+            confirmation: None,
             calls: Vec::new(),
             lease: None,
         });
@@ -218,6 +221,12 @@ impl World {
     }
 }
 
+/// A node waits for the broker to have its first `sent_count` messages.
+struct Confirmation {
+    sent_count: usize,
+    until: Millis,
+}
+
 impl Node {
     fn standing(&self, now: Millis) -> Standing {
         let renewed_within = |time| self.lease.filter(|lease| now < lease.renewed_at + ms(time));
@@ -229,14 +238,10 @@ impl Node {
 
     /// Gives the state machine the input that is due. Returns whether it may start calls.
     fn run(&mut self, now: Millis, moment: Moment) -> bool {
-        match self.confirms_until {
-            Some(until) if now >= until || now < self.cut_until => {}
-            Some(_) if self.sent.is_empty() => self.state.handle_confirmed(),
-            Some(_) => return false,
-            None => {}
-        }
-        if self.confirms_until.take().is_some() {
-            return self.phase == Phase::Serving;
+        self.confirmation.take_if(|confirmation| now >= confirmation.until || now < self.cut_until);
+        let oldest_unsent = self.sent_count - self.sent.len();
+        if self.confirmation.take_if(|confirmation| confirmation.sent_count <= oldest_unsent).is_some() {
+            self.state.handle_confirmed();
         }
         for (_, (attempt, _), result) in self.calls.extract_if(.., |(end, ..)| now >= *end) {
             self.state.handle_result(attempt, result, moment);
@@ -244,7 +249,10 @@ impl Node {
         match self.phase {
             Phase::Serving if now >= self.tick_at => {
                 self.tick(now, moment);
-                self.confirms_until = self.state.awaits_confirmation().then_some(now + ms(CONFIRM_TIMEOUT));
+                if self.confirmation.is_none() && self.state.begin_confirmation() {
+                    self.confirmation =
+                        Some(Confirmation { sent_count: self.sent_count, until: now + ms(CONFIRM_TIMEOUT) });
+                }
             }
             Phase::Closed => {
                 self.tick(now, moment);
@@ -258,7 +266,7 @@ impl Node {
             }
             _ => {}
         }
-        self.phase == Phase::Serving && self.confirms_until.is_none()
+        self.phase == Phase::Serving
     }
 
     fn tick(&mut self, now: Millis, moment: Moment) {
@@ -281,6 +289,7 @@ impl Node {
 
     fn send(&mut self, now: Millis) {
         for (to, payload) in self.state.take_messages().into_iter().filter(|_| now >= self.cut_until) {
+            self.sent_count += 1;
             self.sent.push_back((now + within(0..60), Rc::new(Message { from: self.name.clone(), to, payload })));
         }
     }
