@@ -43,7 +43,7 @@ fn evicts(memory: &InfoDict) -> Option<String> {
     (limit > 0 && policy != "noeviction").then(|| {
         format!(
             "expected maxmemory-policy noeviction, Redis has {policy}: when its memory is full, histories can lose or \
-             repeat messages; change the policy, or use another server"
+             repeat messages, and revoked tokens can become valid again; change the policy, or use another server"
         )
     })
 }

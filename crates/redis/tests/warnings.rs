@@ -72,6 +72,7 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else_under_load() {
     let _node = Node::start(Redis::connect(cache.url()));
     let log = take_log();
     assert!(log.contains("expected maxmemory-policy noeviction, Redis has allkeys-lru"), "{log}");
+    assert!(log.contains("revoked tokens can become valid again"), "{log}");
     run::<()>(&cache, "CLIENT KILL TYPE pubsub").expect("the node is disconnected");
     let log = take_log_until("connected again").await;
     assert!(!log.contains("maxmemory-policy"), "a warning is not repeated: {log}");
