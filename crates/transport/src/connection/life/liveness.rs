@@ -192,8 +192,8 @@ impl LifeMut<'_> {
                 }
             }
             SilenceRule::Idle(_) | SilenceRule::Heartbeats => {
-                if !is_kept_waiting && !self.is_reading(self.life.max_silence(), peer) {
-                    self.close_as_idle(if self.options.is_for_channels { "" } else { "idle timeout" });
+                if !is_kept_waiting {
+                    self.handle_idleness(peer);
                     return None;
                 }
             }
@@ -207,6 +207,23 @@ impl LifeMut<'_> {
         }
         self.life.restart_silence(self.now);
         None
+    }
+
+    /// Closes the connection at its idle timeout, unless the peer may be reading.
+    fn handle_idleness(&mut self, peer: &PeerProgress) {
+        let timeout = self.life.max_silence();
+        if !self.is_reading(timeout, peer) {
+            return self.close_as_idle(if self.options.is_for_channels { "" } else { "idle timeout" });
+        }
+        // A system with an open window acknowledges output at once. If output waits nevertheless, the peer was last
+        // there at its last acknowledgement, and gets only the rest of its time.
+        let silent_for = match peer.delivery {
+            Some(delivery) if delivery.waiting > 0 && delivery.is_window_open && !peer.is_taking_output => {
+                ticks(delivery.silence).min(timeout.saturating_sub(1))
+            }
+            _ => 0,
+        };
+        self.life.restart_silence(self.now.saturating_sub(silent_for));
     }
 
     pub(super) fn handle_stall(&mut self, peer: &PeerProgress) {
