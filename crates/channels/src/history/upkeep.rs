@@ -17,6 +17,10 @@ const BOUNDS_INTERVAL: Duration = Duration::from_secs(10);
 
 const CAPACITY_INTERVAL: Duration = Duration::from_secs(30);
 
+/// How long an outage may have lasted while a node that shuts down still waits to check the log. A loss of data can end
+/// the connection, as a restart of Redis or a dropped schema does.
+const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
+
 /// The next step of the task that maintains the log. After an error, call [`LogUpkeep::handle_failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpkeepStep {
@@ -45,6 +49,8 @@ pub(crate) struct LogUpkeep {
     last: u64,
     /// Whether the broker has just shown that the log still has all that the node has read.
     may_trim: bool,
+    /// Since when the reader has not been in step with the broker.
+    out_of_step_since: Option<Instant>,
     last_check: LastCheck,
 }
 
@@ -59,6 +65,7 @@ impl LogUpkeep {
             checkpoint: 0,
             last: 0,
             may_trim: false,
+            out_of_step_since: None,
             last_check: LastCheck::default(),
         }
     }
@@ -74,9 +81,11 @@ impl LogUpkeep {
     ) -> UpkeepStep {
         let may_trim = std::mem::take(&mut self.may_trim);
         if !is_in_step {
+            self.out_of_step_since.get_or_insert(now.instant);
             self.last_check.handle_failure();
             return UpkeepStep::Wait(now.instant + TRIM_INTERVAL);
         }
+        self.out_of_step_since = None;
         if may_trim && let Some(first) = feed.trim_offset(running, now) {
             return UpkeepStep::Trim { first };
         }
@@ -173,9 +182,10 @@ impl LogUpkeep {
     }
 
     /// Whether a node that shuts down must keep running. Only lost revocations are worth waiting for a broker that has
-    /// stopped answering, and a mere check does not wait for a connection.
+    /// stopped answering. A mere check waits for a connection only at the start of an outage.
     pub(crate) fn delays_end(&self, feed: &Feed, is_connected: bool, is_answering: bool, now: Moment) -> bool {
-        let has_work = (is_connected && self.is_checking()) || feed.is_writing(now);
+        let is_absent = !is_connected && self.out_of_step_since.is_some_and(|at| at + RECONNECT_WITHIN <= now.instant);
+        let has_work = (!is_absent && self.is_checking()) || feed.is_writing(now);
         (has_work && is_answering) || self.lost_revocations(feed) > 0
     }
 

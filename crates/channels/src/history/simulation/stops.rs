@@ -22,8 +22,10 @@ fn revoking_node(broker: &mut HistoryBroker, world: &mut HistoryWorld) -> Histor
     let mut node = new_node(world);
     rest(3, &mut node, broker, world);
     (0..USERS).for_each(|user| node.revoke(&user.to_string(), world));
+    while world.revoked.len() < USERS {
+        rest(1, &mut node, broker, world);
+    }
     rest(3, &mut node, broker, world);
-    assert_eq!(world.revoked.len(), USERS);
     node
 }
 
@@ -71,12 +73,24 @@ fn a_stop_waits_for_no_timer_and_reports_no_loss_if_the_broker_is_healthy_full_o
         let world = &mut HistoryWorld::new(0, None, connection());
         world.has_faults = false;
         let broker = &mut HistoryBroker::default();
-        let node = revoking_node(broker, world);
+        let mut node = revoking_node(broker, world);
         change(broker);
+        rest(3, &mut node, broker, world);
         let begun = world.now;
         assert_eq!(node.stop(broker, world), 0, "{index}");
         assert!(world.now - begun < Duration::from_millis(500), "{index}: {:?}", world.now - begun);
     }
+}
+
+#[test]
+fn a_node_waits_two_seconds_for_a_broker_that_has_just_gone_away() {
+    let world = &mut HistoryWorld::new(0, None, connection());
+    let broker = &mut HistoryBroker::default();
+    let node = revoking_node(broker, world);
+    broker.go_away();
+    let begun = world.now;
+    assert_eq!(node.stop(broker, world), 0);
+    assert_eq!((world.now - begun).as_secs(), 2);
 }
 
 #[test]
