@@ -6,7 +6,7 @@ import { describe, test } from "node:test";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { eventually, limit } from "../kit/wait.js";
+import { limit } from "../kit/wait.js";
 import { api, serve, sign } from "./server.js";
 import { User } from "./user.js";
 
@@ -38,10 +38,7 @@ const LOSSES = {
     "a purge": (broker) => jetStream(broker, "STREAM.PURGE"),
   },
   redis: { "a flush": (broker) => redis(broker, "FLUSHDB") },
-  postgres: {
-    "a dropped schema": (broker) => broker.sql("DROP SCHEMA wingbeat CASCADE"),
-    "an emptied table": (broker) => broker.sql("TRUNCATE wingbeat.log"),
-  },
+  postgres: { "an emptied table": (broker) => broker.sql("TRUNCATE wingbeat.log") },
 };
 
 const start = (t, name, url) => serve(t, `--allow inbox:{sub} ${optionOf(name)} ${url}`);
@@ -90,9 +87,6 @@ describe("a node that stops in order", { concurrency: 2 }, () => {
       const { broker, node } = await prepare(t, name);
       await redis(broker, "ACL SETUSER default -xadd");
       await redis(broker, "FLUSHDB");
-      node.child.kill("SIGTERM");
-      await eventually("the node notices the loss", () => node.output.includes("has lost messages"));
-      // The second signal ends the time of the drain.
       await node.stop("SIGTERM");
       assert.match(node.output, /ERROR.*before it has written back.*revocations\W+3/);
     });

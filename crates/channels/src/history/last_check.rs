@@ -5,6 +5,11 @@
 //! So a node with revocations also appends an empty entry, and waits until it has read any entry: a read never continues
 //! one log with the entries of another.
 
+use std::time::{Duration, Instant};
+
+/// How long after the bounds the entry may still come. A read of a log that is gone would wait much longer.
+const ENTRY_WITHIN: Duration = Duration::from_millis(500);
+
 /// The progress of a node's last check of the shared log; see the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct LastCheck {
@@ -12,6 +17,8 @@ pub(super) struct LastCheck {
     has_revocations: bool,
     bounds: BoundsCheck,
     read: ReadCheck,
+    /// When to interrupt the reader, so that it looks for the log again.
+    pub(super) interrupt_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,11 +71,16 @@ impl LastCheck {
     }
 
     /// `has_position` says whether the bounds contain the last entry that the node has read.
-    pub(super) fn handle_bounds(&mut self, has_position: bool) {
+    pub(super) fn handle_bounds(&mut self, has_position: bool, now: Instant) {
+        if !self.needs_bounds() {
+            return;
+        }
         if has_position || !self.has_revocations {
             self.bounds = BoundsCheck::NotDue;
-        } else if self.needs_bounds() {
+            self.interrupt_at = self.is_pending().then(|| now + ENTRY_WITHIN);
+        } else {
             self.bounds = BoundsCheck::OtherLog;
+            self.interrupt_at = Some(now);
             if self.read == ReadCheck::NotDue {
                 self.read = ReadCheck::NeedsEntry;
             }
@@ -78,10 +90,12 @@ impl LastCheck {
     /// The node has read entries. Or the broker is full, so no entry may come, and only the bounds can decide.
     pub(super) fn end_wait_for_entry(&mut self) {
         self.read = ReadCheck::NotDue;
+        self.interrupt_at = None;
     }
 
     /// A call has failed, or the reader is not in step with the broker.
     pub(super) fn handle_failure(&mut self) {
+        self.interrupt_at = None;
         if !self.has_revocations {
             self.bounds = BoundsCheck::NotDue;
         }

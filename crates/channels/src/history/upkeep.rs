@@ -18,8 +18,8 @@ const BOUNDS_INTERVAL: Duration = Duration::from_secs(10);
 const CAPACITY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long an outage may have lasted while a node that shuts down still waits to check the log. A loss of data can end
-/// the connection, as a restart of Redis or a dropped schema does.
-const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
+/// the connection, as a restart of Redis does.
+const RECONNECT_WITHIN: Duration = Duration::from_secs(1);
 
 /// The next step of the task that maintains the log. After an error, call [`LogUpkeep::handle_failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +30,8 @@ pub(crate) enum UpkeepStep {
     Bounds,
     /// Drop the entries before this offset, and call [`Feed::handle_trimmed`].
     Trim { first: u64 },
+    /// Make the reader's current read fail.
+    Interrupt,
     /// Wait until this time.
     Wait(Instant),
 }
@@ -86,6 +88,13 @@ impl LogUpkeep {
             return UpkeepStep::Wait(now.instant + TRIM_INTERVAL);
         }
         self.out_of_step_since = None;
+        if let Some(at) = self.last_check.interrupt_at {
+            if now.instant < at {
+                return UpkeepStep::Wait(at);
+            }
+            self.last_check.interrupt_at = None;
+            return UpkeepStep::Interrupt;
+        }
         if may_trim && let Some(first) = feed.trim_offset(running, now) {
             return UpkeepStep::Trim { first };
         }
@@ -131,7 +140,7 @@ impl LogUpkeep {
         // Other bounds mean that the log was replaced, or that the node has fallen behind. The reader handles both.
         self.may_trim = self.last <= bounds.last && bounds.first <= feed.state().last().place.offset;
         let is_last_check = self.last_check.needs_bounds();
-        self.last_check.handle_bounds(self.may_trim);
+        self.last_check.handle_bounds(self.may_trim, now.instant);
         if self.may_trim {
             let mut state = feed.state();
             let contents = state.contents(now);

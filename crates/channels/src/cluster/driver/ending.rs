@@ -4,7 +4,8 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use super::{FLUSH_PATIENCE, SharedLogDriver};
-use crate::history::now;
+use crate::cluster::adapter::AdapterError;
+use crate::history::{LogEntry, now};
 
 /// A shutdown in progress. When it is dropped, it logs the revocations that may end with the node. That also happens if
 /// the shutdown runs out of time.
@@ -16,6 +17,15 @@ impl SharedLogDriver {
         self.upkeep.lock().begin_ending(&self.feed);
         self.filled.notify_one();
         LogEnding(self)
+    }
+
+    /// Reads from the log, unless the last check finds that this read may wait for a log that is gone.
+    pub(super) async fn read_unless_interrupted(&self, after: u64) -> Result<Vec<LogEntry>, AdapterError> {
+        tokio::select! {
+            biased;
+            entries = self.log.read(after) => entries,
+            () = self.interrupted.notified() => Err(AdapterError::Engine("the log may have been replaced".into())),
+        }
     }
 }
 

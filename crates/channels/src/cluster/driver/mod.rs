@@ -96,6 +96,8 @@ pub(crate) struct SharedLogDriver {
     upkeep: Mutex<LogUpkeep>,
     /// Wakes the task that maintains the log.
     upkeep_due: Notify,
+    /// Makes the current or the next read fail.
+    interrupted: Notify,
     /// Whether the reader [is in step](crate::history::SharedLogReader::is_in_step) with the broker.
     is_in_step: AtomicBool,
     /// Whether the reader has read the old entries of the log.
@@ -135,6 +137,7 @@ impl SharedLogDriver {
             settled: Notify::new(),
             upkeep: Mutex::new(LogUpkeep::new(Instant::now())),
             upkeep_due: Notify::new(),
+            interrupted: Notify::new(),
             is_in_step: AtomicBool::new(false),
             has_read: AtomicBool::new(false),
             is_live: watch::Sender::new(false),

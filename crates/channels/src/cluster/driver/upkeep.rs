@@ -39,6 +39,10 @@ impl SharedLogDriver {
                     drop(timeout_at(until.into(), self.upkeep_due.notified()).await);
                     continue;
                 }
+                UpkeepStep::Interrupt => {
+                    self.interrupted.notify_one();
+                    continue;
+                }
                 UpkeepStep::Capacity => {
                     let capacity = within(UPKEEP_TIMEOUT, self.log.capacity()).await;
                     capacity_failures.handle_result(capacity.as_ref().err());

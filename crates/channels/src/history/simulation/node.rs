@@ -189,10 +189,10 @@ impl HistoryNode {
         self.upkeep.handle_ending(&self.feed, self.reader.is_in_step(), world.now);
     }
 
-    /// Shuts down in order, within 30 s. Returns the number of revocations that the node reports as lost.
+    /// Shuts down in order, within the 3 s of the standalone server. Returns the number of revocations that the node reports as lost.
     pub(super) fn stop(mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> usize {
         self.handle_ending(world);
-        let end = world.now + Duration::from_secs(30);
+        let end = world.now + Duration::from_secs(3);
         while world.now < end && self.upkeep.delays_end(&self.feed, broker.bounds().is_some(), true, world.moment()) {
             let works = match world.random.index(3) {
                 0 => self.send(broker, world),
@@ -333,6 +333,7 @@ impl HistoryNode {
         let running = Vec::from_iter(world.running().flatten().cloned());
         match (self.upkeep.poll_step(&self.feed, self.reader.is_in_step(), &running, world.moment()), broker.bounds()) {
             (UpkeepStep::Wait(_), _) => return false,
+            (UpkeepStep::Interrupt, _) => self.fail_read(world),
             (_, None) => self.upkeep.handle_failure(),
             (UpkeepStep::Capacity, _) => self.upkeep.handle_capacity(broker.capacity, &self.feed, world.now),
             (UpkeepStep::Bounds, Some(bounds)) => self.upkeep.handle_bounds(bounds, &self.feed, world.moment()),

@@ -83,14 +83,14 @@ fn a_stop_waits_for_no_timer_and_reports_no_loss_if_the_broker_is_healthy_full_o
 }
 
 #[test]
-fn a_node_waits_two_seconds_for_a_broker_that_has_just_gone_away() {
+fn a_node_waits_a_second_for_a_broker_that_has_just_gone_away() {
     let world = &mut HistoryWorld::new(0, None, connection());
     let broker = &mut HistoryBroker::default();
     let node = revoking_node(broker, world);
     broker.go_away();
     let begun = world.now;
     assert_eq!(node.stop(broker, world), 0);
-    assert_eq!((world.now - begun).as_secs(), 2);
+    assert_eq!((world.now - begun).as_secs(), 1);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_node_that_cannot_write_its_revocations_back_uses_all_its_time_and_reports_t
     broker.refuses_notes = true;
     let begun = world.now;
     assert_eq!(node.stop(broker, world), USERS);
-    assert!(world.now - begun >= Duration::from_secs(30));
+    assert!(world.now - begun >= Duration::from_secs(3));
 }
 
 #[test]
