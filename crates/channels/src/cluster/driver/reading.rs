@@ -52,7 +52,7 @@ impl SharedLogDriver {
                 ReadStep::Bounds => {
                     self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
                 }
-                ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
+                ReadStep::Entries { after } => self.read_unless_interrupted(after).await.map(|entries| {
                     self.note_success(SharedLogCall::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
                     // The workers are woken after this, so a removed member gets no message from behind its revocation.
