@@ -9,6 +9,9 @@ import { setTimeout as pause } from "node:timers/promises";
 /** A direction that is stalled or slow stops reading when it holds this much. */
 const MAX_QUEUED_BYTES = 64 * 1024;
 
+/** A direction that is only delayed holds this much, so that the delay does not limit its speed. */
+const MAX_DELAYED_BYTES = 16 * 1024 * 1024;
+
 /** A slow direction sends this many pieces per second. */
 const PIECES_PER_SECOND = 50;
 
@@ -36,12 +39,16 @@ class Flow {
     this.#from = from;
     this.#to = to;
     const queue = new Writable({
-      highWaterMark: MAX_QUEUED_BYTES,
       write: (chunk, _, done) => void this.#forward(chunk).then(() => done()),
       final: (done) => void Promise.resolve(this.#stall).then(() => done()),
     });
     from.on("data", () => this.#readAt.push(performance.now()));
-    from.on("data", onRead).pipe(queue);
+    const regulate = () => (queue.writableLength < this.#maxQueuedBytes ? from.resume() : from.pause());
+    from.on("data", onRead).on("end", () => queue.end());
+    from.on("data", (chunk) => {
+      if (!queue.writableEnded) queue.write(chunk, regulate);
+      regulate();
+    });
     const finished = new Promise((resolve) => queue.on("finish", resolve));
     finished.then(() => this.isSilent || to.end());
     from.on("close", async () => {
@@ -49,6 +56,11 @@ class Flow {
       await finished;
       if (!this.isSilent) to.destroySoon();
     });
+  }
+
+  get #maxQueuedBytes() {
+    const isOnlyDelayed = this.latency > 0 && !this.#stall && this.bytesPerSecond === Infinity;
+    return isOnlyDelayed ? MAX_DELAYED_BYTES : MAX_QUEUED_BYTES;
   }
 
   /** Forwards nothing until `resume`, and loses nothing. The sender soon feels backpressure. */

@@ -93,6 +93,15 @@ test("a delay costs a round trip for each answer, and one for the handshake of T
   assert.ok(performance.now() - since >= 190);
 });
 
+test("a delay does not limit how much is on its way", limit, async (t) => {
+  const { proxy, open } = await start(t);
+  const [client, server] = await open();
+  proxy.delay(4_000);
+  client.write("x".repeat(1_000_000));
+  await once(server, "data");
+  assert.equal(proxy.sentBytes, 1_000_000);
+});
+
 test("a stalled direction stops reading, and later delivers everything", limit, async (t) => {
   const { proxy, open } = await start(t);
   const [client, server] = await open();
