@@ -21,6 +21,10 @@ use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_REQUEST_TIMEOUT
 /// The delay after a request for the lease has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
+/// How often a node without a connection checks whether it can renew its lease again. The check costs no request, and
+/// each delay after the reconnect shortens the outage that rooms survive.
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
 /// One lease after the other, and the requests to the broker about them. The text of an error is for the log.
 pub struct LeaseKeeper {
     /// The feature that needs the lease, such as "rooms". Log lines use it as a plural noun.
@@ -149,7 +153,8 @@ impl LeaseKeeper {
     /// it as the first cause of the `outage`.
     async fn renew(&self, lease: &Lease, outage: &mut Option<OutageCauses>) -> LeaseEnd {
         let purpose = self.purpose;
-        let mut next = Instant::now() + LEASE_RENEWAL_INTERVAL;
+        // The lease counts from the request that began it, and that request can take many round trips.
+        let mut next = lease.renewed_at() + LEASE_RENEWAL_INTERVAL;
         let mut error = "this process was paused or blocked".to_owned();
         loop {
             sleep_until(next.min(lease.serves_until())).await;
@@ -171,7 +176,8 @@ impl LeaseKeeper {
                     return LeaseEnd::Forgotten;
                 }
                 Ok(Err(failure)) => {
-                    next = Instant::now() + RETRY_DELAY;
+                    let delay = if self.adapter.is_connected() { RETRY_DELAY } else { CONNECTION_CHECK_INTERVAL };
+                    next = Instant::now() + delay;
                     error = failure;
                 }
                 Err(_) => break,
