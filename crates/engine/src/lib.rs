@@ -23,6 +23,7 @@ mod outbox;
 mod packet;
 mod patience;
 mod routing;
+mod sending;
 mod session;
 mod silence;
 mod subscriptions;
@@ -93,6 +94,12 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
 
     /// Waits until the broker has received everything that was sent. It needs its own timeout: the link sets none.
     fn confirm(&self, connection: &Self::Connection) -> impl Future<Output = Result<(), Fault>>;
+
+    /// Whether the link may send later packets while [`confirm`](Self::confirm) waits.
+    #[doc(hidden)]
+    fn sends_while_confirming(&self) -> bool {
+        false
+    }
 
     /// Which nodes receive the broadcasts of a topic. The answer must not change. Default: all nodes. Any other answer
     /// needs [`send_by_topic`](Self::send_by_topic) and [`subscribe`](Self::subscribe).

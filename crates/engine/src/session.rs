@@ -15,10 +15,11 @@ use wingbeat_base::{OutageCauses, random_fraction, warn_throttled};
 use wingbeat_channels::pubsub::Inbound;
 
 use crate::link::{LinkState, OpenConnection};
-use crate::outbox::{OutboxBatch, OutboxReceiver, OutboxState};
-use crate::packet::{pack, unpack};
+use crate::outbox::{OutboxReceiver, OutboxState};
+use crate::packet::unpack;
 use crate::patience::Patience;
 use crate::routing::TopicKey;
+use crate::sending::send_queue;
 use crate::subscriptions::Subscriptions;
 use crate::{Engine, backoff};
 
@@ -218,19 +219,7 @@ impl<E: Engine> LinkDriver<E> {
     async fn serve(&mut self, session: &Session, connection: &E::Connection) -> Option<ConnectError> {
         let mut closed = self.shared.closed.subscribe();
         let shared = self.shared.clone();
-        let send = async {
-            loop {
-                let batch = self.receiver.next_batch().await;
-                if let Some(subscriptions) = &shared.subscriptions {
-                    subscriptions.wait_for_unawaited().await;
-                }
-                match send_batch(&shared.engine, connection, &batch).await {
-                    Ok(()) if batch.is_last => return None,
-                    Ok(()) => {}
-                    Err(error) => return Some(ConnectError::Unreachable(error)),
-                }
-            }
-        };
+        let send = send_queue(&shared.engine, connection, &mut self.receiver, shared.subscriptions.as_deref());
         let subscribe = async {
             match &shared.subscriptions {
                 Some(subscriptions) => subscriptions.follow(&shared.engine, connection).await,
@@ -247,22 +236,9 @@ impl<E: Engine> LinkDriver<E> {
                 let _ = closed.wait_for(|is_closed| *is_closed).await;
                 sleep(CLOSE_TIMEOUT).await;
             } => None,
-            end = send => end,
+            end = send => end.err().map(ConnectError::Unreachable),
         }
     }
-}
-
-async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &OutboxBatch) -> Result<(), Fault> {
-    let max_bytes = engine.max_packet_bytes(connection);
-    if batch.has_keys() {
-        engine.send_by_topic(connection, &batch.pack_by_topic(max_bytes)).await?;
-    } else if !batch.messages.is_empty() {
-        engine.send(connection, &pack(&batch.messages, max_bytes)).await?;
-    }
-    if !batch.foreign.is_empty() {
-        engine.send_foreign(connection, &batch.foreign).await?;
-    }
-    if batch.is_awaited() { engine.confirm(connection).await } else { Ok(()) }
 }
 
 /// Closes the queue if the link's thread panics. Nothing would send further broadcasts, so they must be refused.

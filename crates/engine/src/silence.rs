@@ -72,11 +72,16 @@ impl RoundTrip {
         }
     }
 
+    /// The estimated round trip. It is zero before the first answer.
+    #[must_use]
+    pub fn estimate(&self) -> Duration {
+        self.0.lock().iter().flatten().map(|period| period.fastest).min().unwrap_or_default()
+    }
+
     /// How long the connection of the leases may be silent.
     #[must_use]
     pub fn lease_timeout(&self) -> Duration {
-        let fastest = self.0.lock().iter().flatten().map(|period| period.fastest).min().unwrap_or_default();
-        BUDGET.saturating_sub(RECONNECT_ROUND_TRIPS * fastest).clamp(MIN_TIMEOUT, TIMEOUT)
+        BUDGET.saturating_sub(RECONNECT_ROUND_TRIPS * self.estimate()).clamp(MIN_TIMEOUT, TIMEOUT)
     }
 }
 

@@ -140,6 +140,10 @@ impl Engine for BrokerEngine {
         }
     }
 
+    fn sends_while_confirming(&self) -> bool {
+        true
+    }
+
     fn routing(&self) -> Routing {
         self.routing
     }
