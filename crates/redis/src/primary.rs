@@ -6,7 +6,7 @@ use redis::{RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
 
 use crate::address::ServerAddress;
-use crate::dial::{Hello, ServerMode, connect_error, dial};
+use crate::dial::{Hello, ServerMode, connect_error};
 use crate::line::{PrimaryConnection, PrimaryConnections};
 use crate::{sentinel, slots};
 
@@ -58,39 +58,45 @@ impl ServerDirectory {
         key: &str,
         open: &impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
-        let address = self.locate(address, key).await?;
-        let mut lines = open(&address).await.map_err(connect_error)?;
-        // The node verifies the answer, because a server that is cut off from the others names a former primary. After
-        // the error, the node asks the next server.
-        let hello = check(&mut lines.commands, key).await.map_err(|error| {
-            ConnectError::Unreachable(format!("it names {} as the primary: {error}", address.addr()).into())
-        })?;
-        Ok(Primary { address, lines, hello })
-    }
-
-    /// Asks the server at `address` which server is the primary.
-    async fn locate(&self, address: &ServerAddress, key: &str) -> Result<ServerAddress, ConnectError> {
         if let Some(name) = &self.sentinel {
-            return sentinel::primary(address, name).await;
+            return open_named(sentinel::primary(address, name).await?, key, open).await;
         }
-        let mut connection = dial(address, drop).await.map_err(connect_error)?;
-        let hello = Hello::ask(&mut connection).await.map_err(connect_error)?;
+        // A single server is the primary itself. So the node asks on the connections that it would keep: connecting
+        // twice would take three more round trips, while the node's lease runs out.
+        let mut lines = open(address).await.map_err(connect_error)?;
+        let hello = Hello::ask(&mut lines.commands).await.map_err(connect_error)?;
         match hello.mode {
             ServerMode::Standalone if hello.is_replica => {
                 Err(ConnectError::Unreachable("expected a primary, it is a replica".into()))
             }
-            ServerMode::Standalone => Ok(address.clone()),
+            ServerMode::Standalone => Ok(Primary { address: address.clone(), lines, hello }),
             ServerMode::Sentinel => {
                 let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
                 Err(ConnectError::Refused(error.into()))
             }
             ServerMode::Cluster => {
-                let (primary, all) = slots::owner(&mut connection, address, key).await?;
+                let (primary, all) = slots::owner(&mut lines.commands, address, key).await?;
                 *self.learnt.lock() = all;
-                Ok(primary)
+                drop(lines);
+                open_named(primary, key, open).await
             }
         }
     }
+}
+
+/// Connects to the server that a Sentinel or a Redis Cluster has named as the primary.
+async fn open_named(
+    address: ServerAddress,
+    key: &str,
+    open: &impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
+) -> Result<Primary, ConnectError> {
+    let mut lines = open(&address).await.map_err(connect_error)?;
+    // The node verifies the answer, because a server that is cut off from the others names a former primary. After the
+    // error, the node asks the next server.
+    let hello = check(&mut lines.commands, key).await.map_err(|error| {
+        ConnectError::Unreachable(format!("it names {} as the primary: {error}", address.addr()).into())
+    })?;
+    Ok(Primary { address, lines, hello })
 }
 
 /// Checks that the server answers, and is the primary that has `key`.

@@ -4,12 +4,12 @@
 
 use std::net::IpAddr;
 
+use redis::aio::ConnectionLike;
 use redis::{ConnectionAddr, Value};
 use wingbeat_engine::ConnectError;
 
 use crate::address::ServerAddress;
 use crate::dial::connect_error;
-use crate::server_connection::ServerConnection;
 
 /// The number of hash slots in a Redis Cluster.
 const SLOTS: u16 = 16_384;
@@ -17,7 +17,7 @@ const SLOTS: u16 = 16_384;
 /// Returns the primary that has `key`, and all servers of the Cluster. `connection` is connected to `address`. All
 /// returned addresses get the credentials and TLS settings of `address`.
 pub(crate) async fn owner(
-    connection: &mut ServerConnection,
+    connection: &mut impl ConnectionLike,
     address: &ServerAddress,
     key: &str,
 ) -> Result<(ServerAddress, Vec<ServerAddress>), ConnectError> {
