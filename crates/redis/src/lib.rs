@@ -22,6 +22,7 @@ mod names;
 mod owners;
 mod phoenix;
 mod primary;
+mod publisher;
 mod sentinel;
 mod server;
 mod server_connection;

@@ -100,6 +100,10 @@ impl PrimaryConnections {
 }
 
 impl PrimaryConnection {
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.health.round_trip.estimate()
+    }
+
     pub(crate) async fn subscribe(&self, channels: &[String]) -> RedisResult<()> {
         self.wait_for(self.connection.clone().subscribe(channels)).await
     }

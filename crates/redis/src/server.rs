@@ -20,6 +20,7 @@ use crate::names::BrokerNames;
 use crate::owners::ShardMap;
 use crate::phoenix::PhoenixBridge;
 use crate::primary::{self, Primary, ServerDirectory};
+use crate::publisher::Publisher;
 use crate::sentinel;
 use crate::settings::{ServerWarnings, is_before};
 
@@ -66,8 +67,9 @@ impl Engine for BrokerEngine {
         // The check of the server's settings, the subscription and the test message run concurrently. That saves round
         // trips, which would delay the renewal of the node's lease.
         let mut commands = lines.commands.clone();
+        let probe = async { self.probe().exec_async(&mut lines.commands.clone()).await };
         let ((), subscribed, probed) =
-            tokio::join!(self.warnings.check(&mut commands, &hello.version), self.listen(&lines), self.probe(&lines));
+            tokio::join!(self.warnings.check(&mut commands, &hello.version), self.listen(&lines), probe);
         subscribed?;
         probed.map_err(
             |error| if error.is_io_error() { connect_error(error) } else { ConnectError::Refused(error.into()) },
@@ -81,7 +83,8 @@ impl Engine for BrokerEngine {
         let shards = is_sharded.then(|| ShardMap::start(address.clone(), self.names.clone(), session.clone()));
         let reconnected_at = self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now);
         let log = Arc::new(LogConnections::new(address, commands));
-        Ok(BrokerConnection { lines, log, reconnected_at, shards, session })
+        let publisher = Publisher::start(lines.commands.clone(), session.clone());
+        Ok(BrokerConnection { lines, publisher, log, reconnected_at, shards, session })
     }
 
     async fn send(&self, connection: &BrokerConnection, packets: &[Packet]) -> Result<(), Fault> {
@@ -89,7 +92,7 @@ impl Engine for BrokerEngine {
     }
 
     async fn confirm(&self, connection: &BrokerConnection) -> Result<(), Fault> {
-        Ok(self.probe(&connection.lines).await?)
+        Ok(connection.publisher.confirm(self.probe()).await?)
     }
 
     async fn send_foreign(&self, connection: &BrokerConnection, packets: &[Bytes]) -> Result<(), Fault> {
@@ -98,7 +101,11 @@ impl Engine for BrokerEngine {
         for packet in packets {
             commands.cmd("PUBLISH").arg(phoenix.channel()).arg(&packet[..]).ignore();
         }
-        Ok(commands.exec_async(&mut connection.lines.commands.clone()).await?)
+        Ok(connection.publisher.send(commands, packets.iter().map(Bytes::len).sum()).await?)
+    }
+
+    fn sends_while_confirming(&self) -> bool {
+        true
     }
 
     fn routing(&self) -> Routing {
@@ -160,10 +167,12 @@ impl BrokerEngine {
         Ok(())
     }
 
-    /// Publishes an empty message on a channel without subscribers. The answer shows that the node may publish, and
-    /// that Redis has handled the earlier commands on this connection.
-    async fn probe(&self, lines: &PrimaryConnections) -> RedisResult<()> {
-        redis::cmd("PUBLISH").arg(self.names.probe_channel()).arg("").exec_async(&mut lines.commands.clone()).await
+    /// The command that publishes an empty message on a channel without subscribers. The answer shows that the node may
+    /// publish, and that Redis has handled the earlier commands on the connection.
+    fn probe(&self) -> redis::Pipeline {
+        let mut commands = redis::Pipeline::with_capacity(1);
+        commands.cmd("PUBLISH").arg(self.names.probe_channel()).arg("").ignore();
+        commands
     }
 
     /// Publishes packets on the primary.
@@ -174,7 +183,9 @@ impl BrokerEngine {
     ) -> RedisResult<()> {
         let all_nodes = self.names.all_nodes();
         let mut commands = redis::Pipeline::with_capacity(packets.size_hint().0);
+        let mut bytes = 0;
         for (key, Packet { node, payload }) in packets {
+            bytes += payload.len();
             let command = commands.cmd("PUBLISH");
             match (key, node) {
                 (Some(key), _) => command.arg(self.names.topic(key)),
@@ -183,7 +194,7 @@ impl BrokerEngine {
             };
             command.arg(&payload[..]).ignore();
         }
-        if commands.is_empty() { Ok(()) } else { commands.exec_async(&mut connection.lines.commands.clone()).await }
+        if commands.is_empty() { Ok(()) } else { connection.publisher.send(commands, bytes).await }
     }
 }
 
@@ -191,6 +202,7 @@ impl BrokerEngine {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerConnection {
     pub(crate) lines: PrimaryConnections,
+    publisher: Publisher,
     pub(crate) log: Arc<LogConnections>,
     /// When this connection was opened, if it replaces an earlier one. `None` for the node's first connection.
     pub(crate) reconnected_at: Option<Instant>,
