@@ -108,20 +108,18 @@ impl SqlConnection {
 
     /// Calls a function of the schema that does not take the lock for writers (`take_turn` in `schema/session.sql`).
     pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
-        self.query(format!("SELECT * FROM {}.{function}", self.run.schema), arguments).await
+        self.query(format!("SELECT * FROM {}.{function}({})", self.run.schema, places(&arguments)), arguments).await
     }
 
     /// Calls a function of the schema that takes the lock for writers. The call goes through the procedure
     /// `commit_FUNCTION`, which commits and so releases the lock at once. See `take_turn` in `schema/session.sql`.
     pub(crate) async fn commit(&self, function: &str, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
-        self.query(format!("CALL {}.commit_{function}", self.run.schema), arguments).await
+        self.query(format!("CALL {}.commit_{function}({})", self.run.schema, places(&arguments)), arguments).await
     }
 
-    /// Runs the statement `call`, after the statements that already wait for the connection. Before `arguments`, it
-    /// passes the time of the server's last start, crash or promotion, and the deadline of this request.
-    async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
-        let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
-        let statement = format!("{call}({})", places.join(", "));
+    /// Runs `statement`, after the statements that already wait for the connection. Before `arguments`, it passes the
+    /// time of the server's last start, crash or promotion as `$1`, and the deadline of this request as `$2`.
+    pub(crate) async fn query(&self, statement: String, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         let (client, session) = (self.take().await, self.session.clone());
         let run = self.run.clone();
         let limit = if self.is_for_leases { run.round_trip.lease_timeout() } else { TIMEOUT };
@@ -142,6 +140,11 @@ impl SqlConnection {
         });
         answer.await?
     }
+}
+
+/// The placeholders for `arguments`, and for the two values that [`SqlConnection::query`] passes before them.
+fn places(arguments: &[Argument]) -> String {
+    Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}"))).join(", ")
 }
 
 /// Connects to the server. The end of this connection ends `session`.
