@@ -93,6 +93,10 @@ impl LeaseStream {
         Self { jetstream, stream, all, is_known_readable: Arc::default(), round_trip }
     }
 
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.round_trip.estimate()
+    }
+
     /// Creates the stream if it does not exist. An existing stream stays as it is, but the call fails if the stream's
     /// settings let NATS drop records.
     pub(crate) async fn ensure(&self, replicas: usize) -> Result<(), Fault> {

@@ -1,15 +1,17 @@
-//! Removes the records of ended leases and of free topics from the stream of the leases. It makes one request at a
-//! time, so that it delays no renewal. A sweep is one scan of the whole stream.
+//! Removes the records of ended leases and of free topics from the stream of the leases. It makes so few requests
+//! at a time that it delays no renewal. A sweep is one scan of the whole stream.
 
 use std::collections::VecDeque;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use wingbeat_engine::Fault;
 
 use crate::ledger::{LeaseLedger, NOBODY, OwnerRecord};
+use crate::records::LeaseStream;
 
 /// The pace of a scan of the stream: how many records of live leases it reads within the duration of one lease.
 const SWEEP_RECORDS: u32 = 100;
@@ -20,6 +22,11 @@ const SWEEP_PAUSE: u32 = 60;
 /// The most released topics that can wait in the queue for the removal of their records. The records of further topics
 /// stay until a sweep finds them.
 const MAX_RELEASED: usize = 65_536;
+
+/// A node removes one more record at a time for each such part of its round trip to NATS, up to [`MAX_REMOVALS`]. So it
+/// removes about as many records a second at any distance, and keeps up with its releases.
+const ROUND_TRIP_PER_REMOVAL: Duration = Duration::from_millis(2);
+const MAX_REMOVALS: usize = 128;
 
 /// The two tasks with which a node removes unneeded records: one for the topics that the node has released, and one
 /// that scans the whole stream.
@@ -65,12 +72,21 @@ async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result
         released.front().filter(|(since, _)| since.elapsed() >= local.duration)?;
         released.pop_front()
     };
-    while let Some((_, subject)) = next() {
-        if let Some(record) = records.read(&subject).await?
-            && record.parse::<OwnerRecord>()?.lease == NOBODY
-        {
-            records.remove(&record).await?;
+    loop {
+        let count = 1 + records.round_trip().div_duration_f32(ROUND_TRIP_PER_REMOVAL) as usize;
+        let due = Vec::from_iter(std::iter::from_fn(next).take(count.min(MAX_REMOVALS)));
+        if due.is_empty() {
+            return Ok(());
         }
+        try_join_all(due.into_iter().map(|(_, subject)| remove_if_released(records, subject))).await?;
+    }
+}
+
+async fn remove_if_released(records: &LeaseStream, subject: String) -> Result<(), Fault> {
+    if let Some(record) = records.read(&subject).await?
+        && record.parse::<OwnerRecord>()?.lease == NOBODY
+    {
+        records.remove(&record).await?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use wingbeat_channels::testing::epoch_suite;
 use wingbeat_engine::hooks::skip;
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
-use wingbeat_testkit::{Folder, eventually_async};
+use wingbeat_testkit::{DistantLink, Folder, eventually_async};
 
 use crate::access::RIGHTS;
 use crate::node::Node;
@@ -413,6 +413,26 @@ async fn a_node_removes_the_records_of_its_releases() {
     .await;
     leases.begin(2).await.expect("a lease");
     assert!(matches!(leases.claim(2, "taken again").await, Ok(Claim::Held { .. })));
+}
+
+/// One removal after the other would take two minutes, which is longer than a test waits.
+#[tokio::test]
+async fn a_distant_node_keeps_up_with_its_releases() {
+    let Some(server) = Server::nats("") else { return };
+    let link = DistantLink::start(server.address().parse().expect("an address"), Duration::from_millis(200));
+    let node = Node::start(Nats::connect(format!("nats://{}", link.address())));
+    let leases = node.leases(Duration::from_secs(10));
+    eventually_async("JetStream is ready", async || leases.begin(1).await.ok()).await;
+    // This starts the sweep, which cannot remove the later records.
+    assert!(leases.renew(1).await.expect("an answer"));
+    let release =
+        async |topic: String| leases.release(&topic, take(&*leases, 1, &topic).await).await.expect("an answer");
+    join_all((0..300).map(|number| release(number.to_string()))).await;
+    eventually_async("the records are removed", async || {
+        assert!(leases.renew(1).await.expect("an answer"));
+        (records_of(&server, "topic.*").await == 0).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
