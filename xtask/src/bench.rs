@@ -58,7 +58,7 @@ fn nodes(workspace: &Workspace, profile: &str, options: &[String]) -> Result<boo
     let programs = folder(workspace, profile);
     let mut command = workspace.command(programs.join("nodes"));
     command.args(options);
-    if options.first().is_some_and(|name| name == "postgres") {
+    if options.first().is_some_and(|name| name == "postgres" || name == "distance") {
         command.arg("--app").arg(programs.join("reference-app"));
     }
     Ok(command.status()?.success())

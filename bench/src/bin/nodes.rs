@@ -1,9 +1,10 @@
 //! Benchmarks of several nodes: messages through NATS and Redis, compared with the broker's own publish and subscribe,
-//! and through PostgreSQL.
+//! and through PostgreSQL; and what the distance to a broker costs.
 
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use wingbeat_bench::nodes::distance::{self, DistanceOptions};
 use wingbeat_bench::nodes::postgres::{self, PostgresOptions};
 use wingbeat_bench::nodes::{BrokerKind, rates};
 
@@ -29,6 +30,8 @@ enum What {
     },
     /// Delays, rates and costs with PostgreSQL as the broker.
     Postgres(PostgresOptions),
+    /// Delays between two nodes, with each broker at several distances.
+    Distance(DistanceOptions),
 }
 
 fn main() -> Result<(), rates::Failure> {
@@ -38,6 +41,7 @@ fn main() -> Result<(), rates::Failure> {
             runtime()?.block_on(rates::run(&brokers, Duration::from_secs_f64(seconds), bytes))
         }
         What::Postgres(options) => runtime()?.block_on(postgres::run(&options)),
+        What::Distance(options) => distance::run(&options),
     }
 }
 

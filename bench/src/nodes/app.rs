@@ -5,6 +5,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use wingbeat_testkit::{ask, eventually};
+
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join_frame};
 use crate::load::target::Target;
@@ -26,6 +28,12 @@ impl App {
             Some(Ok(address)) => Ok(Self { _process: process, address }),
             _ => Err(io::Error::other(format!("expected the line `listening on ADDRESS`, found {line:?}"))),
         }
+    }
+
+    /// Waits until the node is ready for clients.
+    pub(super) fn wait_until_ready(&self) {
+        let request = "GET /ready HTTP/1.1\r\nHost: node\r\n\r\n";
+        eventually("the node is ready", || ask(self.address, request).starts_with("HTTP/1.1 200"));
     }
 
     /// Connects a client that joins `topic`.

@@ -1,6 +1,7 @@
 //! Benchmarks of several nodes that are connected by NATS, Redis or PostgreSQL.
 
 mod app;
+pub mod distance;
 pub mod postgres;
 pub mod rates;
 
