@@ -80,7 +80,7 @@ pub(crate) fn transcripts(
 pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     // Some suites force Node.js to exit, because the timers of clients could keep it running after a failure.
     let options: &[&str] = match suite {
-        "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
+        "distance" | "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
         "deploy" | "peers" | "proxies" | "sse" => &["--test-force-exit"],
         _ => &[],
@@ -142,6 +142,14 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut outcomes = on_brokers(workspace, "nodes", &["failures.test.js", "logouts.test.js", "rooms/joins.test.js"])?;
     outcomes.push(workspace.try_run(&mut node_test(workspace, "kit"))?);
     together(outcomes)
+}
+
+/// Tests nodes that are far from their broker. `--all` adds PgBouncer.
+pub(crate) fn distance(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "distance");
+    node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Runs a suite that starts nodes and brokers. `--all` uses as many clients as a real server has, and runs each

@@ -212,6 +212,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "several nodes on each broker, and the tests of the kit (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
+    Step::new("distance", MeasuresTime, conformance::distance,
+        "nodes keep up with each broker behind round trips of 20 and 260 ms")
+        .needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM, &[program("openssl")]]),

@@ -39,7 +39,7 @@ const OTHERS: &[Stage] = &[
     ],
     &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"], &["links"]],
     // These steps have upper bounds on real time, so nothing runs beside them.
-    &[&["in-time", "timeouts"]],
+    &[&["in-time", "timeouts", "distance"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
     &[&["defaults", "standalone", "team-chat", "engines"]],
