@@ -241,3 +241,90 @@ async fn wake_in_doubt(lease: &Lease, wake: impl Fn(&Lease)) -> Infallible {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::cluster::{BoxFuture, Inbound};
+
+    /// A broker that takes 2 s to begin a lease, as a distant NATS does.
+    struct SlowStart {
+        outage: Range<Instant>,
+    }
+
+    impl Adapter for SlowStart {
+        fn node_name(&self) -> &'static str {
+            "a"
+        }
+
+        fn start(&self, _: Inbound) -> Result<(), AdapterError> {
+            Ok(())
+        }
+
+        fn broadcast(&self, _: &str, _: Bytes) -> Result<(), AdapterError> {
+            Ok(())
+        }
+
+        fn direct_broadcast(&self, _: &str, _: &str, _: Bytes) -> Result<(), AdapterError> {
+            Ok(())
+        }
+
+        fn shutdown(&self) {}
+
+        fn is_connected(&self) -> bool {
+            !self.outage.contains(&Instant::now())
+        }
+    }
+
+    impl Leases for SlowStart {
+        fn begin(&self, _: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+            Box::pin(async {
+                sleep(Duration::from_secs(2)).await;
+                Ok(1)
+            })
+        }
+
+        fn renew(&self, _: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
+            Box::pin(async { Ok(true) })
+        }
+
+        fn end(&self, _: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+            Box::pin(async { Ok(()) })
+        }
+
+        fn claim<'a>(&'a self, _: u64, _: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
+            Box::pin(async { Ok(Claim::NoLease) })
+        }
+
+        fn release<'a>(&'a self, _: &'a str, _: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
+            Box::pin(async { Ok(()) })
+        }
+    }
+
+    /// Keeps a lease through an outage, whose times are in milliseconds. Returns how often the keeper has reported a
+    /// doubt or the end of the lease.
+    async fn count_wakes(outage: Range<u64>) -> usize {
+        let at = |millis| Instant::now() + Duration::from_millis(millis);
+        let broker = Arc::new(SlowStart { outage: at(outage.start)..at(outage.end) });
+        let keeper = LeaseKeeper::new("rooms", broker.clone(), broker);
+        let wakes = Mutex::new(0);
+        let _ = timeout(2 * LEASE_DURATION, keeper.keep(|_| *wakes.lock() += 1)).await;
+        wakes.into_inner()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_that_began_slowly_is_renewed_before_it_is_in_doubt() {
+        assert_eq!(count_wakes(0..0).await, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_reconnects_at_the_last_moment_keeps_its_lease() {
+        // The last renewal before the outage is at 3 s, so the lease serves until 11 s.
+        assert_eq!(count_wakes(3_500..10_900).await, 1, "only a doubt");
+        assert_eq!(count_wakes(3_500..11_000).await, 2, "a doubt and the end");
+    }
+}
