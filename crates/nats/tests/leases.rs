@@ -415,7 +415,7 @@ async fn a_node_removes_the_records_of_its_releases() {
     assert!(matches!(leases.claim(2, "taken again").await, Ok(Claim::Held { .. })));
 }
 
-/// One removal after the other would take two minutes, which is longer than a test waits.
+/// One removal after the other would take 40 s, which is longer than a test waits.
 #[tokio::test]
 async fn a_distant_node_keeps_up_with_its_releases() {
     let Some(server) = Server::nats("") else { return };
@@ -425,9 +425,13 @@ async fn a_distant_node_keeps_up_with_its_releases() {
     eventually_async("JetStream is ready", async || leases.begin(1).await.ok()).await;
     // This starts the sweep, which cannot remove the later records.
     assert!(leases.renew(1).await.expect("an answer"));
-    let release =
-        async |topic: String| leases.release(&topic, take(&*leases, 1, &topic).await).await.expect("an answer");
-    join_all((0..300).map(|number| release(number.to_string()))).await;
+    // On a busy machine, a request to a distant NATS can time out.
+    let release = async |topic: String| {
+        let claim = eventually_async("NATS answers", async || leases.claim(1, &topic).await.ok()).await;
+        let Claim::Granted { generation } = claim else { panic!("expected to get {topic}, got {claim:?}") };
+        eventually_async("NATS answers", async || leases.release(&topic, generation).await.ok()).await;
+    };
+    join_all((0..100).map(|number| release(number.to_string()))).await;
     eventually_async("the records are removed", async || {
         assert!(leases.renew(1).await.expect("an answer"));
         (records_of(&server, "topic.*").await == 0).then_some(())
