@@ -69,19 +69,22 @@ pub(crate) fn smaller(refused: i64, current: i64, may_overbook: bool) -> Option<
 
 /// Whether NATS has refused a stream or a message for lack of space.
 pub(crate) fn is_exceeded(error: &(dyn Error + 'static)) -> bool {
-    let codes = [
-        ErrorCode::ACCOUNT_RESOURCES_EXCEEDED,
-        ErrorCode::CLUSTER_NO_PEERS,
-        ErrorCode::INSUFFICIENT_RESOURCES,
-        ErrorCode::MEMORY_RESOURCES_EXCEEDED,
-        ErrorCode::STORAGE_RESOURCES_EXCEEDED,
-        ErrorCode::STREAM_MAX_STREAM_BYTES_EXCEEDED,
-    ];
-    // A full stream that discards new messages has no code of its own.
-    let is_full = |text: &str| text.contains("maximum bytes exceeded") || text.contains("maximum messages exceeded");
-    iter::successors(Some(error), |&error| error.source())
-        .filter_map(|error| error.downcast_ref::<jetstream::Error>())
-        .any(|error| codes.contains(&error.error_code()) || is_full(&error.to_string()))
+    iter::successors(Some(error), |&error| error.source()).filter_map(|error| error.downcast_ref()).any(names_space)
+}
+
+fn names_space(error: &jetstream::Error) -> bool {
+    let text = error.to_string();
+    match error.error_code() {
+        ErrorCode::ACCOUNT_RESOURCES_EXCEEDED
+        | ErrorCode::INSUFFICIENT_RESOURCES
+        | ErrorCode::MEMORY_RESOURCES_EXCEEDED
+        | ErrorCode::STORAGE_RESOURCES_EXCEEDED
+        | ErrorCode::STREAM_MAX_STREAM_BYTES_EXCEEDED => true,
+        // A NATS cluster has this one code for each stream that it cannot place, also if a server is offline.
+        ErrorCode::CLUSTER_NO_PEERS => text.contains("insufficient storage"),
+        // A full stream that discards new messages has no code of its own.
+        _ => text.contains("maximum bytes exceeded") || text.contains("maximum messages exceeded"),
+    }
 }
 
 #[cfg(test)]
@@ -89,6 +92,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_error_with_several_causes_is_a_lack_of_space_only_if_its_text_says_so() {
+        for (code, text, expected) in [
+            (10005, "no suitable peers for placement, insufficient storage", true),
+            (10005, "no suitable peers for placement, peer offline, insufficient storage", true),
+            (10005, "no suitable peers for placement, peer offline", false),
+            (10005, "no suitable peers for placement, tags not matched ['ssd']", false),
+            (10005, "no suitable peers for placement", false),
+            (10077, "maximum bytes exceeded", true),
+            (10077, "too many open files", false),
+            (10047, "insufficient storage resources available", true),
+        ] {
+            let answer = json!({ "code": 400, "err_code": code, "description": text });
+            let error: jetstream::Error = serde_json::from_value(answer).unwrap();
+            assert_eq!(is_exceeded(&error), expected, "{text}");
+        }
+    }
 
     #[test]
     fn replicas_count_unless_the_account_has_tiers() {
