@@ -1,6 +1,7 @@
-//! Connects a node to the shared log, with three tasks on one thread. This file has their common state, and the task
-//! that appends the entries of the [`Outbox`]. The other two are in `reading` and `upkeep`.
+//! Connects a node to the shared log, with four tasks on one thread. This file has their common state, and the task
+//! that appends the entries of the [`Outbox`]. The others are in `reading`, `upkeep` and `lag`.
 
+mod lag;
 mod reading;
 mod upkeep;
 
@@ -148,6 +149,7 @@ impl SharedLogDriver {
             _ = self.send() => {}
             () = self.read(&destination) => {}
             () = self.maintain() => {}
+            () = self.watch_lag() => {}
         }
         self.outbox.lock().take();
         self.settled.notify_waiters();

@@ -219,6 +219,11 @@ impl Feed {
         self.queues().map(|queues| queues.waiting()).unwrap_or_default()
     }
 
+    /// The offset of the last entry that the node has read.
+    pub(crate) fn read_offset(&self) -> u64 {
+        self.state().last().place.offset
+    }
+
     /// Whether the queue of a worker is full.
     pub(crate) fn is_full(&self) -> bool {
         self.queues().is_some_and(|queues| queues.is_full())
