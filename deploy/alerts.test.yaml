@@ -86,6 +86,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - { series: 'wingbeat_channels_shared_log_behind{job="wingbeat", instance="bad"}', values: 0 1x9 }
+      - { series: 'wingbeat_channels_shared_log_behind{job="wingbeat", instance="good"}', values: 0 1 0x9 }
+    alert_rule_test:
+      - { alertname: WingbeatSharedLogBehind, eval_time: 1m }
+      - alertname: WingbeatSharedLogBehind
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A node reads the shared log too late, so it delays broadcasts and revocations. Check its load and its link to the broker.
+
+  - interval: 1m
+    input_series:
       - { series: 'wingbeat_channels_shared_log_losses_total{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
       - { series: 'wingbeat_channels_shared_log_losses_total{job="wingbeat", instance="good"}', values: 3x11 }
     alert_rule_test:

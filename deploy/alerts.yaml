@@ -43,6 +43,13 @@ groups:
         annotations:
           summary: The broker takes more than 250 ms for a tenth of the requests of a node.
 
+      - alert: WingbeatSharedLogBehind
+        expr: wingbeat_channels_shared_log_behind > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A node reads the shared log too late, so it delays broadcasts and revocations. Check its load and its link to the broker.
+
       - alert: WingbeatSharedLogLost
         expr: increase(wingbeat_channels_shared_log_losses_total[10m]) > 0
         labels: { severity: critical }

@@ -15,6 +15,7 @@ use crate::telemetry::tally::ChannelStats;
 const API_CALLS: &str = "wingbeat_channels_api_calls_total";
 const BROKER_DELAY: &str = "wingbeat_channels_broker_delay_seconds";
 const BROKER_UNAVAILABLE: &str = "wingbeat_channels_broker_unavailable";
+const SHARED_LOG_BEHIND: &str = "wingbeat_channels_shared_log_behind";
 
 /// The names and descriptions of all counters.
 const COUNTERS: &[(&str, &str)] = &[
@@ -45,6 +46,7 @@ pub(super) fn describe() {
     describe_gauge!("wingbeat_channels_history_bytes", Unit::Bytes, "Memory that histories take");
     describe_gauge!("wingbeat_channels_nodes", Unit::Count, "Nodes that this node knows, including itself");
     describe_gauge!(BROKER_UNAVAILABLE, Unit::Count, "1 while the broker is away or refuses histories or leases");
+    describe_gauge!(SHARED_LOG_BEHIND, Unit::Count, "1 while this node reads the shared log more than 5 s late");
     describe_histogram!(BROKER_DELAY, Unit::Seconds, "How long the broker takes to answer a request");
 }
 
@@ -56,11 +58,14 @@ pub(super) struct PublishedMetrics {
     is_broker_unavailable: bool,
 }
 
-/// Takes an endpoint that has ended out of the gauge `BROKER_UNAVAILABLE`, which would otherwise stay above 0.
+/// Takes an endpoint that has ended out of the gauges for problems, which would otherwise stay above 0.
 impl Drop for PublishedMetrics {
     fn drop(&mut self) {
         if self.is_broker_unavailable {
             gauge!(BROKER_UNAVAILABLE).decrement(1);
+        }
+        if self.stats.shared_log_behind > 0 {
+            gauge!(SHARED_LOG_BEHIND).decrement(1);
         }
     }
 }
@@ -141,6 +146,7 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
     // around below 0. So compute the difference with wrapping integers, and convert it to a float only then.
     let history_bytes = after.history_bytes.wrapping_sub(before.history_bytes);
     gauge!("wingbeat_channels_history_bytes").increment(history_bytes as i64 as f64);
+    gauge!(SHARED_LOG_BEHIND).increment(after.shared_log_behind.wrapping_sub(before.shared_log_behind) as i64 as f64);
     gauge!("wingbeat_channels_nodes").increment(after.nodes.wrapping_sub(before.nodes) as i64 as f64);
     gauge!("wingbeat_channels_joined").increment(after.channels.wrapping_sub(before.channels) as i64 as f64);
 }

@@ -114,6 +114,8 @@ figures! {
     gaps,
     /// How often this node has found that the shared log lost messages, or that the node has fallen behind it.
     shared_log_losses,
+    /// 1 while this node reads the shared log more than 5 s late, and otherwise 0.
+    shared_log_behind,
     /// Messages that joining clients got from a history.
     recovered_messages,
     /// The memory that histories take now, in bytes.

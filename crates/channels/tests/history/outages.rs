@@ -175,3 +175,18 @@ async fn a_metric_shows_that_the_broker_is_away() {
         assert!(text.lines().any(|other| other == line), "{line} in\n{text}");
     }
 }
+
+#[test]
+fn a_node_that_stays_behind_reports_it_and_stays_ready_in_real_time() {
+    let broker = Broker::default();
+    let server = ready_node(&broker);
+    let mut client = server.connect("2.0.0");
+    join(&mut client, &json!({}));
+    broker.change(|state| state.holds_reads = true);
+    server.say(1);
+    eventually("the node is behind", || server.handle.stats().shared_log_behind == 1);
+    assert_eq!((server.handle.is_ready(), server.handle.is_broker_available()), (true, true));
+    broker.change(|state| state.holds_reads = false);
+    assert_eq!(said(&mut client).1, 1);
+    eventually("the node has caught up", || server.handle.stats().shared_log_behind == 0);
+}

@@ -26,6 +26,8 @@ pub struct State {
     pub is_away: bool,
     pub is_full: bool,
     pub max_entry_bytes: Option<usize>,
+    /// Whether a read waits, as on a slow link.
+    pub holds_reads: bool,
     /// Whether a flush waits, although the adapter seems connected.
     pub hangs: bool,
     /// The connection is lost during this flush, counted from 1.
@@ -141,6 +143,7 @@ impl SharedLog for Broker {
             let mut changes = self.0.subscribe();
             let has_more = changes.wait_for(|state| state.entries.len() as u64 > after);
             drop(tokio::time::timeout(READ_TIMEOUT, has_more).await);
+            drop(changes.wait_for(|state| !state.holds_reads).await);
             self.check()?;
             let state = self.0.borrow();
             let entries = (1..).zip(state.entries.clone()).skip(after.max(state.dropped) as usize);
