@@ -22,6 +22,7 @@ mod ordered_log;
 mod outbox;
 mod packet;
 mod patience;
+mod read_size;
 mod routing;
 mod session;
 mod silence;

@@ -17,6 +17,7 @@ use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_channels::pubsub::{
     AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
 };
+use wingbeat_engine::hooks::ReadSize;
 use wingbeat_engine::{Calls, Fault};
 
 use crate::lost_files::{self, LostFiles};
@@ -36,12 +37,13 @@ pub(crate) struct BrokerLog {
     calls: Calls<BrokerEngine>,
     stream: Arc<LogStream>,
     lost: Arc<LostFiles>,
+    read_size: ReadSize,
 }
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits, replicas: usize) -> Self {
         let stream = Arc::new(LogStream::new(&calls.engine().subjects, limits, replicas));
-        Self { calls, stream, lost: Arc::default() }
+        Self { calls, stream, lost: Arc::default(), read_size: ReadSize::default() }
     }
 }
 
@@ -111,7 +113,7 @@ impl SharedLog for BrokerLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let Self { calls, stream, lost } = self;
+        let Self { calls, stream, lost, read_size } = self;
         // Most reads only wait for an entry that the reader has already requested, and need not wake the link's thread.
         Box::pin(calls.call_in_place(move |connection| async move {
             let kept = connection.reader.lock().take();
@@ -119,9 +121,9 @@ impl SharedLog for BrokerLog {
                 Some(reader) => reader,
                 None => Box::pin(JetStreamReader::new(&connection.jetstream, stream.name(), after)).await?,
             };
-            let mut entries = reader.next_entries().await?;
+            let mut entries = reader.next_entries(read_size).await?;
             if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
-                match timeout(MAX_DELIVERY, reader.next_entries()).await {
+                match timeout(MAX_DELIVERY, reader.next_entries(read_size)).await {
                     Ok(late) => entries = late?,
                     // Returning here drops the reader, so the next read creates a new consumer. The old consumer may be
                     // on a frozen server.

@@ -2,8 +2,9 @@
 //! continue after the last entry that it returned: to read from another offset, create a new reader. NATS removes a
 //! consumer that is no longer used.
 //!
-//! A reader that begins far behind fetches large batches, called pieces, each with a limit in bytes. Near the end of
-//! the log it changes to small requests that overlap, so that a request is always waiting for the next entry.
+//! One request is open at a time, with the limit in bytes that [`ReadSize`] chooses. At the end of the log, a request
+//! stays open, and NATS delivers each new entry at once. The client's own stream of messages would not do, because the
+//! size of its requests cannot change.
 //!
 //! The consumer has no name, unlike the client's ordered consumer: a name becomes part of the request's subject, which
 //! the permissions in docs/guide/nats.md do not allow.
@@ -12,20 +13,16 @@ use std::fmt;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer, pull};
-use async_nats::jetstream::{Context, Message};
+use async_nats::jetstream::{self, Context};
+use async_nats::{Message, StatusCode, Subject, Subscriber};
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 use wingbeat_channels::pubsub::LogEntry;
 use wingbeat_engine::Fault;
-use wingbeat_engine::hooks::silence;
+use wingbeat_engine::hooks::{ReadSize, silence};
 
-/// The number of entries that a request near the end of the log asks for, and the most that such a read returns.
-const BATCH: usize = 64;
-
-/// The limits of one request of a reader that is far behind: `PIECE` entries, and `PIECE_BYTES` plus the size of the
-/// largest possible entry.
-const PIECE: usize = 16_384;
-const PIECE_BYTES: usize = 4 << 20;
+/// The most entries that a request asks for. They must fit into the client's buffer for a subscription.
+const MAX_ENTRIES: usize = 16_384;
 
 /// How long a read waits for an entry, and how often an idle consumer sends a heartbeat. A consumer that has missed two
 /// heartbeats is lost.
@@ -37,16 +34,38 @@ const CONSUMER_LIFE: Duration = Duration::from_secs(10);
 
 /// One reader of the log, on one connection.
 pub(crate) struct JetStreamReader {
+    jetstream: Context,
     consumer: PullConsumer,
-    max_piece_bytes: usize,
-    /// The messages of the small, overlapping requests. `None` until the reader is near the end of the log.
-    messages: Option<pull::Stream>,
-    /// How many newer entries the shared log had when NATS delivered the last entry that was read.
-    pending: u64,
+    /// Each request adds its number to this subject, because NATS may still report the end of the previous one.
+    inbox: String,
+    answers: Subscriber,
+    requests: u64,
+    open: Option<OpenRequest>,
+    backlog: Backlog,
     /// How many entries were read.
     count: u64,
     /// The offset of the last entry that was read.
     after: u64,
+}
+
+/// What NATS has last said about the entries that it has not delivered yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Backlog {
+    Empty,
+    Entries,
+    /// The next entry alone exceeds the bytes of a request.
+    LargeEntry,
+}
+
+/// A request for entries that NATS has not finished.
+struct OpenRequest {
+    reply: Subject,
+    limits: pull::BatchConfig,
+    sent_at: Instant,
+    heard_at: Instant,
+    /// What NATS has delivered so far.
+    entries: usize,
+    bytes: usize,
 }
 
 impl fmt::Debug for JetStreamReader {
@@ -66,10 +85,22 @@ impl JetStreamReader {
             num_replicas: 1,
             ..Default::default()
         };
+        let client = jetstream.client();
+        let inbox = client.new_inbox();
+        let answers = client.subscribe(format!("{inbox}.*")).await?;
         let consumer = jetstream.create_consumer_on_stream(config, stream).await?;
-        let max_piece_bytes = PIECE_BYTES + jetstream.client().max_payload();
-        let pending = consumer.cached_info().num_pending;
-        Ok(Self { consumer, max_piece_bytes, messages: None, pending, count: 0, after })
+        let backlog = Backlog::of(consumer.cached_info().num_pending);
+        Ok(Self {
+            jetstream: jetstream.clone(),
+            consumer,
+            inbox,
+            answers,
+            requests: 0,
+            open: None,
+            backlog,
+            count: 0,
+            after,
+        })
     }
 
     pub(crate) fn after(&self) -> u64 {
@@ -77,40 +108,95 @@ impl JetStreamReader {
     }
 
     /// Waits for an entry, and returns it with others that have arrived. Returns an empty list if none arrives.
-    pub(crate) async fn next_entries(&mut self) -> Result<Vec<LogEntry>, Fault> {
-        if self.messages.is_none() && self.pending > BATCH as u64 {
-            let piece = self.fetch_piece().await?;
-            if !piece.is_empty() {
-                return Ok(piece);
+    pub(crate) async fn next_entries(&mut self, size: &ReadSize) -> Result<Vec<LogEntry>, Fault> {
+        let mut entries = Vec::new();
+        let mut deadline = Instant::now() + HEARTBEAT;
+        loop {
+            let mut request = match self.open.take() {
+                Some(request) => request,
+                None if entries.is_empty() => self.request(size.begin()).await?,
+                None => return Ok(entries),
+            };
+            let lost_at = request.heard_at + 2 * HEARTBEAT;
+            // NATS ends a request with `no_wait` at the end of the log, so the rest of its answer is on the way.
+            let answer = if entries.is_empty() || request.limits.no_wait {
+                timeout_at(deadline.min(lost_at), self.answers.next()).await.ok()
+            } else {
+                self.answers.next().now_or_never()
+            };
+            let Some(answer) = answer else {
+                if entries.is_empty() && lost_at <= Instant::now() {
+                    return Err("the consumer of the shared log has missed two heartbeats".into());
+                }
+                self.open = Some(request);
+                return Ok(entries);
+            };
+            let message = answer.ok_or("JetStream ended the reading of the shared log")?;
+            request.heard_at = Instant::now();
+            let has_ended = match message.status {
+                None | Some(StatusCode::OK) => {
+                    deadline = request.heard_at + HEARTBEAT;
+                    request.entries += 1;
+                    request.bytes += message.length;
+                    entries.push(self.take(message)?);
+                    // NATS does not report the end of a request that has reached a limit exactly.
+                    request.entries == request.limits.batch || request.bytes == request.limits.max_bytes
+                }
+                Some(status) => self.handle_status(&request, status, &message)?,
+            };
+            if has_ended {
+                size.handle_answer(request.bytes, request.sent_at);
+            } else {
+                self.open = Some(request);
             }
         }
-        let messages = match &mut self.messages {
-            Some(messages) => messages,
-            none => {
-                let requests = self.consumer.stream().max_messages_per_batch(BATCH);
-                none.insert(requests.heartbeat(HEARTBEAT).expires(3 * HEARTBEAT).messages().await?)
-            }
-        };
-        let (mut arrived, mut next) = (Vec::new(), timeout(HEARTBEAT, messages.next()).await.ok());
-        while let Some(message) = next {
-            arrived.push(message.ok_or("JetStream ended the reading of the shared log")??);
-            next = if arrived.len() < BATCH { messages.next().now_or_never() } else { None };
-        }
-        arrived.into_iter().map(|message| self.take(message)).collect()
     }
 
-    /// Fetches one large batch of entries. NATS reports with an error that the batch has reached its limit in bytes, so
-    /// any error only ends the batch. A lasting error gives an empty batch, and the next request reports that error.
-    async fn fetch_piece(&mut self) -> Result<Vec<LogEntry>, Fault> {
-        let request = self.consumer.fetch().max_messages(PIECE.min(self.pending as usize));
-        let (mut messages, mut piece) = (request.max_bytes(self.max_piece_bytes).messages().await?, Vec::new());
-        while let Ok(Some(Ok(message))) = timeout(HEARTBEAT, messages.next()).await {
-            piece.push(self.take(message)?);
+    async fn request(&mut self, max_bytes: usize) -> Result<OpenRequest, Fault> {
+        // The server's `max_request_batch`, or 0.
+        let max_entries = match usize::try_from(self.consumer.cached_info().config.max_batch) {
+            Ok(allowed @ 1..) => allowed.min(MAX_ENTRIES),
+            _ => MAX_ENTRIES,
+        };
+        let mut limits = pull::BatchConfig {
+            batch: max_entries,
+            max_bytes,
+            no_wait: self.backlog == Backlog::Entries,
+            expires: Some(3 * HEARTBEAT),
+            idle_heartbeat: HEARTBEAT,
+            ..Default::default()
+        };
+        if self.backlog == Backlog::LargeEntry {
+            limits.batch = 1;
+            limits.max_bytes = 0;
         }
-        Ok(piece)
+        self.requests += 1;
+        let reply = Subject::from(format!("{}.{}", self.inbox, self.requests));
+        let sent_at = Instant::now();
+        self.consumer.request_batch(limits.clone(), reply.clone()).await?;
+        Ok(OpenRequest { reply, limits, sent_at, heard_at: sent_at, entries: 0, bytes: 0 })
+    }
+
+    /// Handles a message that is no entry. Returns whether it ends `request`.
+    fn handle_status(&mut self, request: &OpenRequest, status: StatusCode, message: &Message) -> Result<bool, Fault> {
+        if message.subject != request.reply {
+            return Ok(false);
+        }
+        let text = message.description.as_deref().unwrap_or_default();
+        self.backlog = match status {
+            StatusCode::IDLE_HEARTBEAT => return Ok(false),
+            StatusCode::NOT_FOUND | StatusCode::TIMEOUT => Backlog::Empty,
+            StatusCode::REQUEST_TERMINATED if text == "Message Size Exceeds MaxBytes" => match request.entries {
+                0 => Backlog::LargeEntry,
+                _ => Backlog::Entries,
+            },
+            _ => return Err(format!("expected entries of the shared log, got the status {status} {text}").into()),
+        };
+        Ok(true)
     }
 
     fn take(&mut self, message: Message) -> Result<LogEntry, Fault> {
+        let message = jetstream::Message { message, context: self.jetstream.clone() };
         let info = message.info()?;
         self.count += 1;
         // A delivery can be lost between two NATS servers. The stream still has the entry, so the history has no gap:
@@ -120,7 +206,14 @@ impl JetStreamReader {
                 format!("expected delivery {} of the shared log, got {}", self.count, info.consumer_sequence).into()
             );
         }
-        (self.after, self.pending) = (info.stream_sequence, info.pending);
+        self.after = info.stream_sequence;
+        self.backlog = Backlog::of(info.pending);
         Ok(LogEntry { offset: self.after, entry: message.message.payload })
+    }
+}
+
+impl Backlog {
+    fn of(pending: u64) -> Self {
+        if pending == 0 { Self::Empty } else { Self::Entries }
     }
 }

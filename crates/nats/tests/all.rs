@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod credentials;
+mod distance;
 mod leases;
 mod limits;
 mod node;

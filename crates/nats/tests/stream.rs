@@ -10,7 +10,7 @@ use wingbeat_channels::pubsub::{Adapter as _, LogLimits, NewEntry};
 use wingbeat_engine::hooks::skip;
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
-use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::{Folder, PATIENCE};
 
 use crate::node::Node;
 
@@ -107,9 +107,9 @@ async fn a_delivery_that_is_lost_is_read_again() {
     let log = node.log(HOUR);
     log.append(1, "entry".into()).await.expect("it is appended");
     let mut offsets: Vec<_> = log.read(0).await.expect("entries").iter().map(|entry| entry.offset).collect();
-    for id in 2..=300 {
-        log.append(id, "entry".into()).await.expect("it is appended");
-    }
+    // These entries exceed the node's open request, so some stay in the consumer.
+    let entries = (2..=300).map(|id| NewEntry::new(id, vec![0; 2_000].into())).collect();
+    assert_eq!(log.append_many(entries).await.expect("an answer").len(), 299);
     let stream = operator.get_stream("wingbeat-default").await.expect("a stream");
     let name = stream.consumer_names().next().await.expect("a consumer").expect("its name");
     let consumer: jetstream::consumer::PullConsumer = stream.get_consumer(&name).await.expect("a consumer");
@@ -192,4 +192,18 @@ async fn one_entry_with_a_private_id_is_on_its_way_at_a_time() {
     entries[3].has_private_id = true;
     let node = Node::start(Nats::connect(server.url()));
     assert_eq!(node.log(HOUR).append_many(entries.to_vec()).await.expect("an answer"), [true; 3]);
+}
+
+#[tokio::test]
+async fn requests_keep_the_servers_limit_for_batches() {
+    let folder = Folder::new("batch");
+    let config = format!("jetstream {{ limits {{ max_request_batch: 10 }}, store_dir: {:?} }}", folder.join("store"));
+    let Some(server) = Server::nats(&config) else { return };
+    let node = Node::start(Nats::connect(server.url()));
+    let log = node.log(HOUR);
+    log.bounds().await.expect("a log");
+    log.append_many((1..=25).map(|id| NewEntry::new(id, "entry".into())).collect()).await.expect("an answer");
+    for (after, count) in [(0, 10), (10, 10), (20, 5)] {
+        assert_eq!(log.read(after).await.expect("entries").len(), count);
+    }
 }

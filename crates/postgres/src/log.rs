@@ -13,22 +13,18 @@ use tokio_postgres::Row;
 use wingbeat_base::random_u64;
 use wingbeat_channels::hooks::log_entry;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, NewEntry, SharedLog};
+use wingbeat_engine::hooks::ReadSize;
 use wingbeat_engine::{Calls, Fault};
 
 use crate::connection::{Argument, SqlConnection, SqlRows};
-use crate::mover::{MoveSchedule, ReportSchedule};
+use crate::mover::{MAX_MOVES_PER_READ, MoveSchedule, ReportSchedule};
 use crate::server::BrokerEngine;
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The least and the most bytes that one read of the shared log asks for.
-const MIN_READ_BYTES: u64 = 256 << 10;
-const MAX_READ_BYTES: u64 = 4 << 20;
-
-/// If a read takes less than this and entries are left, the next read asks for twice as many bytes. After an error, the
-/// next read asks for `MIN_READ_BYTES`, because on a slow link a larger answer might never arrive in time.
-const FAST_READ: Duration = Duration::from_secs(1);
+/// The SQL function `read_log` counts at least this many bytes for each entry.
+const MIN_ENTRY_BYTES: usize = 256;
 
 /// The values of the log's column `kind`: an entry that a node has appended, or messages that were moved from the
 /// outbox.
@@ -40,8 +36,7 @@ pub(crate) struct BrokerLog {
     calls: Calls<BrokerEngine>,
     /// While this is `None`, the node drops no entries, and moves messages only when it reports how far it has read.
     limits: watch::Sender<Option<LogLimits>>,
-    /// How many bytes the next read asks for.
-    read_bytes: AtomicU64,
+    read_size: Arc<ReadSize>,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
     reporter: Arc<Mutex<ReportSchedule>>,
@@ -70,7 +65,7 @@ struct LogActivity {
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
         let (newest, reporter) = (Mutex::default(), Arc::new(ReportSchedule::new().into()));
-        Self { calls, limits: watch::Sender::new(Some(limits)), read_bytes: MIN_READ_BYTES.into(), newest, reporter }
+        Self { calls, limits: watch::Sender::new(Some(limits)), read_size: Arc::default(), newest, reporter }
     }
 }
 
@@ -122,22 +117,25 @@ impl SharedLog for BrokerLog {
         Box::pin(async move {
             let limits = self.limits.subscribe();
             let known = self.newest.lock().filter(|(offset, _)| *offset == after);
-            let (bytes, reporter) = (self.read_bytes.swap(MIN_READ_BYTES, Ordering::Relaxed), self.reporter.clone());
+            let read_size = self.read_size.clone();
+            let reporter = self.reporter.clone();
             let read = self.calls.call(async move |open| {
                 open.log.wait_for_entry(after, limits, &reporter).await?;
-                let (last, begun) = (open.log.news.borrow().last_entry.cast_unsigned(), Instant::now());
+                let last = open.log.news.borrow().last_entry.cast_unsigned();
+                let bytes = read_size.begin() as u64;
+                let sent_at = Instant::now();
                 let arguments = vec![after.into(), known.map(|(_, time)| time).into(), bytes.into()];
                 let SqlRows(rows) = open.log.connection.call("read_log", arguments).await?;
                 let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
                 let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
-                reporter.lock().handle_read(entries.iter().map(|(entry, _)| entry.entry.len()).sum(), is_behind);
-                let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
-                Ok((entries, if is_behind { MAX_READ_BYTES.min(factor * bytes) } else { MIN_READ_BYTES }))
+                let sizes = entries.iter().map(|(entry, _)| entry.entry.len());
+                reporter.lock().handle_read(sizes.clone().sum(), is_behind);
+                read_size.handle_answer(sizes.map(|bytes| bytes.max(MIN_ENTRY_BYTES)).sum(), sent_at);
+                Ok(entries)
             });
             // After an error, forget the last entry that was read, so that the next read does not check that the log
             // still has it. The code that calls `read` makes that check itself after an error.
-            let (entries, bytes) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
-            self.read_bytes.store(bytes, Ordering::Relaxed);
+            let entries = read.await.inspect_err(|_| *self.newest.lock() = None)?;
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
             Ok(entries.into_iter().map(|(entry, _)| entry).collect())
         })
@@ -187,7 +185,12 @@ impl LogSession {
         loop {
             let current = *limits.borrow_and_update();
             if next_move(current.is_some()) <= Instant::now() {
-                self.move_outbox(after, current, reporter).await?;
+                for _ in 0..MAX_MOVES_PER_READ {
+                    self.move_outbox(after, current, reporter).await?;
+                    if current.is_none() || !self.mover.lock().is_hurrying() {
+                        break;
+                    }
+                }
             }
             if news.borrow_and_update().last_entry > after.cast_signed() || Instant::now() >= end {
                 return Ok(());
@@ -224,7 +227,7 @@ impl LogSession {
     }
 
     /// Calls an SQL function that may add an entry to the shared log. If it does, this wakes all nodes, so that they
-    /// read the entry without waiting for their next poll.
+    /// read the entry without waiting for their next poll. In a backlog of the outbox, it saves that round trip.
     async fn write(
         &self,
         function: &str,
@@ -240,8 +243,11 @@ impl LogSession {
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {
             self.news.send_modify(|news| news.last_entry = news.last_entry.max(added));
-            // If this notification fails, the other nodes find the entry with their next poll.
-            let _ = self.connection.call("wake_nodes", Vec::new()).await;
+            let is_backlog = function == "move_outbox" && answer.get("has_more")?;
+            if !is_backlog {
+                // If this notification fails, the other nodes find the entry with their next poll.
+                let _ = self.connection.call("wake_nodes", Vec::new()).await;
+            }
         }
         Ok(answer)
     }

@@ -1,13 +1,16 @@
 //! Decides when a node calls `move_outbox` of `schema/moving.sql`. The call moves messages from the outbox to the
 //! shared log, and can also report how far the node has read the log.
 //!
-//! A node moves again only after it has read the entry of its last move, so the log grows no faster than the fastest
-//! node reads. With the reports, `move_outbox` holds a backlog back until the slower nodes have caught up.
+//! After a few moves, a node moves again only once it has read their entries, so the log grows no faster than the
+//! fastest node reads. With the reports, `move_outbox` holds a backlog back until the slower nodes have caught up.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_base::random_u64;
+
+/// How often a node moves messages of a backlog before it reads them. Each move and each read takes a round trip.
+pub(crate) const MAX_MOVES_PER_READ: usize = 4;
 
 /// The least time between two moves of a node from the outbox to the log, except in a backlog. Each move wakes the
 /// other nodes, so without this interval the nodes would take turns to move a busy application's messages one by one.
@@ -60,11 +63,16 @@ impl MoveSchedule {
     pub(crate) fn next_move(&self, read: u64, finds: u64) -> Option<Instant> {
         if read < self.entry {
             None
-        } else if self.has_more && self.moved_at >= self.connected_at + SLOW_START {
+        } else if self.is_hurrying() {
             Some(self.moved_at)
         } else {
             (self.has_more || finds != self.finds).then(|| self.moved_at + MOVE_INTERVAL)
         }
+    }
+
+    /// Whether the outbox has a backlog that this node may move without a pause.
+    pub(crate) fn is_hurrying(&self) -> bool {
+        self.has_more && self.moved_at >= self.connected_at + SLOW_START
     }
 
     /// Whether the number of nodes from `move_outbox` can be trusted. Early in a session, it may still include nodes

@@ -4,6 +4,7 @@ mod access;
 mod backlog;
 mod backups;
 mod cluster;
+mod distance;
 mod link;
 mod node;
 mod rights;

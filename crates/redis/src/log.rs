@@ -1,14 +1,16 @@
 //! The shared log: a Redis stream whose ids are the offsets. The script `append.lua` appends to it.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use redis::{Cmd, InfoDict, RedisResult, Value};
+use tokio::time::Instant;
 use wingbeat_channels::pubsub::{
     AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
 };
+use wingbeat_engine::hooks::ReadSize;
 use wingbeat_engine::{Calls, Fault};
 
 use crate::appender::LogAppender;
@@ -16,18 +18,14 @@ use crate::log_connections::{BLOCK_TIMEOUT, LogConnections};
 use crate::server::{BrokerConnection, BrokerEngine};
 
 const BOUNDS: &str = include_str!("bounds.lua");
+const COUNT: &str = include_str!("count.lua");
 const TRIM: &str = include_str!("trim.lua");
 
-/// The number of entries that a read asks for without knowing their size.
-const BATCH: u32 = 64;
+/// The most entries that a read asks for without knowing their size.
+const MAX_UNKNOWN: usize = 64;
 
-/// The most entries and bytes in the read of a node that is behind.
-const MAX_BATCH: u32 = 16_384;
-const MAX_BATCH_BYTES: u64 = 4 << 20;
-
-/// If a read takes less than this, the next read asks for twice as many entries. After an error it asks for one entry,
-/// because on a slow link many large entries never arrive in time.
-const FAST_READ: Duration = Duration::from_millis(500);
+/// What each entry adds to the size of a read, in bytes. It limits the number of small entries.
+const ENTRY_OVERHEAD: usize = 256;
 
 /// An entry as Redis returns it: its id, and the field with its value.
 type StreamEntry = (String, (Value, Vec<u8>));
@@ -49,31 +47,54 @@ pub(crate) struct BrokerLog {
     /// The newest item that the index (a second stream that describes the log's entries) had at the last read. The next
     /// read looks for this item, to notice if Redis has lost the log.
     newest: Mutex<Option<IndexItem>>,
-    /// The number of entries that the next read asks for.
-    batch: AtomicU32,
+    read_size: ReadSize,
+    /// The size of the largest entry of the last read that had any. It is `usize::MAX` before the first read and after
+    /// an error, because on a slow link many large entries never arrive in time.
+    largest_bytes: AtomicUsize,
 }
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
-        let batch = BATCH.into();
-        Self { calls, limits: limits.into(), appender: LogAppender::default(), newest: Mutex::default(), batch }
+        Self {
+            calls,
+            limits: limits.into(),
+            appender: LogAppender::default(),
+            newest: Mutex::default(),
+            read_size: ReadSize::default(),
+            largest_bytes: usize::MAX.into(),
+        }
     }
 
     fn key(&self, part: &str) -> String {
         self.calls.engine().names.log(part)
     }
 
-    /// Implements `SharedLog::read`, for up to `batch` entries.
-    async fn read_batch(&self, connection: &BrokerConnection, after: u64, batch: u32) -> Result<Vec<LogEntry>, Fault> {
+    /// How many entries after the offset `after` fit into `max_bytes`.
+    async fn count_that_fits(&self, connections: &LogConnections, after: u64, max_bytes: usize) -> RedisResult<usize> {
+        let mut commands = redis::pipe();
+        commands.cmd("EVAL").arg(COUNT).arg(2).arg(self.key("state")).arg(self.key("index"));
+        commands.arg(format!("{}-0", after + 1)).arg(max_bytes).arg(ENTRY_OVERHEAD);
+        connections.read(&commands).await.map(|(count,)| count)
+    }
+
+    /// Implements `SharedLog::read`.
+    async fn read_entries(&self, connection: &BrokerConnection, after: u64) -> Result<Vec<LogEntry>, Fault> {
+        let max_bytes = self.read_size.begin();
+        let largest_bytes = self.largest_bytes.swap(usize::MAX, Ordering::Relaxed);
         // A read from the start needs no check that Redis still has the log of the previous read.
         let known = self.newest.lock().clone().filter(|_| after > 0);
         let known_id = known.as_ref().map_or("0-0", |(id, _)| id);
         let known_offset = offset(known_id)?;
         let index = self.key("index");
-        let begun = Instant::now();
-        let waiting = known_offset.saturating_sub(after);
-        let count = count_that_fits(&connection.log, &index, after, waiting.min(batch.into())).await;
-        let count = count.map_err(|error| connection.handle_error(error))?.unwrap_or(batch.min(BATCH).into());
+        // Only a node that is behind spends a round trip on the size of the entries. At the end of the log, the entries
+        // do not exist yet.
+        let count = if after < known_offset {
+            let count = self.count_that_fits(&connection.log, after, max_bytes).await;
+            count.map_err(|error| connection.handle_error(error))?
+        } else {
+            (max_bytes / largest_bytes).clamp(1, MAX_UNKNOWN)
+        };
+        let sent_at = Instant::now();
         let mut commands = redis::pipe();
         commands.add_command(sized_command("XREAD", 0));
         commands.arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(count);
@@ -84,8 +105,6 @@ impl BrokerLog {
         commands.add_command(last_item(&index, "-", "+")).add_command(last_item(&index, known_id, known_id));
         let (streams, mut last, found): (XreadAnswer, Vec<IndexItem>, Vec<IndexItem>) =
             connection.log.read(&commands).await.map_err(|error| connection.handle_error(error))?;
-        let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
-        self.batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
         let last_offset = last.first().map_or(Ok(0), |(id, _)| offset(id))?;
         *self.newest.lock() = last.pop();
         // Redis has lost the log if the index now ends before `known`, or has a different item with that id. If the
@@ -94,7 +113,12 @@ impl BrokerLog {
             return Err(format!("expected entry {known_id} in the shared log, but Redis has lost it").into());
         }
         let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);
-        entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
+        let entries = entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() }));
+        let entries = entries.collect::<Result<Vec<_>, Fault>>()?;
+        let sizes = entries.iter().map(|read| read.entry.len() + ENTRY_OVERHEAD);
+        self.read_size.handle_answer(sizes.clone().sum(), sent_at);
+        self.largest_bytes.store(sizes.max().unwrap_or(largest_bytes), Ordering::Relaxed);
+        Ok(entries)
     }
 }
 
@@ -144,8 +168,7 @@ impl SharedLog for BrokerLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let batch = self.batch.swap(1, Ordering::Relaxed);
-        Box::pin(self.calls.call_in_place(move |open| async move { self.read_batch(&open, after, batch).await }))
+        Box::pin(self.calls.call_in_place(move |open| async move { self.read_entries(&open, after).await }))
     }
 
     fn set_limits(&self, limits: Option<LogLimits>) {
@@ -153,35 +176,8 @@ impl SharedLog for BrokerLog {
     }
 }
 
-/// How many entries after the offset `after`, up to `most`, fit into one read of `MAX_BATCH_BYTES`. `None` if that is
-/// no more than [`BATCH`]. `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
-async fn count_that_fits(connections: &LogConnections, index: &str, after: u64, most: u64) -> RedisResult<Option<u64>> {
-    let counts =
-        Vec::from_iter([1, 4, 16, 64].map(|part| most / part).into_iter().filter(|count| *count > BATCH.into()));
-    if counts.is_empty() {
-        return Ok(None);
-    }
-    let mut commands = redis::pipe();
-    for count in [&1].into_iter().chain(&counts) {
-        commands.add_command(first_item(index, &format!("{}-0", after + count)));
-    }
-    let items: Vec<Vec<IndexItem>> = connections.read(&commands).await?;
-    let mut bytes_before = items.iter().map(|items| items.first()?.1.get(3)?.parse::<u64>().ok());
-    let start = bytes_before.next().flatten();
-    let fits =
-        |end: Option<u64>| start.zip(end).is_some_and(|(start, end)| end.saturating_sub(start) <= MAX_BATCH_BYTES);
-    Ok(counts.into_iter().zip(bytes_before).find(|(_, end)| fits(*end)).map(|(count, _)| count))
-}
-
-/// Builds the command that reads from the stream `index` the first item whose id is `start` or later.
-fn first_item(index: &str, start: &str) -> Cmd {
-    let mut command = redis::cmd("XRANGE");
-    command.arg(index).arg(start).arg("+").arg("COUNT").arg(1);
-    command
-}
-
 /// Builds the command that reads from the stream `index` the last item with an id from `start` to `end`. For a recent
-/// item this is cheaper than [`first_item`], for which Redis decodes up to 100 earlier items.
+/// item this is cheaper than `XRANGE`, for which Redis decodes up to 100 earlier items.
 fn last_item(index: &str, start: &str, end: &str) -> Cmd {
     let mut command = sized_command("XREVRANGE", 0);
     command.arg(index).arg(end).arg(start).arg("COUNT").arg(1);

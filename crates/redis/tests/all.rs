@@ -3,6 +3,7 @@
 mod access;
 mod appends;
 mod cluster;
+mod distance;
 mod leases;
 mod lost_log;
 mod node;

@@ -1,6 +1,7 @@
 //! Tests that each adapter for a broker must pass: they stop and restart its server, which this module also runs. The
 //! tests that need only a running broker are in `wingbeat_channels::testing::adapter_suite`.
 
+pub(crate) mod distance;
 mod kind;
 mod lines;
 pub(crate) mod log;

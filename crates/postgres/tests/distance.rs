@@ -1,0 +1,33 @@
+//! Tests a node whose broker is far away.
+
+use wingbeat_engine::hooks::{DistantLink, a_distant_node_reads_a_burst_in_few_reads};
+use wingbeat_engine::testing::Server;
+use wingbeat_postgres::Postgres;
+
+use crate::node::{Node, Sql, expect};
+
+#[tokio::test]
+async fn a_burst_takes_few_reads_in_real_time() {
+    let Some(server) = Server::postgres("") else { return };
+    a_distant_node_reads_a_burst_in_few_reads(&server, "read_log", |url| Postgres::connect(url)).await;
+}
+
+/// A move takes up to 1,000 messages, so the backlog needs 12 moves.
+#[tokio::test]
+async fn a_backlog_of_the_outbox_takes_fewer_reads_than_moves_in_real_time() {
+    let Some(server) = Server::postgres("") else { return };
+    let link = DistantLink::start(&server);
+    let node = Node::start(Postgres::connect(link.url()));
+    let mut heard = node.subscribe("t").await;
+    let sql = Sql::connect(&server.url()).await;
+    let other_calls = || link.count("read_log") + link.count("wake_nodes");
+    let before = other_calls();
+    sql.run(
+        "SELECT count(wingbeat.broadcast(CASE n % 1000 WHEN 0 THEN 't' ELSE 'u' END, 'said', json_build_object('n', n / 1000)))
+        FROM generate_series(1, 12000) n",
+    )
+    .await;
+    expect(&mut heard, 1..=12).await;
+    let calls = other_calls() - before;
+    assert!(calls < 12, "{calls} reads and notifications");
+}
