@@ -1,8 +1,9 @@
-//! Connects a node to the shared log, with three tasks on one thread. This file has their common state, and the task
-//! that appends the entries of the [`Outbox`]. The other two are in `reading` and `upkeep`, and
-//! `ending` has the shutdown.
+//! Connects a node to the shared log, with four tasks on one thread. This file has their common state, and the task
+//! that appends the entries of the [`Outbox`]. The others are in `reading`, `upkeep` and `lag`, and `ending` has the
+//! shutdown.
 
 mod ending;
+mod lag;
 mod reading;
 mod upkeep;
 
@@ -154,6 +155,7 @@ impl SharedLogDriver {
             _ = self.send() => {}
             () = self.read(&destination) => {}
             () = self.maintain() => {}
+            () = self.watch_lag() => {}
         }
         self.outbox.lock().take();
         self.settled.notify_waiters();
