@@ -10,7 +10,6 @@
 //! | make a certificate | [`Identity`] |
 //! | wait for a state that no event announces | [`eventually`] |
 //! | put a faulty network before a server | [`FaultyProxy`] |
-//! | put a long round trip before a server | [`DistantLink`] |
 //! | write temporary files | [`Folder`] |
 //! | run another server until the test ends | [`Background`] |
 //! | collect a log | [`LogBuffer`], [`is_slow_turn`] |
@@ -18,7 +17,6 @@
 //! Unit tests in a crate's `src` cannot use the kit: they are published with the crate, and the kit is not.
 
 mod background;
-mod distant_link;
 mod folder;
 pub mod frame;
 mod http;
@@ -30,7 +28,6 @@ mod proxy;
 mod wait;
 
 pub use background::Background;
-pub use distant_link::DistantLink;
 pub use folder::Folder;
 pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
 pub use identity::Identity;

@@ -3,7 +3,9 @@
 pub use crate::adapter::{Broker, BrokerAdapter, Settings};
 pub use crate::read_size::ReadSize;
 #[cfg(feature = "testing")]
-pub use crate::testing::distance::{DistantLink, a_distant_node_reads_a_burst_in_few_reads};
+pub use crate::testing::distance::a_distant_node_reads_a_burst_in_few_reads;
+#[cfg(feature = "testing")]
+pub use crate::testing::distant_link::DistantLink;
 #[cfg(feature = "testing")]
 pub use crate::testing::log::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 #[cfg(feature = "testing")]

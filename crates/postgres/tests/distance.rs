@@ -1,5 +1,7 @@
 //! Tests a node whose broker is far away.
 
+use std::time::Duration;
+
 use wingbeat_engine::hooks::{DistantLink, a_distant_node_reads_a_burst_in_few_reads};
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
@@ -16,7 +18,7 @@ async fn a_burst_takes_few_reads_in_real_time() {
 #[tokio::test]
 async fn a_backlog_of_the_outbox_takes_fewer_reads_than_moves_in_real_time() {
     let Some(server) = Server::postgres("") else { return };
-    let link = DistantLink::start(&server);
+    let link = DistantLink::start(&server, Duration::from_millis(300));
     let node = Node::start(Postgres::connect(link.url()));
     let mut heard = node.subscribe("t").await;
     let sql = Sql::connect(&server.url()).await;

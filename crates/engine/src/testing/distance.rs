@@ -1,87 +1,17 @@
-//! A link to a broker in another region, and the test that a node keeps up over it.
+//! The test that a node keeps up with a broker in another region.
 
-use std::io::{self, Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, mpsc};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter, LogLimits, NewEntry};
 
+use super::distant_link::DistantLink;
 use super::{AdapterNode, Server, TIMEOUT};
 use crate::read_size::MAX_BYTES;
 
 /// The longest round trip that nodes must cope with.
 const ROUND_TRIP: Duration = Duration::from_millis(300);
-
-/// A proxy that adds a round trip of 300 ms. It accepts connections until the program ends.
-#[derive(Debug)]
-pub struct DistantLink {
-    url: String,
-    /// All that clients have sent.
-    sent: Arc<Mutex<Vec<u8>>>,
-}
-
-impl DistantLink {
-    /// Starts a proxy to `server`.
-    ///
-    /// # Panics
-    /// If no port is free.
-    #[must_use]
-    pub fn start(server: &Server) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a loopback port");
-        let target = server.address();
-        let url = server.url().replace(&target, &listener.local_addr().expect("it is bound").to_string());
-        let link = Self { url, sent: Arc::default() };
-        let sent = link.sent.clone();
-        let serve = move |client: TcpStream| {
-            let server = TcpStream::connect(&target)?;
-            let sent = sent.clone();
-            forward(client.try_clone()?, server.try_clone()?, move |bytes| sent.lock().extend(bytes))?;
-            forward(server, client, |_| {})
-        };
-        // A connection that cannot be served is closed, which its client notices.
-        thread::spawn(move || listener.incoming().flatten().for_each(|client| drop(serve(client))));
-        link
-    }
-
-    /// The server's URL, with the address of the proxy.
-    #[must_use]
-    pub fn url(&self) -> &str {
-        &self.url
-    }
-
-    /// How often clients have sent `text`.
-    #[must_use]
-    pub fn count(&self, text: &str) -> usize {
-        self.sent.lock().windows(text.len()).filter(|bytes| *bytes == text.as_bytes()).count()
-    }
-}
-
-fn forward(mut from: TcpStream, mut to: TcpStream, record: impl Fn(&[u8]) + Send + 'static) -> io::Result<()> {
-    to.set_nodelay(true)?;
-    let (sender, chunks) = mpsc::channel();
-    thread::spawn(move || {
-        let mut buffer = vec![0; 64 << 10];
-        while let Ok(count @ 1..) = from.read(&mut buffer) {
-            record(&buffer[..count]);
-            if sender.send((Instant::now() + ROUND_TRIP / 2, buffer[..count].to_vec())).is_err() {
-                return;
-            }
-        }
-    });
-    thread::spawn(move || {
-        for (due, chunk) in chunks {
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-            to.write_all(&chunk)?;
-        }
-        to.shutdown(Shutdown::Both)
-    });
-    Ok(())
-}
 
 /// Lets a distant node reach the end of the shared log, and then read a burst of small entries and one of large ones.
 /// Only reads that send the text `request` count, because the others wait for no round trip.
@@ -93,7 +23,7 @@ pub async fn a_distant_node_reads_a_burst_in_few_reads<A: Adapter>(
     request: &str,
     connect: impl Fn(&str) -> A,
 ) {
-    let link = DistantLink::start(server);
+    let link = DistantLink::start(server, ROUND_TRIP);
     let nodes = [server.url().as_str(), link.url()].map(|url| AdapterNode::start(connect(url)));
     for node in &nodes {
         node.connected(true).await;

@@ -26,8 +26,7 @@ impl SharedLogDriver {
         loop {
             sleep(MAX_LAG).await;
             // A new node has to read the old entries, and the adapter reports a lost connection itself.
-            let is_connected = self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected());
-            if !self.has_been_ready() || !is_connected {
+            if !self.has_been_ready() || !self.is_connected() {
                 earlier = None;
                 continue;
             }
