@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use wingbeat_base::warn_throttled;
@@ -10,7 +10,8 @@ use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::{Redaction, SendError};
 
-use crate::channel::{Channel, Context, Reply};
+use crate::channel::{Channel, ChannelCommand, Context, Reply};
+pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
     AdapterWrapper, Bridge, Extension, Inbox, Lease, LeaseKeeper, LeaseState, SharedChanges, SharedPresence,
     SharedPresences,
@@ -33,8 +34,8 @@ pub use crate::telemetry::note_broker_delay;
 pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_message};
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
-use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;
+use crate::worker::{CheckedUpTo, deliver_change, post};
 
 /// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();
@@ -149,6 +150,30 @@ pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
     (!cx.has_joined).then(|| Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
 }
 
+/// Lets `forwarder` handle the pushes that wait for the channel of `cx`, as long as it exists. Call this once, in `join`.
+pub fn add_forwarder<C: Channel>(cx: &Context<C>, forwarder: Weak<dyn PushForwarder>) {
+    post::report(&cx.client.connection, ChannelCommand::AddForwarder(cx.instance, forwarder));
+}
+
+/// Tells whether this node has learnt of a logout or a kick of a client that is connected to another node.
+#[derive(Debug)]
+pub struct RemovalCheck {
+    socket_id: Box<str>,
+    checked: CheckedUpTo,
+}
+
+impl RemovalCheck {
+    /// Only later logouts and kicks count.
+    pub fn new(endpoint: &EndpointHandle, socket_id: &str) -> Self {
+        Self { socket_id: socket_id.into(), checked: endpoint.pubsub().local().removals.up_to_now() }
+    }
+
+    /// Whether the client was logged out, or kicked from `topic`.
+    pub fn is_removed(&self, endpoint: &EndpointHandle, topic: &str) -> bool {
+        endpoint.pubsub().local().removals.find(Some(&self.socket_id), Some(topic), &self.checked).is_some()
+    }
+}
+
 /// Checks the event and the payload of a broadcast, as a channel does.
 ///
 /// # Errors
@@ -236,6 +261,11 @@ pub fn deliver(
 /// The status and the payload of a reply.
 pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
     (reply.status, reply.payload)
+}
+
+/// The size of the payload of a reply, in bytes.
+pub fn payload_bytes(reply: &Reply) -> usize {
+    reply.payload.as_ref().map_or(0, |payload| payload.borrow().len())
 }
 
 /// Whether `reply` is the error reply that `Refusal::reason(reason)` gives.

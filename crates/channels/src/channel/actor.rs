@@ -7,8 +7,9 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use wingbeat_phoenix::{Name, Payload, PayloadRef, Ref, RefBuf};
+use wingbeat_phoenix::{Message, Name, Payload, PayloadRef, Ref, RefBuf};
 
+use super::forwarder::ForwardedOutcome;
 use super::info::Info;
 use super::outcome::Outcome;
 use crate::delivery::Intercepted;
@@ -70,6 +71,9 @@ pub(crate) trait Actor: Send {
         payload: &str,
         message_ref: &Ref<'_>,
     ) -> Result<Activation, Box<dyn Actor>>;
+
+    /// Begins to wait for the `outcome` of a push that was forwarded. Telemetry reports this as a `handle_in`.
+    fn handle_forwarded(self: Box<Self>, message: &Message<'_>, outcome: ForwardedOutcome) -> Activation;
 
     /// Whether the time that [`Context::expire_at`](crate::Context::expire_at) has set is reached, even if the timer
     /// has not fired yet.

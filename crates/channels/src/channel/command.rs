@@ -1,11 +1,13 @@
 //! Commands to the handler of a connection, for one of its channels. They come from other code of the application, from
 //! timers, and from callbacks that ran as tasks.
 
+use std::sync::Weak;
 use std::time::SystemTime;
 
 use wingbeat_phoenix::RefBuf;
 
 use super::alarm::FiredAlarm;
+use super::forwarder::PushForwarder;
 use super::info::Info;
 use super::question::Question;
 use super::task::TaskReport;
@@ -30,6 +32,8 @@ pub(crate) enum ChannelCommand {
     Ask(Box<Question>),
     /// Removes the open questions whose askers no longer wait for an answer.
     ForgetQuestions,
+    /// Gives the channel with this number a forwarder for its waiting pushes.
+    AddForwarder(u32, Weak<dyn PushForwarder>),
 }
 
 /// The result of checking a socket's new credentials, and the ref of the `reauth` message that carried them.

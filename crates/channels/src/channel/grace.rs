@@ -85,6 +85,11 @@ impl ShutdownGrace {
                     let event = event.to_message(topic);
                     actor.handle_in(&event.event, event.payload, event.message_ref.to_buf())
                 }
+                QueuedWork::Forwarded(forwarded) => {
+                    let (event, outcome) = *forwarded;
+                    bytes = event.len();
+                    Ok(actor.handle_forwarded(&event.to_message(topic), outcome))
+                }
             };
             done = match activation {
                 Ok(activation) => self.run(activation, work.evicted()).await,

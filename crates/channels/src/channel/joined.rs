@@ -7,12 +7,13 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{
-    FromEvent, IntoPayload, Name, Payload, PayloadError, PayloadRef, Ref, RefBuf, Topic, events, shorten,
+    FromEvent, IntoPayload, Message, Name, Payload, PayloadError, PayloadRef, Ref, RefBuf, Topic, events, shorten,
 };
 
 use super::actor::{Activation, Actor, CallbackEnd};
 use super::after_reply::AfterReply;
 use super::context::{CurrentMessage, RareChannelState};
+use super::forwarder::ForwardedOutcome;
 use super::info::Info;
 use super::outcome::{Outcome, Reply};
 use super::{Channel, Context};
@@ -205,6 +206,18 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             // then calls `handle_in`.
             Ok(None) | Err(_) => Err(self),
         }
+    }
+
+    fn handle_forwarded(self: Box<Self>, message: &Message<'_>, outcome: ForwardedOutcome) -> Activation {
+        let event = message.event.as_str().unwrap_or_default();
+        let message_ref = message.message_ref.to_buf();
+        let watch = Watch::handle_in(self.cx.watched(), C::LOG_HANDLE_IN, event, &message_ref, message.payload);
+        Box::pin(async move {
+            let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
+            let handled = catch_or_stop(pin!(Some(watch.within(outcome)))).await;
+            watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
+            self.done(handled)
+        })
     }
 
     fn has_expired(&self) -> bool {

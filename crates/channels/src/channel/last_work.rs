@@ -7,12 +7,15 @@ use std::sync::Arc;
 use wingbeat_phoenix::MessageBuf;
 use wingbeat_transport::hooks::Claim;
 
+use super::forwarder::ForwardedOutcome;
 use super::info::Info;
 
 /// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
 /// ended.
 pub(crate) enum QueuedWork {
     Event(MessageBuf),
+    /// An event that was forwarded, and its outcome.
+    Forwarded(Box<(MessageBuf, ForwardedOutcome)>),
     Info(Info),
 }
 

@@ -3,12 +3,13 @@
 //! so the channel watches for these three by itself.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument as _, Span};
 use wingbeat_phoenix::Topic;
 
+use super::forwarder::PushForwarder;
 use super::task::dismiss_current;
 use crate::delivery::MemberId;
 use crate::reason::Reason;
@@ -26,10 +27,18 @@ pub(crate) struct AccessRight {
     channel: MemberId,
     checked: CheckedUpTo,
     expires_at: Option<Instant>,
+    /// Its pushes are withdrawn when the right is lost.
+    forwarder: Option<Weak<dyn PushForwarder>>,
 }
 
 impl AccessRight {
-    pub(crate) fn new(client: &Client, topic: &Topic, instance: u32, expires_at: Option<Instant>) -> Self {
+    pub(crate) fn new(
+        client: &Client,
+        topic: &Topic,
+        instance: u32,
+        expires_at: Option<Instant>,
+        forwarder: Option<Weak<dyn PushForwarder>>,
+    ) -> Self {
         // `checked` is the time after which the channel looks for logouts and kicks. Use the current time, unless a
         // logout or a kick is already pending for the client. The client's own `checked` may be long ago. If the node
         // has forgotten any logout or kick since then, it would assume that this client was logged out.
@@ -44,6 +53,7 @@ impl AccessRight {
             channel,
             checked,
             expires_at,
+            forwarder,
         }
     }
 
@@ -72,6 +82,9 @@ impl AccessRight {
                 () = right.lost() => {}
             }
             dismiss_current();
+            if let Some(forwarder) = right.forwarder.as_ref().and_then(Weak::upgrade) {
+                forwarder.withdraw();
+            }
             right.mounted.endpoint.presence_service().untrack_channel(&right.topic, right.channel);
         }
         work.await;

@@ -25,7 +25,8 @@ impl OpenSocket<'_> {
     /// Creates the `AccessRight` for a channel that still runs callbacks after its client has left or disconnected.
     /// With it, the channel checks for a logout, a kick or an expiry by itself.
     pub(super) fn right(&self, topic: &Topic, instance: u32) -> AccessRight {
-        AccessRight::new(self.client, topic, instance, self.expiry().map(|expiry| expiry.deadline))
+        let expires_at = self.expiry().map(|expiry| expiry.deadline);
+        AccessRight::new(self.client, topic, instance, expires_at, self.forwarder(instance).cloned())
     }
 
     /// Closes a new socket if its user was logged out while `connect` was checking the login. This check must wait

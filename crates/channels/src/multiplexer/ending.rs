@@ -104,6 +104,7 @@ impl OpenSocket<'_> {
         if reason.is_dismissal() {
             busy.task.dismiss();
         }
+        busy.mailbox.drop_forwarded();
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let held_bytes = busy.callback_bytes - busy.passed_bytes();
         let error_to = match busy.activity {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, events};
 
-use crate::channel::{FiredAlarm, Info, QueuedWork};
+use crate::channel::{FiredAlarm, ForwardedOutcome, Info, QueuedWork};
 use crate::delivery::{Broadcast, Intercepted};
 use crate::socket::MountOptions;
 
@@ -74,6 +74,16 @@ pub(super) struct Mailbox {
     /// The number of infos and broadcasts, and the size of the broadcasts in bytes.
     infos: usize,
     broadcast_bytes: usize,
+    forwarded: Option<Box<ForwardedPushes>>,
+}
+
+/// The first items of a mailbox, which the module `forwarding` has passed on before their turn.
+#[derive(Default)]
+struct ForwardedPushes {
+    /// The outcome of each of these items.
+    outcomes: VecDeque<ForwardedOutcome>,
+    /// Whether the item after them cannot be forwarded, so that it is not parsed again and again.
+    is_blocked: bool,
 }
 
 impl Mailbox {
@@ -152,6 +162,9 @@ impl Mailbox {
     /// events whose `join_ref` is current. All items from the client's next join or leave on are dropped.
     pub(super) fn take_work(&mut self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> VecDeque<QueuedWork> {
         let mut work = VecDeque::new();
+        while let Some(forwarded) = self.pop_forwarded() {
+            work.push_back(QueuedWork::Forwarded(Box::new(forwarded)));
+        }
         for item in std::mem::take(self).items {
             match item {
                 MailboxItem::Message(message) if is(&message, events::JOIN) => break,
@@ -165,6 +178,46 @@ impl Mailbox {
             }
         }
         work
+    }
+
+    /// The message that follows the forwarded pushes, unless it is known that it cannot be forwarded.
+    pub(super) fn next_to_forward(&self) -> Option<&MessageBuf> {
+        let index = match &self.forwarded {
+            Some(forwarded) if forwarded.is_blocked => return None,
+            Some(forwarded) => forwarded.outcomes.len(),
+            None => 0,
+        };
+        match self.items.get(index)? {
+            MailboxItem::Message(message) => Some(message),
+            MailboxItem::Notification(..) => None,
+        }
+    }
+
+    /// Records that the message of [`next_to_forward`](Self::next_to_forward) was forwarded.
+    pub(super) fn note_forwarded(&mut self, outcome: ForwardedOutcome) {
+        self.forwarded.get_or_insert_default().outcomes.push_back(outcome);
+    }
+
+    /// Records that the message of [`next_to_forward`](Self::next_to_forward) must wait for its turn.
+    pub(super) fn note_not_forwardable(&mut self) {
+        self.forwarded.get_or_insert_default().is_blocked = true;
+    }
+
+    /// Removes the first item if it was forwarded, and returns it with its outcome. Call [`pop`](Self::pop) only after
+    /// this has returned `None`.
+    #[inline]
+    pub(super) fn pop_forwarded(&mut self) -> Option<(MessageBuf, ForwardedOutcome)> {
+        let Some(outcome) = self.forwarded.as_mut()?.outcomes.pop_front() else {
+            self.forwarded = None;
+            return None;
+        };
+        let Some(MailboxItem::Message(message)) = self.pop() else { unreachable!("only messages are forwarded") };
+        Some((message, outcome))
+    }
+
+    /// Drops the forwarded pushes, which withdraws those that have not begun. They get no reply.
+    pub(super) fn drop_forwarded(&mut self) {
+        while self.pop_forwarded().is_some() {}
     }
 
     /// Adds an item without checking the limits.
@@ -214,6 +267,7 @@ impl Mailbox {
 
     /// Adds the items of `earlier` before those in this mailbox.
     pub(super) fn prepend(&mut self, mut earlier: Self) {
+        debug_assert!(self.forwarded.is_none(), "forwarded pushes must be the first items");
         earlier.items.append(&mut self.items);
         earlier.messages += self.messages;
         earlier.bytes += self.bytes;

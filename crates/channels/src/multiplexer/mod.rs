@@ -27,6 +27,7 @@ mod dropped;
 mod ending;
 mod expiry;
 mod expiry_alarms;
+mod forwarding;
 mod joining;
 mod late_kicks;
 pub(crate) mod listing;
@@ -267,6 +268,7 @@ impl OpenSocket<'_> {
                     ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
                     ChannelCommand::Ask(question) => self.ask(*question, cx),
                     ChannelCommand::ForgetQuestions => self.forget_questions(),
+                    ChannelCommand::AddForwarder(instance, forwarder) => self.add_forwarder(instance, forwarder),
                 };
             }
             Err(info) => info,

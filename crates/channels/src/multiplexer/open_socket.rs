@@ -15,6 +15,7 @@ use super::AcceptedClient;
 use super::any_socket::AnySocket;
 use super::backpressure::Backpressure;
 use super::expiry::Expiry;
+use super::forwarding::Forwarders;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
 use super::mailbox::{Mailbox, MailboxItem};
@@ -82,13 +83,14 @@ pub(super) struct RareSocketState {
     pub(super) seldom: Option<Box<SeldomState>>,
 }
 
-/// State that exists only after a room has kicked this client, or the application has asked it a question. The fields
-/// share one box to keep [`RareSocketState`] small, because every client with an expiry or a rate limit has a
-/// `RareSocketState`.
+/// State that exists only after a room has kicked this client, the application has asked it a question, or it has
+/// entered a room on another node. The fields share one box to keep [`RareSocketState`] small, because every client
+/// with an expiry or a rate limit has a `RareSocketState`.
 #[derive(Default)]
 pub(super) struct SeldomState {
     pub(super) late_kicks: LateKicks,
     pub(super) questions: OpenQuestions,
+    pub(super) forwarders: Forwarders,
 }
 
 /// Checks the size of a field that every client has, because there may be millions of idle clients.
@@ -234,6 +236,7 @@ impl OpenSocket<'_> {
             {
                 self.expect_end(index);
             }
+            self.forward_pushes(index);
             self.apply_backpressure(cx);
         } else if is_rejoin {
             self.rejoin_busy(index, message, cx);
@@ -275,8 +278,13 @@ impl OpenSocket<'_> {
                     self.wait_for_output(index, space, cx);
                 }
                 if let SlotStage::Busy(busy) = &mut self.slots[index].stage {
-                    return busy.mailbox.prepend(mailbox);
+                    busy.mailbox.prepend(mailbox);
+                    return self.forward_pushes(index);
                 }
+            }
+            if let Some((message, outcome)) = mailbox.pop_forwarded() {
+                self.await_forwarded(topic, &message, outcome, cx);
+                continue;
             }
             match mailbox.pop() {
                 Some(MailboxItem::Message(message)) => self.handle(&message.to_message(self.socket.unscope(topic)), cx),
@@ -338,7 +346,11 @@ impl OpenSocket<'_> {
                     }
                     let mut work = self.claim_for_task(busy.memory_bytes() - busy.passed_bytes(), cx);
                     work.queued = busy.take_work();
-                    if work.queued.iter().any(|queued| matches!(queued, QueuedWork::Event(_))) {
+                    if work
+                        .queued
+                        .iter()
+                        .any(|queued| matches!(queued, QueuedWork::Event(_) | QueuedWork::Forwarded(_)))
+                    {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
                     }
                     let right = self.right(&slot.topic, busy.instance);
