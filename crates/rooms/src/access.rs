@@ -74,7 +74,12 @@ pub struct Access<R: Room> {
     filter: CallFilter<R>,
 }
 
-type CallFilter<R> = Box<dyn Fn(&<R as Room>::In) -> bool + Send>;
+pub(crate) type CallFilter<R> = Box<dyn Fn(&<R as Room>::In) -> bool + Send>;
+
+/// The outcome of a call that a filter has refused.
+pub(crate) fn unauthorized() -> Outcome {
+    Outcome::reason("unauthorized")
+}
 
 impl<R: Room> Access<R> {
     /// Allows every call of [`Room::In`]. The room gets `meta` as [`Member::meta`](crate::Member::meta).
@@ -84,6 +89,9 @@ impl<R: Room> Access<R> {
 
     /// Allows only the calls for which `allows` returns `true`, and which earlier filters allow. Others get an `error`
     /// with the reason `unauthorized`, and do not reach the room.
+    ///
+    /// The filter runs on the client's node, before the call is sent. If the room is on another node, the client's
+    /// earlier calls may not have run by then.
     pub fn with_call_filter(self, allows: impl Fn(&R::In) -> bool + Send + 'static) -> Self {
         let Self { meta, filter } = self;
         Self { meta, filter: Box::new(move |call| filter(call) && allows(call)) }
@@ -105,12 +113,13 @@ impl<S: Authorize<R>, R: Room> Channel for AuthorizedChannel<S, R> {
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let authorized = cx.socket().authorize(topic, payload, cx.state());
         let Access { meta, filter } = authorized.await?;
-        let (membership, snapshot) = enter(cx, meta.map_err(Refusal::internal)?).await?;
+        let (mut membership, snapshot) = enter(cx, meta.map_err(Refusal::internal)?).await?;
+        let filter = membership.forward_pushes(cx, filter);
         Ok(Joined::with(Self { membership, filter, socket: PhantomData }, snapshot))
     }
 
     async fn handle_in(&mut self, call: R::In, _: &mut Context<Self>) -> Outcome {
-        if (self.filter)(&call) { self.membership.call(call).await } else { Outcome::reason("unauthorized") }
+        if (self.filter)(&call) { self.membership.call(call).await } else { unauthorized() }
     }
 }
 

@@ -21,7 +21,8 @@ impl<S: Socket, R: Room> Channel for RoomChannel<S, R> {
     type In = R::In;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let (membership, snapshot) = enter(cx, Payload::empty()).await?;
+        let (mut membership, snapshot) = enter(cx, Payload::empty()).await?;
+        drop(membership.forward_pushes(cx, Box::new(|_| true)));
         Ok(Joined::with(Self(membership, PhantomData), snapshot))
     }
 

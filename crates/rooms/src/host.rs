@@ -4,16 +4,17 @@
 use std::sync::Arc;
 
 use tokio::time::{Instant, MissedTickBehavior, interval};
-use wingbeat_channels::hooks::ROOMS_HEARTBEAT;
+use wingbeat_channels::hooks::{ROOMS_HEARTBEAT, RemovalCheck};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Payload, Topic};
 
 use crate::Map;
 use crate::call::Call;
-use crate::cluster::RoomCluster;
 use crate::cluster::fair_queue::SendLane;
+use crate::cluster::held_calls::{HeldCall, HeldCalls, Release};
 use crate::cluster::message::WireMessage;
-use crate::cluster::wire::SessionId;
+use crate::cluster::wire::{AnswerReport, SessionId};
+use crate::cluster::{HostInput, RoomCluster};
 use crate::member::Member;
 use crate::node::NodeRooms;
 use crate::queue::QueueTicket;
@@ -26,8 +27,9 @@ use crate::slot::{OfferResult, RoomSlot};
 /// cluster.
 pub(crate) async fn serve(node: Arc<NodeRooms>) {
     let Some(cluster) = node.cluster.get() else { return };
-    let Some(mut inbox) = cluster.inbox.lock().take() else { return };
-    let mut host = EnvelopeHandler { node: &node, cluster, members: Map::default(), queued: Vec::new() };
+    let Some(HostInput { mut inbox, mut answers }) = cluster.input.lock().take() else { return };
+    let mut host =
+        EnvelopeHandler { node: &node, cluster, members: Map::default(), turns: Map::default(), queued: Vec::new() };
     let mut heartbeats = interval(ROOMS_HEARTBEAT);
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -36,9 +38,15 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
             _ = heartbeats.tick() => {
                 cluster.wire.beat().into_iter().for_each(|session| host.end(session));
                 host.drop_late_requests();
+                // A call that was just dropped must stop its member's calls before its turn passes to the next one.
+                while let Ok(report) = answers.try_recv() {
+                    host.handle_answer(&report);
+                }
+                host.end_late_turns();
                 cluster.wire.snapshots.forget_expired();
                 cluster.guest.forget_old_failures();
             }
+            Some(report) = answers.recv() => host.handle_answer(&report),
             Some(envelope) = inbox.recv() => host.handle_envelope(&envelope),
         }
     }
@@ -47,10 +55,21 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
 struct EnvelopeHandler<'a> {
     node: &'a Arc<NodeRooms>,
     cluster: &'a RoomCluster,
-    /// For each session, the topics of its members by their ids. These members leave their rooms when the session ends.
-    members: Map<SessionId, Map<u64, Topic>>,
+    /// For each session, its members by their ids. They leave their rooms when the session ends.
+    members: Map<SessionId, Map<u64, HostedMember>>,
+    /// The calls in line that are with their rooms, by session and id, each with its member.
+    turns: Map<(SessionId, u64), u64>,
     /// The requests of other nodes that may still be in the queue of a room, each with its deadline.
     queued: Vec<(Instant, Arc<RoomSlot>, QueueTicket)>,
+}
+
+/// A member on another node, of a room on this one.
+struct HostedMember {
+    topic: Topic,
+    /// `None` if the client's socket has no id, so that it cannot be logged out or kicked.
+    removal: Option<RemovalCheck>,
+    /// `None` until the member sends a call in line.
+    held: Option<Box<HeldCalls>>,
 }
 
 impl EnvelopeHandler<'_> {
@@ -67,25 +86,46 @@ impl EnvelopeHandler<'_> {
                 let member = Member { id, socket_id: socket_id.map(Into::into), meta };
                 self.handle_join(session, Topic::from(&*topic), member);
             }
-            (WireMessage::Call { id, topic, member, if_loaded }, Some(session), Some(call)) => {
+            (
+                WireMessage::Call { id, topic, member: Some(member), in_line: true, .. },
+                Some(session),
+                Some(payload),
+            ) => {
+                self.hold(session, &topic, member, HeldCall { id, payload });
+            }
+            (WireMessage::Taken { member, bytes }, Some(session), _) => {
+                if let Some(held) = self.held_calls(session, member) {
+                    held.handle_taken(bytes);
+                    self.release_calls(session, member);
+                }
+            }
+            (WireMessage::Call { id, topic, member, if_loaded, .. }, Some(session), Some(call)) => {
                 let route = if if_loaded { CallOrigin::RouteIfLoaded } else { CallOrigin::Route };
                 self.handle_call(session, id, &topic, member.map_or(route, CallOrigin::Member), call);
             }
             (WireMessage::Fetch { member }, Some(session), _) => self.handle_fetch(session, member),
-            (WireMessage::Leave { member }, Some(session), _) => {
-                if let Some(topic) = self.members.get_mut(&session).and_then(|members| members.remove(&member)) {
-                    self.cluster.wire.cancel_snapshot(session, SendLane::of(&topic), member);
-                    self.leave(&topic, member);
-                }
-            }
+            (WireMessage::Leave { member }, Some(session), _) => self.handle_leave(session, member),
             (message, session, body) => guest.handle_message(message, session, body, is_owned),
         }
     }
 
     fn handle_join(&mut self, session: SessionId, topic: Topic, member: Member) {
-        let (id, attendee) = (member.id, LocatedMember::new(member, ChannelLocation::Guest(session)));
+        let id = member.id;
+        let removal = member.socket_id().map(|socket_id| RemovalCheck::new(&self.node.endpoint, socket_id));
+        let attendee = LocatedMember::new(member, ChannelLocation::Guest(session));
         if self.open(&topic, RoomRequest::Join(attendee, self.caller(session, SendLane::of(&topic), id))) {
-            self.members.entry(session).or_default().insert(id, topic);
+            self.members.entry(session).or_default().insert(id, HostedMember { topic, removal, held: None });
+        }
+    }
+
+    fn handle_leave(&mut self, session: SessionId, member: u64) {
+        if let Some(held) = self.held_calls(session, member) {
+            held.stop();
+            self.release_calls(session, member);
+        }
+        if let Some(HostedMember { topic, .. }) = self.members.get_mut(&session).and_then(|it| it.remove(&member)) {
+            self.cluster.wire.cancel_snapshot(session, SendLane::of(&topic), member);
+            self.leave(&topic, member);
         }
     }
 
@@ -102,8 +142,8 @@ impl EnvelopeHandler<'_> {
 
     fn handle_fetch(&self, session: SessionId, member: u64) {
         if self.cluster.wire.snapshots.ask(member) {
-            let topic = self.members.get(&session).and_then(|members| members.get(&member));
-            self.caller(session, SendLane::of(topic.map_or("", |topic| topic)), member).send_snapshot();
+            let hosted = self.members.get(&session).and_then(|members| members.get(&member));
+            self.caller(session, SendLane::of(hosted.map_or("", |hosted| &hosted.topic)), member).send_snapshot();
         }
     }
 
@@ -156,8 +196,93 @@ impl EnvelopeHandler<'_> {
 
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
-        for (member, topic) in self.members.remove(&session).filter(|_| !planted!(KeepsGhosts)).unwrap_or_default() {
-            self.leave(&topic, member);
+        self.turns.retain(|(other, _), _| *other != session);
+        for (member, hosted) in self.members.remove(&session).filter(|_| !planted!(KeepsGhosts)).unwrap_or_default() {
+            self.leave(&hosted.topic, member);
+        }
+    }
+}
+
+/// The methods that pass the calls in line to their rooms, one of each member at a time.
+impl EnvelopeHandler<'_> {
+    fn hosted(&mut self, session: SessionId, member: u64) -> Option<&mut HostedMember> {
+        self.members.get_mut(&session)?.get_mut(&member)
+    }
+
+    fn held_calls(&mut self, session: SessionId, member: u64) -> Option<&mut HeldCalls> {
+        self.hosted(session, member)?.held.as_deref_mut()
+    }
+
+    fn hold(&mut self, session: SessionId, topic: &str, member: u64, call: HeldCall) {
+        let wire = &self.cluster.wire;
+        let Some(hosted) = self.hosted(session, member) else {
+            wire.send(session, SendLane::of(topic), &WireMessage::Miss { id: call.id }, None);
+            return;
+        };
+        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(wire.held_bytes.clone()))).push(call);
+        self.release_calls(session, member);
+    }
+
+    fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
+        let Some(&member) = self.turns.get(&(session, request)) else { return };
+        if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {
+            held.handle_progress(progress);
+            if held.awaits(request) {
+                return;
+            }
+        }
+        self.turns.remove(&(session, request));
+        self.release_calls(session, member);
+    }
+
+    /// Ends the turns whose deadline has passed.
+    fn end_late_turns(&mut self) {
+        let now = Instant::now();
+        for ((session, call), member) in std::mem::take(&mut self.turns) {
+            let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(call)) else { continue };
+            held.handle_time(now);
+            if held.awaits(call) {
+                self.turns.insert((session, call), member);
+            } else {
+                self.release_calls(session, member);
+            }
+        }
+    }
+
+    /// Hands the member's next call to the room if its turn has come, or refuses the calls that must not run.
+    fn release_calls(&mut self, session: SessionId, member: u64) {
+        let Some(hosted) = self.members.get_mut(&session).and_then(|members| members.get_mut(&member)) else { return };
+        let HostedMember { topic, removal, held: Some(held) } = hosted else { return };
+        let wire = &self.cluster.wire;
+        let lane = SendLane::of(topic);
+        while let Some(release) = held.poll_release() {
+            let HeldCall { id, payload } = match release {
+                Release::Run(call) => call,
+                Release::Miss(id) => {
+                    wire.send(session, lane, &WireMessage::Miss { id }, None);
+                    continue;
+                }
+            };
+            let caller = WaitingCaller::Guest { wire: wire.clone(), session, lane, id };
+            let request = RoomRequest::Call(CallOrigin::Member(member), Call::Serialized(payload), caller);
+            let Some(slot) = self.node.find(topic) else {
+                request.miss(None);
+                held.stop();
+                continue;
+            };
+            let deadline = Instant::now() + slot.kind.options.timeout;
+            self.turns.insert((session, id), member);
+            if removal.as_ref().is_some_and(|removal| removal.is_removed(&self.node.endpoint, topic)) {
+                held.handle_removal(id, deadline);
+                return;
+            }
+            held.begin_turn(id, deadline);
+            match slot.post(request) {
+                OfferResult::Queued(ticket) => self.queued.push((deadline, slot, ticket)),
+                OfferResult::Refused if planted!(RunsCallsAfterRefusal) => {}
+                OfferResult::Refused if !slot.kind.options.has_own_call_limit => held.stop(),
+                OfferResult::Started | OfferResult::Refused => {}
+            }
         }
     }
 }

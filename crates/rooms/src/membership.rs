@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
-use wingbeat_channels::hooks::{self, Recipient};
-use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal, Topic};
+use wingbeat_channels::hooks::{self, PushForwarder, Recipient};
+use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal};
 use wingbeat_transport::timeout;
 
-use crate::call::serialize;
-use crate::cluster::wire::SessionId;
+use crate::access::CallFilter;
 use crate::instance::RoomKind;
 use crate::member::Member;
-use crate::node::NodeRooms;
 use crate::refused::{ServerRefusal, warn_of_dropped_request};
+use crate::remote::{CallForwarder, CallLine, CallOrder, RemoteMember};
 use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;
@@ -70,11 +69,17 @@ async fn join(
         let id = search.node.next_id();
         member.id = id;
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
-            let (node, topic, kind) = (search.node.clone(), search.topic.clone(), search.kind.clone());
-            let stay = MembershipGuard {
+            let remote = RemoteMember {
+                node: search.node.clone(),
+                session,
+                topic: search.topic.clone(),
+                kind: search.kind.clone(),
                 id,
-                room: RoomLocation::Elsewhere(Box::new(RemoteRoom { node, session, topic, kind })),
+                recipient: recipient.clone(),
+                line: CallLine::default(),
             };
+            let remote = RemoteRoom { member: Arc::new(remote), forwarder: None };
+            let stay = MembershipGuard { id, room: RoomLocation::Elsewhere(Box::new(remote)) };
             (Some(stay), as_task(cluster.guest.join(session, &search.topic, &member, recipient.clone())).await)
         } else {
             let (sender, mut answer) = oneshot::channel();
@@ -167,10 +172,9 @@ enum RoomLocation {
 
 /// A room on another node.
 struct RemoteRoom {
-    node: Arc<NodeRooms>,
-    session: SessionId,
-    topic: Topic,
-    kind: Arc<RoomKind>,
+    member: Arc<RemoteMember>,
+    /// Set if the channel sends its pushes ahead.
+    forwarder: Option<Arc<dyn PushForwarder>>,
 }
 
 impl<R: Room> Membership<R> {
@@ -183,6 +187,10 @@ impl<R: Room> Membership<R> {
     /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls), later calls still run after
     /// that limit has refused one.
     ///
+    /// A channel handles one push at a time. So if `handle_in` waits for a room on another node, each push of the client
+    /// takes a round trip between the nodes. [`RoomChannel`](crate::RoomChannel) and
+    /// [`AuthorizedChannel`](crate::AuthorizedChannel) do not have this limit.
+    ///
     /// Dropping the future drops the call, unless it has begun or was sent to another node. A dropped call also ends
     /// the channel with `phx_error`.
     ///
@@ -192,7 +200,7 @@ impl<R: Room> Membership<R> {
         if self.recipient.has_ended() {
             return ServerRefusal::Unavailable.into();
         }
-        let (answer, kind) = match &self.stay.room {
+        match &self.stay.room {
             RoomLocation::Here(slot) => {
                 let (sender, mut answer) = oneshot::channel();
                 let call = slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
@@ -202,30 +210,43 @@ impl<R: Room> Membership<R> {
                     None => Box::pin(wait_here(slot, offered, answer)).await,
                     answer => answer,
                 };
-                (answer, &slot.kind)
+                settle(answer, &slot.kind, &self.recipient)
             }
             RoomLocation::Elsewhere(remote) => {
-                let may_be_binary = remote.node.cluster.get().is_some_and(|it| it.wire.is_paced(remote.session));
-                let call = serialize(&call, may_be_binary).unwrap_or_else(|error| not_serializable(&error));
-                (Box::pin(remote.call(self.stay.id, call)).await, &remote.kind)
+                let order = if remote.forwarder.is_some() { CallOrder::InLine } else { CallOrder::Alone };
+                remote.member.send::<R>(&call, order).await
             }
-        };
-        let has_skipped_call = match &answer {
-            Some(RoomAnswer::Miss { .. }) => true,
-            Some(RoomAnswer::Outcome(outcome)) => !kind.options.has_own_call_limit && ServerRefusal::Busy.is(outcome),
-            // If no answer has arrived, this code need not end the channel to keep later calls from running without
-            // this one. Either this call has begun, or the room removes the member when it drops the call, or the room
-            // has ended the channels of all its members.
-            None | Some(RoomAnswer::Entered(..)) => false,
-        };
-        if has_skipped_call {
-            self.recipient.fail();
         }
-        outcome(answer)
+    }
+
+    /// If the room is on another node, sends the pushes that wait for the channel of `cx` ahead, unless `filter`
+    /// refuses them. The channel's `handle_in` must do nothing but ask the returned filter, and [call](Self::call).
+    pub(crate) fn forward_pushes(&mut self, cx: &Context<impl Channel>, filter: CallFilter<R>) -> CallFilter<R> {
+        let RoomLocation::Elsewhere(remote) = &mut self.stay.room else { return filter };
+        let forwarder = Arc::new(CallForwarder::<R>::new(remote.member.clone(), filter));
+        hooks::add_forwarder(cx, Arc::downgrade(remote.forwarder.insert(forwarder.clone())));
+        Box::new(move |call| forwarder.allows(call))
     }
 }
 
-fn not_serializable(error: &PayloadError) -> ! {
+/// Returns the outcome of a member's call. Ends the member's channel if the call was skipped.
+#[inline]
+pub(crate) fn settle(answer: Option<RoomAnswer>, kind: &RoomKind, recipient: &Recipient) -> Outcome {
+    let has_skipped_call = match &answer {
+        Some(RoomAnswer::Miss { .. }) => true,
+        Some(RoomAnswer::Outcome(outcome)) => !kind.options.has_own_call_limit && ServerRefusal::Busy.is(outcome),
+        // If no answer has arrived, this code need not end the channel to keep later calls from running without this
+        // one. Either this call has begun, or the room removes the member when it drops the call, or the room has ended
+        // the channels of all its members.
+        None | Some(RoomAnswer::Entered(..)) => false,
+    };
+    if has_skipped_call {
+        recipient.fail();
+    }
+    outcome(answer)
+}
+
+pub(crate) fn not_serializable(error: &PayloadError) -> ! {
     panic!("a call cannot be serialized, so it could not reach a room on another node: {error}")
 }
 
@@ -251,20 +272,8 @@ async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Recei
 ///
 /// The broadcasts of the call may still be in this worker's inbox. The result of a task goes through the same inbox, so
 /// the reply cannot overtake them.
-async fn as_task<T>(answer: impl Future<Output = T>) -> T {
+pub(crate) async fn as_task<T>(answer: impl Future<Output = T>) -> T {
     tokio::join!(answer, yield_now()).0
-}
-
-impl RemoteRoom {
-    async fn call(&self, member: u64, call: Payload) -> Option<RoomAnswer> {
-        let Some(cluster) = self.node.cluster.get().filter(|cluster| !cluster.wire.is_silent(self.session)) else {
-            warn_of_dropped_request(&self.topic, "the room's node does not answer");
-            return Some(RoomAnswer::MISS);
-        };
-        let call =
-            cluster.guest.call(self.session, self.node.next_id(), &self.topic, CallOrigin::Member(member), &call);
-        as_task(timeout(self.kind.options.timeout, call)).await.ok().flatten()
-    }
 }
 
 fn outcome(answer: Option<RoomAnswer>) -> Outcome {
@@ -280,11 +289,7 @@ impl Drop for MembershipGuard {
     fn drop(&mut self) {
         match &self.room {
             RoomLocation::Here(slot) => drop(slot.post(RoomRequest::Leave(self.id))),
-            RoomLocation::Elsewhere(remote) => {
-                if let Some(cluster) = remote.node.cluster.get() {
-                    cluster.guest.leave(remote.session, &remote.topic, self.id);
-                }
-            }
+            RoomLocation::Elsewhere(remote) => remote.member.leave(),
         }
     }
 }

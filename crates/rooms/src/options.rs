@@ -71,8 +71,8 @@ impl RoomOptions {
         Self { unload_after: delay.min(FOREVER), ..self }
     }
 
-    /// Sets how long a join or a call waits for the room. Default: 5 s, half the timeout of Phoenix clients. A channel
-    /// makes one call at a time, and the timeout of a push begins only when the channel calls the room with it.
+    /// Sets how long a join or a call waits for the room. Default: 5 s, half the timeout of Phoenix clients. A
+    /// member has one call at a time in the room's queue, so the timeout of a push begins only after the push before it.
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(FOREVER), ..self }
     }

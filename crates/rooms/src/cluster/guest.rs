@@ -59,8 +59,7 @@ pub(crate) struct GuestMembers {
     members: Map<u64, Recipient>,
 }
 
-/// A guard that removes a request from `GuestState::requests` when its caller stops waiting. If the request is a call
-/// that this node has not begun to send, the guard also cancels the call.
+/// A guard that [forgets](Guest::forget_request) a request when its caller stops waiting.
 struct SentRequestGuard<'a> {
     guest: &'a Guest,
     id: u64,
@@ -70,14 +69,7 @@ struct SentRequestGuard<'a> {
 
 impl Drop for SentRequestGuard<'_> {
     fn drop(&mut self) {
-        let mut state = self.guest.state.lock();
-        if let Some((waiting, (topic, member))) = state.requests.remove(&self.id).zip(self.call)
-            && self.guest.wire.cancel_call(waiting.session, SendLane::of(topic), self.id)
-            && let Some(recipient) = member.and_then(|member| state.member(topic, member))
-        {
-            warn_of_dropped_request(topic, "it was not sent to the room's node in time");
-            recipient.fail();
-        }
+        self.guest.forget_request(self.id, self.call);
     }
 }
 
@@ -145,7 +137,8 @@ impl Guest {
         joiner: Option<(Topic, Recipient)>,
         send: impl FnOnce() -> bool,
     ) -> RoomAnswer {
-        let (_asked, mut answer) = self.ask(session, id, joiner);
+        let mut answer = self.add_request(session, id, joiner);
+        let _asked = SentRequestGuard { guest: self, id, call: None };
         if !send() {
             return RoomAnswer::MISS;
         }
@@ -157,8 +150,8 @@ impl Guest {
         RoomAnswer::MISS
     }
 
-    /// Sends a call to the owner, and waits for the answer. Returns `None` if the session ends first; the call may then
-    /// have run.
+    /// Sends the call of a route to the owner, and waits for the answer. Returns `None` if the session ends first; the
+    /// call may then have run.
     pub(crate) async fn call(
         &self,
         session: SessionId,
@@ -167,23 +160,55 @@ impl Guest {
         origin: CallOrigin,
         call: &Payload,
     ) -> Option<RoomAnswer> {
-        let (member, if_loaded) = (origin.member(), origin == CallOrigin::RouteIfLoaded);
-        let (mut asked, answer) = self.ask(session, id, None);
-        asked.call = Some((topic, member));
-        let message = WireMessage::Call { id, topic: topic.into(), member, if_loaded };
-        let is_sent = self.wire.send(session, SendLane::of(topic), &message, Some(call));
-        if is_sent { answer.await.ok() } else { Some(RoomAnswer::MISS) }
+        let if_loaded = origin == CallOrigin::RouteIfLoaded;
+        let message = WireMessage::Call { id, topic: topic.into(), member: None, if_loaded, in_line: false };
+        let Some(answer) = self.send_call(session, id, SendLane::of(topic), &message, call) else {
+            return Some(RoomAnswer::MISS);
+        };
+        let _asked = SentRequestGuard { guest: self, id, call: Some((topic, None)) };
+        answer.await.ok()
     }
 
-    fn ask(
+    /// Sends the call `id`, and returns the receiver of its answer; `None` if the call will certainly not arrive. The
+    /// caller must [forget](Self::forget_request) the call when it stops waiting.
+    pub(crate) fn send_call(
+        &self,
+        session: SessionId,
+        id: u64,
+        lane: SendLane,
+        message: &WireMessage<'_>,
+        call: &Payload,
+    ) -> Option<oneshot::Receiver<RoomAnswer>> {
+        let answer = self.add_request(session, id, None);
+        if !self.wire.send(session, lane, message, Some(call)) {
+            self.forget_request(id, None);
+            return None;
+        }
+        Some(answer)
+    }
+
+    /// Stops waiting for the answer to a request. For a call, `call` is its topic and the member that has made it. A
+    /// call that this node has not begun to send is cancelled.
+    pub(crate) fn forget_request(&self, id: u64, call: Option<(&str, Option<u64>)>) {
+        let mut state = self.state.lock();
+        if let Some((waiting, (topic, member))) = state.requests.remove(&id).zip(call)
+            && self.wire.cancel_call(waiting.session, SendLane::of(topic), id)
+            && let Some(recipient) = member.and_then(|member| state.member(topic, member))
+        {
+            warn_of_dropped_request(topic, "it was not sent to the room's node in time");
+            recipient.fail();
+        }
+    }
+
+    fn add_request(
         &self,
         session: SessionId,
         id: u64,
         joiner: Option<(Topic, Recipient)>,
-    ) -> (SentRequestGuard<'_>, oneshot::Receiver<RoomAnswer>) {
+    ) -> oneshot::Receiver<RoomAnswer> {
         let (sender, answer) = oneshot::channel();
         self.state.lock().requests.insert(id, SentRequest { session, sender, joiner });
-        (SentRequestGuard { guest: self, id, call: None }, answer)
+        answer
     }
 
     pub(crate) fn leave(&self, session: SessionId, topic: &str, member: u64) {

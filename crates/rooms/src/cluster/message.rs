@@ -35,6 +35,10 @@ pub(super) struct WireHead<M> {
     /// An acknowledgement: the sequence number of the last message that the sender has received in this session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) got: Option<u64>,
+    /// In an owner's acknowledgement: the owner knows [calls in line](WireMessage::Call::in_line). The value is whether
+    /// it has space for calls that are sent ahead. Earlier releases neither send nor read this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) ahead: Option<bool>,
     /// An id that all parts of one split body share, so that other messages can be sent between the parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) stream: Option<u64>,
@@ -49,8 +53,8 @@ pub(super) struct WireHead<M> {
 
 impl<M> WireHead<M> {
     pub(super) fn new(to: Vec<(u64, u64)>, message: M) -> Self {
-        let (ack, got, stream, apart, kicked) = Default::default();
-        Self { to, all: false, split: false, body: None, ack, got, stream, apart, kicked, message }
+        let (ack, got, ahead, stream, apart, kicked) = Default::default();
+        Self { to, all: false, split: false, body: None, ack, got, ahead, stream, apart, kicked, message }
     }
 }
 
@@ -88,6 +92,15 @@ pub(crate) enum WireMessage<'a> {
         /// The call must not load the room. Earlier releases ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
+        /// The owner must hold the call until the member's earlier calls in line have their answers, and must not run
+        /// it if one of them was skipped. A guest sets this only if the owner has sent `ahead`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        in_line: bool,
+    },
+    /// Reports that the member's channel has got replies of this total size to its calls in line.
+    Taken {
+        member: u64,
+        bytes: usize,
     },
     /// Removes a member. The guest sends this message for each join, even for one that was refused.
     Leave {
@@ -183,9 +196,10 @@ impl WireMessage<'_> {
             Self::Join { id, ref topic, ref socket_id } => {
                 WireMessage::Join { id, topic: own(topic), socket_id: socket_id.as_ref().map(own) }
             }
-            Self::Call { id, ref topic, member, if_loaded } => {
-                WireMessage::Call { id, topic: own(topic), member, if_loaded }
+            Self::Call { id, ref topic, member, if_loaded, in_line } => {
+                WireMessage::Call { id, topic: own(topic), member, if_loaded, in_line }
             }
+            Self::Taken { member, bytes } => WireMessage::Taken { member, bytes },
             Self::Leave { member } => WireMessage::Leave { member },
             Self::Fetch { member } => WireMessage::Fetch { member },
             Self::Entered { id, generation, bytes, binary } => WireMessage::Entered { id, generation, bytes, binary },
@@ -297,17 +311,22 @@ mod tests {
                 r#"{"join":{"id":1,"topic":"t","socket_id":null}}"#,
             ),
             (
-                WireMessage::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false },
+                WireMessage::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false, in_line: false },
                 r#"{"call":{"id":1,"topic":"t","member":2}}"#,
             ),
             (
-                WireMessage::Call { id: 1, topic: topic(), member: None, if_loaded: true },
+                WireMessage::Call { id: 1, topic: topic(), member: None, if_loaded: true, in_line: false },
                 r#"{"call":{"id":1,"topic":"t","member":null,"if_loaded":true}}"#,
             ),
             (
                 WireMessage::Entered { id: 1, generation: 9, bytes: Some(5), binary: true },
                 r#"{"entered":{"id":1,"generation":9,"bytes":5,"binary":true}}"#,
             ),
+            (
+                WireMessage::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false, in_line: true },
+                r#"{"call":{"id":1,"topic":"t","member":2,"in_line":true}}"#,
+            ),
+            (WireMessage::Taken { member: 2, bytes: 5 }, r#"{"taken":{"member":2,"bytes":5}}"#),
             (WireMessage::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
             (WireMessage::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
             (
@@ -348,6 +367,9 @@ mod tests {
         let paced = WireHead { ack: true, got: Some(3), stream: Some(4), apart: vec![5], ..head(&WireMessage::Part) };
         let line = r#"{"to":[[7,2]],"ack":true,"got":3,"stream":4,"apart":[5],"message":"part"}"#;
         assert_eq!(String::from_utf8(encode(&paced, &[])).unwrap().trim_end(), line);
+        let ack = WireHead { got: Some(3), ahead: Some(true), ..head(&WireMessage::Heartbeat) };
+        let line = br#"{"to":[[7,2]],"got":3,"ahead":true,"message":"heartbeat"}"#;
+        assert_eq!(encode(&ack, &[]).trim_ascii_end(), line);
         let line = br#"{"to":[[7,2]],"kicked":[5,6],"message":"reset"}"#;
         assert_eq!(encode(&WireHead { kicked: vec![5, 6], ..head(&WireMessage::Reset) }, &[]).trim_ascii_end(), line);
     }

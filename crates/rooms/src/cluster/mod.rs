@@ -2,12 +2,14 @@
 //! (`guest`): they send joins and calls to the owner, and receive its broadcasts.
 //!
 //! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
-//! (`window`), and shares that limit fairly between the rooms (`fair_queue`).
+//! (`window`), and shares that limit fairly between the rooms (`fair_queue`). The owner holds the calls that a member
+//! has sent ahead until their turn (`held_calls`).
 
 mod absent;
 pub(crate) mod claims;
 pub(crate) mod fair_queue;
 pub(crate) mod guest;
+pub(crate) mod held_calls;
 mod kicks;
 pub(crate) mod message;
 mod session;
@@ -21,9 +23,10 @@ use absent::AbsentNodes;
 use claims::RoomClaims;
 use guest::Guest;
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use wingbeat_channels::hooks::{Inbox, LeaseKeeper, memory};
 use wingbeat_channels::{Adapter, EndpointHandle};
-use wire::Wire;
+use wire::{AnswerReport, Wire};
 
 /// The parts with which a node shares rooms with others.
 pub(crate) struct RoomCluster {
@@ -31,9 +34,14 @@ pub(crate) struct RoomCluster {
     pub(crate) wire: Arc<Wire>,
     pub(crate) guest: Guest,
     pub(crate) absent: AbsentNodes,
-    /// The envelopes of other nodes, until the task that handles them starts. An envelope that is dropped ends its
-    /// session.
-    pub(crate) inbox: Mutex<Option<Inbox>>,
+    /// The input of the task that handles other nodes, until that task starts.
+    pub(crate) input: Mutex<Option<HostInput>>,
+}
+
+pub(crate) struct HostInput {
+    /// The envelopes of other nodes. An envelope that is dropped ends its session.
+    pub(crate) inbox: Inbox,
+    pub(crate) answers: mpsc::UnboundedReceiver<AnswerReport>,
 }
 
 impl RoomCluster {
@@ -44,8 +52,15 @@ impl RoomCluster {
         endpoint: EndpointHandle,
     ) -> Self {
         let claims = Arc::new(RoomClaims::new(keeper));
-        let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone()));
+        let (reports, answers) = mpsc::unbounded_channel();
+        let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone(), reports));
         let guest = Guest::new(wire.clone(), endpoint);
-        Self { claims, wire, guest, absent: AbsentNodes::default(), inbox: Mutex::new(Some(inbox)) }
+        Self {
+            claims,
+            wire,
+            guest,
+            absent: AbsentNodes::default(),
+            input: Mutex::new(Some(HostInput { inbox, answers })),
+        }
     }
 }

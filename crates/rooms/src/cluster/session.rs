@@ -30,8 +30,19 @@ pub(super) struct WireSession {
     /// The session's flow control. `None` unless the other node acknowledges messages. A node of an earlier release
     /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
+    /// For a guest: what the owner has last said about calls that are sent ahead.
+    pub(super) calls_ahead: CallsAhead,
     /// The parts of split bodies that have arrived so far, by the `stream` id of each body.
     parts: BTreeMap<Option<u64>, Vec<u8>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallsAhead {
+    /// The owner has not announced that it holds calls, for example because it is of an earlier release.
+    Unsupported,
+    Welcome,
+    /// The owner holds as many calls as it can.
+    Paused,
 }
 
 /// The flow control of a session: its window of unacknowledged bytes, and the messages that wait for space in the
@@ -43,7 +54,16 @@ pub(super) struct Pacing {
 
 impl WireSession {
     pub(super) fn new(node: Arc<str>, is_guest: bool) -> Self {
-        Self { node, is_guest, sent: 0, received: 0, received_at: Instant::now(), pacing: None, parts: BTreeMap::new() }
+        Self {
+            node,
+            is_guest,
+            sent: 0,
+            received: 0,
+            received_at: Instant::now(),
+            pacing: None,
+            calls_ahead: CallsAhead::Unsupported,
+            parts: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_silent(&self) -> bool {

@@ -12,18 +12,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 use wingbeat_base::{LogThrottle, warn_throttled};
 use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
-use wingbeat_transport::hooks::ServerMemory;
+use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 
 use super::fair_queue::{FairQueue, MessagePiece, SendLane};
+use super::held_calls::{self, AnswerProgress};
 use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
-use super::session::{Pacing, WireSession};
+use super::session::{CallsAhead, Pacing, WireSession};
 use super::snapshots::Snapshots;
 use super::window::SendWindow;
 use crate::random_id;
@@ -52,8 +54,19 @@ pub(crate) struct Wire {
     pub(crate) snapshots: Snapshots,
     /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
+    /// The size of the calls that this node holds for members on other nodes.
+    pub(crate) held_bytes: Arc<QueueAccount>,
+    /// Reports the answers to the task that holds these calls. Each request causes at most two reports.
+    answers: mpsc::UnboundedSender<AnswerReport>,
     log: LogThrottle,
     memory: ServerMemory,
+}
+
+/// News of the answer to one request of a guest.
+pub(crate) struct AnswerReport {
+    pub(crate) session: SessionId,
+    pub(crate) request: u64,
+    pub(crate) progress: AnswerProgress,
 }
 
 type WireSessions = BTreeMap<SessionId, WireSession>;
@@ -81,13 +94,19 @@ enum EnvelopeTarget<'a> {
 
 /// The methods that send messages to other nodes.
 impl Wire {
-    pub(super) fn new(adapter: Arc<dyn Adapter>, memory: ServerMemory) -> Self {
+    pub(super) fn new(
+        adapter: Arc<dyn Adapter>,
+        memory: ServerMemory,
+        answers: mpsc::UnboundedSender<AnswerReport>,
+    ) -> Self {
         Self {
             adapter,
             topic: format!("{:x}", random_id()),
             sessions: Mutex::default(),
             snapshots: Snapshots::new(memory.queue()),
             kicks: Mutex::default(),
+            held_bytes: Arc::new(memory.queue()),
+            answers,
             log: LogThrottle::default(),
             memory,
         }
@@ -122,6 +141,20 @@ impl Wire {
         self.sessions.lock().get(&session).is_some_and(|session| session.pacing.is_some())
     }
 
+    /// Whether the owner has announced that it holds the calls that are sent in line.
+    pub(crate) fn holds_calls(&self, session: SessionId) -> bool {
+        self.sessions.lock().get(&session).is_some_and(|session| session.calls_ahead != CallsAhead::Unsupported)
+    }
+
+    /// Whether a call may be sent before its turn now. It may only if the window is open: in the send queue, the calls
+    /// of other members would wait behind it, and might time out or find no space.
+    pub(crate) fn may_send_ahead(&self, session: SessionId) -> bool {
+        self.sessions.lock().get(&session).is_some_and(|session| {
+            let is_open = session.pacing.as_ref().is_some_and(|pacing| pacing.window.is_open());
+            is_open && session.calls_ahead == CallsAhead::Welcome && !session.is_silent()
+        })
+    }
+
     /// Sends a message, after the queued messages of the same `lane`. Returns `false` if the message will certainly not
     /// arrive.
     pub(crate) fn send(
@@ -131,7 +164,21 @@ impl Wire {
         message: &WireMessage<'_>,
         body: Option<&Payload>,
     ) -> bool {
+        match *message {
+            WireMessage::Answer { id: request, stop: None, .. } => {
+                self.report_answer(id, request, AnswerProgress::Made(message::body(body).1.len()));
+            }
+            WireMessage::Answer { id: request, .. } | WireMessage::Miss { id: request } => {
+                self.report_answer(id, request, AnswerProgress::Last);
+            }
+            _ => {}
+        }
         self.sessions.lock().get_mut(&id).is_some_and(|session| self.send_in(id, session, lane, message, body))
+    }
+
+    fn report_answer(&self, session: SessionId, request: u64, progress: AnswerProgress) {
+        // An error only means that the workers have ended.
+        let _ = self.answers.send(AnswerReport { session, request, progress });
     }
 
     /// Drops the unsent part of the snapshot of `member`. Call this when the member has left.
@@ -273,6 +320,9 @@ impl Wire {
         if let Some(window) = window.filter(|_| is_sent) {
             window.handle_sent(session.sent, bytes, || Instant::now().into_std());
         }
+        if let WireMessage::Answer { id: request, stop: None, .. } = *head.message {
+            self.report_answer(id, request, AnswerProgress::Sent);
+        }
         is_sent
     }
 
@@ -324,10 +374,11 @@ impl Wire {
             }
         }
         for (id, session) in &*sessions {
-            // A direct heartbeat has two uses. It asks again for an acknowledgement that may be lost. And if the other
-            // node has restarted under the same name, that node answers with a `Reset`, while it ignores the heartbeat
-            // to all nodes.
-            let ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
+            // A direct heartbeat has two uses. It asks for an acknowledgement, if one may be lost or the owner may have
+            // space for calls again. And if the other node has restarted under the same name, that node answers with a
+            // `Reset`, while it ignores the heartbeat to all nodes.
+            let awaits_ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
+            let ack = awaits_ack || session.calls_ahead == CallsAhead::Paused;
             if ack || session.received_at.elapsed() > ROOMS_HEARTBEAT * 3 / 2 {
                 let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };
                 self.transmit(EnvelopeTarget::Node(&session.node), &head, &[]);
@@ -478,9 +529,13 @@ impl Wire {
         if head.ack {
             let ack = WireHead {
                 got: Some(session.received),
+                ahead: (!session.is_guest).then(|| held_calls::has_space(&self.held_bytes)),
                 ..WireHead::new(vec![(id, session.sent)], &WireMessage::Heartbeat)
             };
             self.transmit(EnvelopeTarget::Node(&session.node), &ack, &[]);
+        }
+        if let Some(has_space) = head.ahead {
+            session.calls_ahead = if has_space { CallsAhead::Welcome } else { CallsAhead::Paused };
         }
         let new = || Pacing {
             window: SendWindow::new(self.part_bytes()),

@@ -12,8 +12,9 @@ use wingbeat_channels::{
 
 use super::network::MAX_ENVELOPE_BYTES;
 use super::store;
-use super::truth::{CallId, Recipients, RoomId, RoomRecord, RoomRule, TOPICS};
+use super::truth::{CallId, Recipients, RoomId, RoomRecord, RoomRule, SocketNumber, TOPICS};
 use super::world::{Millis, NodeId, OutageKind, World, wait, world};
+use crate::access::{CallFilter, unauthorized};
 use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
 
 /// A call of the simulated room.
@@ -26,6 +27,25 @@ pub(super) enum Edit {
     Point(PaddedBody),
     /// Pushes to one member.
     Whisper(PaddedBody),
+    /// Kicks one member.
+    Kick(PaddedBody),
+    /// The channel's filter refuses this call.
+    Forbidden(PaddedBody),
+}
+
+impl Edit {
+    fn body(&self) -> &PaddedBody {
+        let (Self::Add(body) | Self::Point(body) | Self::Whisper(body) | Self::Kick(body) | Self::Forbidden(body)) =
+            self;
+        body
+    }
+
+    /// The filter of the channel.
+    fn is_allowed(&self) -> bool {
+        let is_allowed = !matches!(self, Self::Forbidden(_));
+        world(|world| world.truth.calls[self.body().call.expect("a call has an id")].is_sent = is_allowed);
+        is_allowed
+    }
 }
 
 /// The payload of all messages. Each kind of message uses some of the fields.
@@ -194,7 +214,8 @@ impl Room for Board {
     }
 
     async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
-        let (Edit::Add(body) | Edit::Point(body) | Edit::Whisper(body)) = &edit;
+        assert!(!matches!(edit, Edit::Forbidden(_)), "a call gets past the filter");
+        let body = edit.body();
         let call = body.call.expect("a call has an id");
         let members: BTreeSet<_> = cx.members().map(Member::id).collect();
         tracing::debug!(call, room = self.id, generation = cx.generation(), "a call runs");
@@ -222,6 +243,13 @@ impl Room for Board {
             }
             (Edit::Point(_), Some(from), _) => {
                 cx.broadcast_from(from, "pointed", self.announce(Recipients::Except(from.id()), None));
+            }
+            (Edit::Kick(_), _, Some(member)) => {
+                world(|World { truth, .. }| {
+                    let is_ahead = truth.ahead.values().any(|ahead| ahead.member == *member);
+                    truth.reach_if(is_ahead, "calls ahead: the room kicks the member");
+                });
+                cx.kick(*member);
             }
             (_, _, Some(to)) => cx.push(*to, "whispered", self.announce(Recipients::Only(*to), None)),
             _ => {}
@@ -305,7 +333,7 @@ impl Drop for Board {
     }
 }
 
-pub(super) struct BoardSocket;
+pub(super) struct BoardSocket(SocketNumber);
 
 impl Socket for BoardSocket {
     type State = NodeId;
@@ -315,11 +343,23 @@ impl Socket for BoardSocket {
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<NodeId>) -> Result<Self, Refusal> {
-        Ok(Self)
+        Ok(world(|World { truth, .. }| {
+            truth.sockets += 1;
+            Self(truth.sockets)
+        }))
+    }
+
+    fn id(&self) -> Option<String> {
+        Some(self.0.to_string())
     }
 }
 
-struct BoardChannel(Membership<Board>);
+/// Most of these channels send their pushes ahead, as an `AuthorizedChannel` does. The others make one call at a time,
+/// as an application's own channel does.
+struct BoardChannel {
+    membership: Membership<Board>,
+    filter: CallFilter<Board>,
+}
 
 impl Channel for BoardChannel {
     type Socket = BoardSocket;
@@ -328,7 +368,11 @@ impl Channel for BoardChannel {
     /// Enters the room, and sometimes waits before it replies. During an `OutageKind::Callbacks`, it may then refuse
     /// the join.
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let (membership, snapshot) = enter(cx, Payload::empty()).await?;
+        let (mut membership, snapshot) = enter(cx, Payload::empty()).await?;
+        let mut filter: CallFilter<Board> = Box::new(Edit::is_allowed);
+        if world(|world| world.random.chance(70)) {
+            filter = membership.forward_pushes(cx, filter);
+        }
         if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {
             wait(*cx.state(), time).await;
             let (room, next) =
@@ -341,10 +385,10 @@ impl Channel for BoardChannel {
                 return Err(Refusal::reason("not now"));
             }
         }
-        Ok(Joined::with(Self(membership), snapshot))
+        Ok(Joined::with(Self { membership, filter }, snapshot))
     }
 
     async fn handle_in(&mut self, edit: Edit, _: &mut Context<Self>) -> Outcome {
-        self.0.call(edit).await
+        if (self.filter)(&edit) { self.membership.call(edit).await } else { unauthorized() }
     }
 }

@@ -8,7 +8,7 @@ use wingbeat_channels::testing::TestSocket;
 use wingbeat_transport::{Message, OwnedMessage};
 
 use super::application::{PaddedBody, Snapshot};
-use super::truth::{CallId, Recipients, RoomId, RoomRule, ScheduleRecord, TOPICS};
+use super::truth::{CallId, MemberAhead, Recipients, RoomId, RoomRule, ScheduleRecord, SocketNumber, TOPICS};
 use super::world::{Millis, NodeId, World, world};
 
 /// After this time without a reply, the client leaves and joins again, as npm `phoenix` does.
@@ -18,6 +18,8 @@ const JOIN_TIMEOUT: Millis = 10_000;
 pub(super) struct BoardClient {
     pub(super) topic: usize,
     pub(super) connection: Option<(NodeId, TestSocket)>,
+    /// The number of the client's latest socket.
+    pub(super) socket: SocketNumber,
     pub(super) view: Option<BoardView>,
     /// When the client sends its next join. `None` while it is a member.
     pub(super) join_at: Option<Millis>,
@@ -28,6 +30,10 @@ pub(super) struct BoardClient {
     awaits_join: bool,
     /// The last call since the last join.
     called: Option<CallId>,
+    /// The calls since the last join that have no reply yet.
+    waiting: Vec<CallId>,
+    /// The `join_ref` and the call of the last reply.
+    replied: Option<(u64, CallId)>,
     /// A call that was refused with `not saved`. The next `add` repeats it.
     unsaved: Option<CallId>,
 }
@@ -83,6 +89,7 @@ impl BoardClient {
             self.leave();
         }
         (self.joins, self.called) = (self.joins + 1, None);
+        self.waiting.clear();
         (self.awaits_join, self.join_at) = (true, Some(now + JOIN_TIMEOUT));
         self.send("join", "phx_join", "{}");
     }
@@ -97,7 +104,10 @@ impl BoardClient {
         if self.view.is_some() {
             let (call, body) = world(|world| {
                 let call = world.truth.new_call();
-                world.truth.calls[call].previous = self.called.replace(call);
+                if event != "forbidden" {
+                    world.truth.calls[call].previous = self.called.replace(call);
+                }
+                self.waiting.push(call);
                 let mut body = PaddedBody::new(Some(call), world);
                 body.retries = self.unsaved.take_if(|_| event == "add");
                 (call, body)
@@ -108,7 +118,11 @@ impl BoardClient {
 
     pub(super) fn disconnect(&mut self) {
         (self.connection, self.view, self.awaits_join) = (None, None, false);
-        world(|world| self.plan_join(world, 500));
+        world(|world| {
+            let was_ahead = world.truth.ahead.remove(&self.socket).is_some();
+            world.truth.reach_if(was_ahead, "calls ahead: the client disconnects");
+            self.plan_join(world, 500);
+        });
     }
 
     fn plan_join(&mut self, world: &mut World, longest: Millis) {
@@ -135,9 +149,29 @@ impl BoardClient {
             world(|world| (world.now, &*text).hash(&mut world.truth.trace));
             self.handle_message(node, &text);
         }
+        world(|world| self.note_calls_ahead(node, &mut world.truth));
         if socket.__memory_client().is_over() {
             self.disconnect();
         }
+    }
+
+    fn note_calls_ahead(&self, node: NodeId, truth: &mut ScheduleRecord) {
+        truth.ahead.remove(&self.socket);
+        if let Some(BoardView { room, member, .. }) = self.view
+            && self.waiting.iter().filter(|call| truth.calls[**call].is_sent).count() > 1
+        {
+            truth.ahead.insert(self.socket, MemberAhead { member, node, room });
+        }
+    }
+
+    fn check_reply_order(&mut self, join_ref: u64, call: CallId, reason: &str, truth: &mut ScheduleRecord) {
+        if self.replied.replace((join_ref, call)).is_some_and(|(last_join, last)| last_join == join_ref && last >= call)
+        {
+            truth.fail(RoomRule::Order, format!("the reply to call {call} comes after that to a later one"));
+        }
+        let is_amid_calls = reason == "unauthorized" && truth.ahead.contains_key(&self.socket);
+        truth.reach_if(is_amid_calls, "calls ahead: a filter refuses a call");
+        self.waiting.retain(|other| *other != call);
     }
 
     fn handle_message(&mut self, node: NodeId, text: &str) {
@@ -148,7 +182,11 @@ impl BoardClient {
             "phx_reply" => {
                 let BoardReply { status, response } = serde_json::from_str(payload.get()).expect("a reply");
                 assert!(response.is_whole(), "the body of a reply is damaged");
-                world(|world| match (message_ref, join_ref, message_ref.and_then(|call| call.parse().ok())) {
+                let call = message_ref.and_then(|call| call.parse().ok());
+                if let Some((join_ref, call)) = join_ref.zip(call) {
+                    world(|world| self.check_reply_order(join_ref, call, &response.reason, &mut world.truth));
+                }
+                world(|world| match (message_ref, join_ref, call) {
                     (Some("join"), Some(join_ref), _) => self.handle_join_reply(node, join_ref, response, world),
                     (_, _, Some(call)) if status != "ok" => {
                         self.unsaved = (response.reason == "not saved").then_some(call);

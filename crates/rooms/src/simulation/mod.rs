@@ -74,6 +74,16 @@ const CASES: &[&str] = &[
     "not saved",
 ];
 
+/// The situations that must occur while a member has several calls under way to another node.
+const CASES_WITH_CALLS_AHEAD: &[&str] = &[
+    "calls ahead: an envelope is lost",
+    "calls ahead: the room moves to another node",
+    "calls ahead: the room kicks the member",
+    "calls ahead: the client is kicked or logged out",
+    "calls ahead: the client disconnects",
+    "calls ahead: a filter refuses a call",
+];
+
 /// A mistake that `planted!` switches on in the server's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlantedBug {
@@ -113,6 +123,8 @@ pub(crate) enum PlantedBug {
     IgnoresWithdrawnCall,
     /// A broadcast overtakes the earlier messages of its room that are still in the session's send queue.
     BroadcastOvertakes,
+    /// The owner runs the calls that a member has sent ahead, although the room's queue has refused the one before.
+    RunsCallsAfterRefusal,
 }
 
 thread_local! {
@@ -171,6 +183,19 @@ fn no_schedule_breaks_a_rule_3_of_4() {
 #[test]
 fn no_schedule_breaks_a_rule_4_of_4() {
     run_part(3);
+}
+
+#[test]
+fn faults_hit_members_that_have_several_calls_under_way() {
+    let mut missed = CASES_WITH_CALLS_AHEAD.to_vec();
+    for seed in 0..SCHEDULES {
+        let reach = script::play(seed).reach;
+        missed.retain(|case| !reach.contains_key(case));
+        if missed.is_empty() {
+            return;
+        }
+    }
+    panic!("no schedule reaches {missed:?}");
 }
 
 /// Switches on `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand
@@ -233,6 +258,7 @@ fn a_call_that_runs_too_often_is_noticed() {
 #[ignore = "searches for a rare schedule"]
 fn a_hole_in_the_calls_of_a_member_is_noticed() {
     assert_noticed(PlantedBug::IgnoresWithdrawnCall, RoomRule::NoSkippedCall);
+    assert_noticed(PlantedBug::RunsCallsAfterRefusal, RoomRule::NoSkippedCall);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_channels::Adapter;
+use wingbeat_channels::hooks::EXTENSION_EVENT;
 use wingbeat_channels::pubsub::{AdapterError, Inbound, Leases};
 
 use super::broker::BrokerClient;
@@ -73,7 +74,9 @@ impl World {
             return Err(AdapterError::Closed);
         }
         let envelope = &if self.has_acks { envelope.clone() } else { without(envelope, br#""ack":true,"#) };
-        (self.now, from, name, envelope).hash(&mut self.truth.trace);
+        // The envelope of a logout or a kick has a random label, which the seed does not determine.
+        let content = find(envelope, EXTENSION_EVENT.as_bytes()).map(|_| envelope);
+        (self.now, from, name, content).hash(&mut self.truth.trace);
         self.truth.reach_if(find(envelope, br#""stream":"#).is_some(), "a body is sent in a stream of parts");
         self.truth.reach_if(find(envelope, br#""apart":"#).is_some(), "a session has a broadcast of its own");
         if self.is_hit(OutageKind::Refusal) {
@@ -103,6 +106,7 @@ impl World {
         let is_cut = [from, to].iter().any(|node| at < self.links[*node].no_network_until);
         if is_cut || self.is_hit(OutageKind::Loss) {
             tracing::debug!(to, head = head(&envelope), "lost");
+            self.truth.reach_if(self.truth.has_calls_ahead_between(from, to), "calls ahead: an envelope is lost");
             return self.truth.reach("an envelope is lost");
         }
         let is_late = self.is_hit(OutageKind::Delay);

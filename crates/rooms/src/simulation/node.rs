@@ -16,7 +16,7 @@ use wingbeat_transport::Drain;
 
 use super::application::{Board, BoardSocket, Edit, PaddedBody};
 use super::network::FaultyAdapter;
-use super::truth::TOPICS;
+use super::truth::{SocketNumber, TOPICS};
 use super::world::{Millis, NodeConnectivity, NodeId, NodeInput, World, world};
 use crate::{RoomOptions, WithRoom};
 
@@ -169,6 +169,19 @@ impl BoardNode {
                     world(|world| world.truth.check_refused(call, &refusal.as_reason().unwrap_or_default()));
                 }
             }
+        });
+    }
+
+    /// Kicks the client with this socket from `topic`, or logs it out if that is `None`.
+    pub(super) fn remove_client(&mut self, socket: SocketNumber, topic: Option<&'static str>) {
+        let endpoint = self.endpoint.handle().clone();
+        self.next_run_at = 0;
+        self.runtime.spawn(async move {
+            // The network may refuse the envelope, as it may lose it.
+            let _ = match topic {
+                Some(topic) => endpoint.kick(&socket.to_string(), topic),
+                None => endpoint.disconnect(&socket.to_string()),
+            };
         });
     }
 

@@ -16,6 +16,9 @@ pub(super) type CallId = usize;
 /// An index of [`ScheduleRecord::rooms`].
 pub(super) type RoomId = usize;
 
+/// Identifies a connection of a client. It is also the id of its socket.
+pub(super) type SocketNumber = u64;
+
 /// How often each of the [`CASES`](super::CASES) has happened.
 pub(super) type CaseCounts = BTreeMap<&'static str, u64>;
 
@@ -37,6 +40,8 @@ pub(super) enum RoomRule {
     /// If a call of a member has not run, no later call of that member runs. The exception is a call that the
     /// application's own limit of waiting calls has refused.
     NoSkippedCall,
+    /// The calls of a member run in the order in which its client has made them, and get their replies in that order.
+    Order,
     /// Soon after the last fault all clients are members and get answers, and nobody else is a member. Rooms without
     /// members are unloaded, and released at the broker.
     Recovery,
@@ -51,6 +56,12 @@ pub(super) struct BrokenRule(pub(super) RoomRule, pub(super) String);
 #[derive(Default)]
 pub(super) struct ScheduleRecord {
     pub(super) saves_before_reply: bool,
+    /// Whether the application has set the limit of waiting calls, so that later calls run after a refused one.
+    pub(super) has_own_call_limit: bool,
+    /// The members that have several calls under way, by the number of their socket.
+    pub(super) ahead: BTreeMap<SocketNumber, MemberAhead>,
+    /// The number of the newest socket.
+    pub(super) sockets: SocketNumber,
     /// Whether two owners are allowed in this schedule, because the broker has lost its data and a node could not
     /// detect that.
     pub(super) allows_two_owners: bool,
@@ -62,6 +73,13 @@ pub(super) struct ScheduleRecord {
     pub(super) trace: DefaultHasher,
     /// For each topic: the greatest generation that has begun to load, and all changes that were ever stored.
     topics: [(u64, BTreeSet<CallId>); TOPICS.len()],
+}
+
+/// A member whose node has sent several calls to the room's node, none of which has a reply yet.
+pub(super) struct MemberAhead {
+    pub(super) member: u64,
+    pub(super) node: NodeId,
+    pub(super) room: RoomId,
 }
 
 /// One generation of a room.
@@ -81,6 +99,8 @@ pub(super) struct RoomRecord {
     pub(super) has_panicked: bool,
     pub(super) has_hung: bool,
     pub(super) has_ended: bool,
+    /// Whether a member had several calls under way when the room ended.
+    pub(super) has_left_calls: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -102,6 +122,8 @@ impl Recipients {
 
 #[derive(Default)]
 pub(super) struct CallRecord {
+    /// Whether the channel's filter has let the call pass, which happens right before it is sent.
+    pub(super) is_sent: bool,
     pub(super) ran_in: Option<RoomId>,
     /// Whether a newer generation of the room had begun to load when the call's answer was due.
     pub(super) is_outdated: bool,
@@ -134,8 +156,11 @@ impl ScheduleRecord {
     pub(super) fn note_load(&mut self, node: NodeId, topic: usize, generation: u64) {
         let newest = &mut self.topics[topic].0;
         *newest = generation.max(*newest);
-        if let Some(&RoomRecord { node: last, has_ended, .. }) = self.rooms.iter().rfind(|room| room.topic == topic) {
+        if let Some(&RoomRecord { node: last, has_ended, has_left_calls, .. }) =
+            self.rooms.iter().rfind(|room| room.topic == topic)
+        {
             self.reach_if(last != node, "a room moves to another node");
+            self.reach_if(last != node && has_left_calls, "calls ahead: the room moves to another node");
             self.reach_if(!has_ended, "a room is loaded while an older generation is in memory");
         }
     }
@@ -176,10 +201,23 @@ impl ScheduleRecord {
         if self.calls[call].ran_in.replace(room).is_some() || self.calls[call].is_denied {
             self.fail(RoomRule::AtMostOnce, format!("call {call} runs again, or after its refusal"));
         }
+        if self.calls[call..].iter().any(|later| later.previous == Some(call) && later.ran_in.is_some()) {
+            self.fail(RoomRule::Order, format!("call {call} runs after the next call of its member"));
+        }
+        if !self.has_own_call_limit {
+            self.check_no_hole(call);
+        }
+    }
+
+    /// Whether a member on one of the two nodes has several calls under way to the other.
+    pub(super) fn has_calls_ahead_between(&self, one: NodeId, other: NodeId) -> bool {
+        self.ahead
+            .values()
+            .any(|ahead| [(one, other), (other, one)].contains(&(ahead.node, self.rooms[ahead.room].node)))
     }
 
     /// Checks that the call before `call` has run. Call this when the client has the reply to `call`, and so to all
-    /// earlier ones.
+    /// earlier ones. If no refusal can excuse a hole, call it as soon as `call` runs.
     pub(super) fn check_no_hole(&mut self, call: CallId) {
         let Some(previous) = self.calls[call].previous else { return };
         if self.calls[previous].ran_in.is_none() && !self.calls[previous].is_refused_as_busy {
@@ -217,7 +255,7 @@ impl ScheduleRecord {
         if let Some(case) = super::CASES.iter().find(|case| **case == reason) {
             self.reach(case);
         }
-        self.calls[call].is_refused_as_busy = reason == "room busy";
+        self.calls[call].is_refused_as_busy = reason == "room busy" && self.has_own_call_limit;
         self.calls[call].is_denied = NOT_RUN.contains(&reason);
         if self.calls[call].is_denied && self.calls[call].ran_in.is_some() {
             self.fail(RoomRule::AtMostOnce, format!("call {call} has run, but is refused with {reason:?}"));

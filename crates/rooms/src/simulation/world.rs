@@ -186,6 +186,7 @@ impl World {
     pub(super) fn note_end(&mut self, id: RoomId) {
         let room = &mut self.truth.rooms[id];
         room.has_ended = true;
+        room.has_left_calls |= self.truth.ahead.values().any(|ahead| ahead.room == id);
         let is_troubled = self.troubled_until > 0 && self.now < self.troubled_until + AFTERMATH;
         if room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
             return;

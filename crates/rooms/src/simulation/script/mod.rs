@@ -21,15 +21,20 @@ const MAX_NODES: usize = 3;
 #[derive(Clone, Copy, Debug)]
 enum Mishap {
     Outage(OutageKind),
-    Cut { network: bool, broker: bool },
+    Cut {
+        network: bool,
+        broker: bool,
+    },
     Forget,
     Pause,
     Kill,
     Drain,
     Start,
+    /// Any node kicks a client, or logs it out.
+    Removal,
 }
 
-const MISHAPS: [Mishap; 14] = [
+const MISHAPS: [Mishap; 15] = [
     Mishap::Outage(OutageKind::Loss),
     Mishap::Outage(OutageKind::Delay),
     Mishap::Outage(OutageKind::Refusal),
@@ -44,6 +49,7 @@ const MISHAPS: [Mishap; 14] = [
     Mishap::Kill,
     Mishap::Drain,
     Mishap::Start,
+    Mishap::Removal,
 ];
 
 struct Script {
@@ -92,6 +98,8 @@ impl Script {
             .with_unload_after(Duration::from_millis([0, 0, 300, 2_000][random.index(4)]))
             .with_max_rooms(if random.chance(20) { topics } else { TOPICS.len() })
             .with_max_waiting_calls(if random.chance(20) { 2 } else { 100 });
+        // Without this flag, the small limit acts as the default one, which no schedule could reach.
+        options.has_own_call_limit = random.chance(50);
         if random.chance(10) {
             options = options.with_tick(Duration::from_millis(700));
         }
@@ -100,6 +108,7 @@ impl Script {
         tracing::debug!(?setup.options, setup.has_adapter, interval);
         let mut truth = ScheduleRecord::default();
         truth.saves_before_reply = saves_before_reply;
+        truth.has_own_call_limit = setup.options.has_own_call_limit;
         World::begin(SeededRandom::new(random.next_u64()), truth);
         world(|world| {
             world.large_percent = if random.chance(10) { 60 } else { 3 };
@@ -153,7 +162,8 @@ impl Script {
         let (client, node) = (&mut self.clients[index], self.random.index(self.nodes.len()));
         let connected = client.node();
         match choice {
-            0..42 => client.call("add"),
+            0..32 => client.call("add"),
+            32..42 => self.burst(index),
             42..51 => client.call("point"),
             51..60 => client.call("whisper"),
             60..65 => client.leave(),
@@ -166,12 +176,43 @@ impl Script {
         self.wake(connected);
     }
 
+    /// Lets a client make several calls at once.
+    fn burst(&mut self, index: usize) {
+        for _ in 0..self.random.within(2..10) {
+            let event = match self.random.within(0..100) {
+                0..65 => "add",
+                65..80 => "point",
+                80..94 => "forbidden",
+                _ => "kick",
+            };
+            self.clients[index].call(event);
+        }
+        self.wake(self.clients[index].node());
+    }
+
+    /// Kicks a client or logs it out, if possible one that has several calls under way.
+    fn remove_client(&mut self, node: usize) {
+        let any = &self.clients[self.random.index(self.clients.len())];
+        let client = world(|World { truth, .. }| {
+            let ahead = self.clients.iter().find(|client| truth.ahead.contains_key(&client.socket));
+            truth.reach_if(ahead.is_some(), "calls ahead: the client is kicked or logged out");
+            ahead.unwrap_or(any)
+        });
+        self.nodes[node].remove_client(client.socket, self.random.chance(50).then_some(TOPICS[client.topic]));
+    }
+
     fn cause(&mut self, mishap: Mishap) {
         // Starts a slow save first. By chance alone, hardly any node would be killed or paused during a save.
         if matches!(mishap, Mishap::Kill | Mishap::Pause) && self.random.chance(60) {
             world(|world| world.begin_outage(OutageKind::Store, world.now + 1_200, 100));
             self.nodes[0].call(0);
             self.pass(1_200);
+        }
+        // By chance alone, few faults would hit calls that are under way.
+        if matches!(mishap, Mishap::Removal) || self.random.chance(40) {
+            (0..self.clients.len()).for_each(|index| self.burst(index));
+            let time = self.random.within(1..20);
+            self.pass(time);
         }
         let (now, index) = (now(), self.choose_victim());
         let time =
@@ -201,6 +242,10 @@ impl Script {
             Mishap::Kill => self.remove_node(index),
             Mishap::Drain => self.nodes[index].begin_drain(),
             Mishap::Start => self.start_node(),
+            Mishap::Removal => {
+                self.remove_client(index);
+                world(|world| world.note_fault(now + 1_000, false));
+            }
         }
     }
 

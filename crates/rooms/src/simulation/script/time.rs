@@ -59,6 +59,7 @@ impl Script {
                 return client.disconnect();
             }
             client.connection = Some((node.id, node.connect(now)));
+            client.socket = world(|world| world.truth.sockets);
         }
         client.join(now);
         self.wake(self.clients[index].node());

@@ -1,0 +1,227 @@
+//! The owner's side of calls that are sent ahead; `remote` is the member's side.
+//!
+//! A member on another node sends its calls without waiting for their answers. The owner holds them here, and lets one
+//! at a time into the room's queue. For the room, such a member is therefore like a local one: it takes one place in
+//! the queue, and the timeout of a call begins only when the call gets there.
+//!
+//! The next call follows when the answer to the one before has left this node. So a member's burst cannot fill the
+//! room's send queue with replies and broadcasts, which would end the channels of the other members.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use wingbeat_channels::Payload;
+use wingbeat_transport::hooks::QueueAccount;
+
+/// The total size of the calls that one member may have under way, in bytes. A single call may be larger. Nodes of all
+/// releases must use the same size.
+pub(crate) const MAX_AHEAD_BYTES: usize = 256 << 10;
+
+/// The memory of a call that is under way, beside its payload.
+const CALL_BYTES: usize = 512;
+
+/// The most memory of one member's held calls. It is above what a guest sends, because a guest no longer counts a call
+/// whose timeout has passed.
+const MAX_HELD_BYTES: usize = 2 * MAX_AHEAD_BYTES;
+
+/// While the held calls of all members take this much memory, guests send no more calls ahead.
+const MAX_TOTAL_BYTES: usize = 32 << 20;
+
+/// A member's next call waits while replies of this total size have not been passed on to its client. Otherwise the
+/// replies for a client that does not read would pile up on its node.
+const MAX_UNTAKEN_BYTES: usize = 256 << 10;
+
+/// A guest reports the replies that it has passed on whenever they have this total size.
+pub(crate) const TAKEN_STEP_BYTES: usize = MAX_UNTAKEN_BYTES / 4;
+
+/// The size with which a call counts towards the limits, if its payload has `payload_bytes`.
+pub(crate) fn call_bytes(payload_bytes: usize) -> usize {
+    CALL_BYTES + payload_bytes
+}
+
+/// Whether guests may send more calls ahead, given the `account` of all held calls. Each acknowledgement tells them, so
+/// at most one window of each session arrives after the limit is reached.
+pub(super) fn has_space(account: &QueueAccount) -> bool {
+    account.bytes() < MAX_TOTAL_BYTES.min(account.max_bytes() / 2)
+}
+
+/// What has become of the answer to a request of another node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum AnswerProgress {
+    /// The room has answered, with a reply of this size in bytes.
+    Made(usize),
+    /// The answer has left this node.
+    Sent,
+    /// The request has not run, or its outcome ends the member's channel. No later call of the member may run.
+    Last,
+}
+
+pub(crate) struct HeldCall {
+    pub(crate) id: u64,
+    pub(crate) payload: Payload,
+}
+
+impl HeldCall {
+    fn bytes(&self) -> usize {
+        call_bytes(self.payload.borrow().len())
+    }
+}
+
+/// What the owner must do with a call that it has held.
+pub(crate) enum Release {
+    /// Hand the call to the room, and then call [`HeldCalls::begin_turn`].
+    Run(HeldCall),
+    /// Answer that the call with this id has not run.
+    Miss(u64),
+}
+
+/// The calls of one member that wait for their turn.
+pub(crate) struct HeldCalls {
+    calls: VecDeque<HeldCall>,
+    bytes: usize,
+    /// The size of the held calls of all members.
+    account: Arc<QueueAccount>,
+    /// The size of the replies that the guest has not yet passed on to the client, as far as this node knows.
+    untaken_bytes: usize,
+    turn: CallTurn,
+}
+
+#[derive(Clone, Copy)]
+enum CallTurn {
+    /// The next call may enter the room's queue.
+    Free,
+    /// This call is with the room. At the deadline, its caller gives up, and the next call follows without its answer.
+    Taken { call: u64, deadline: Instant },
+    /// This call was dropped, because this node has learnt of a logout or a kick of the client. The later calls are
+    /// refused only at the deadline: a refusal makes the client join again, so it must not reach the client's node
+    /// before the kick does.
+    Removed { call: u64, deadline: Instant },
+    /// A call was skipped, or the member's channel ends. All further calls are refused.
+    Stopped,
+}
+
+impl HeldCalls {
+    pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
+        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, turn: CallTurn::Free }
+    }
+
+    /// Adds a call. Call [`poll_release`](Self::poll_release) after this, and after each other change.
+    pub(crate) fn push(&mut self, call: HeldCall) {
+        if self.bytes >= MAX_HELD_BYTES {
+            self.stop();
+        }
+        self.bytes += call.bytes();
+        self.account.add(call.bytes());
+        self.calls.push_back(call);
+    }
+
+    /// The next call that need not be held any longer.
+    pub(crate) fn poll_release(&mut self) -> Option<Release> {
+        match self.turn {
+            CallTurn::Free if self.untaken_bytes < MAX_UNTAKEN_BYTES => self.pop().map(Release::Run),
+            CallTurn::Stopped => self.pop().map(|call| Release::Miss(call.id)),
+            CallTurn::Free | CallTurn::Taken { .. } | CallTurn::Removed { .. } => None,
+        }
+    }
+
+    /// Records that the room has got `call`.
+    pub(crate) fn begin_turn(&mut self, call: u64, deadline: Instant) {
+        self.turn = CallTurn::Taken { call, deadline };
+    }
+
+    /// Whether the call `id` has the turn.
+    pub(crate) fn awaits(&self, id: u64) -> bool {
+        matches!(self.turn, CallTurn::Taken { call, .. } | CallTurn::Removed { call, .. } if call == id)
+    }
+
+    /// Handles news of the answer that this member [awaits](Self::awaits).
+    pub(crate) fn handle_progress(&mut self, progress: AnswerProgress) {
+        match progress {
+            AnswerProgress::Made(bytes) => self.untaken_bytes += bytes,
+            AnswerProgress::Sent => self.turn = CallTurn::Free,
+            AnswerProgress::Last => self.stop(),
+        }
+    }
+
+    /// Handles the guest's report that it has passed on replies of this size.
+    pub(crate) fn handle_taken(&mut self, bytes: usize) {
+        self.untaken_bytes = self.untaken_bytes.saturating_sub(bytes);
+    }
+
+    /// Records that `call` was dropped at its turn, because its client was logged out or kicked.
+    pub(crate) fn handle_removal(&mut self, call: u64, deadline: Instant) {
+        self.turn = CallTurn::Removed { call, deadline };
+    }
+
+    /// Ends a turn whose deadline has passed.
+    pub(crate) fn handle_time(&mut self, now: Instant) {
+        match self.turn {
+            CallTurn::Taken { deadline, .. } if deadline <= now => self.turn = CallTurn::Free,
+            CallTurn::Removed { deadline, .. } if deadline <= now => self.stop(),
+            _ => {}
+        }
+    }
+
+    /// Refuses the held calls and all later ones.
+    pub(crate) fn stop(&mut self) {
+        self.turn = CallTurn::Stopped;
+    }
+
+    fn pop(&mut self) -> Option<HeldCall> {
+        let call = self.calls.pop_front()?;
+        self.bytes -= call.bytes();
+        self.account.remove(call.bytes());
+        if self.calls.capacity() > 4 * self.calls.len() + 8 {
+            self.calls.shrink_to_fit();
+        }
+        Some(call)
+    }
+}
+
+impl Drop for HeldCalls {
+    fn drop(&mut self) {
+        self.account.remove(self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_transport::hooks::ServerMemory;
+
+    use super::*;
+
+    fn call(id: u64, bytes: usize) -> HeldCall {
+        HeldCall { id, payload: Payload::Binary(vec![0; bytes].into()) }
+    }
+
+    #[test]
+    fn a_guest_that_ignores_the_limit_has_all_its_calls_refused() {
+        let account = Arc::new(QueueAccount::default());
+        let mut held = HeldCalls::new(account.clone());
+        held.begin_turn(0, Instant::now());
+        for id in 1..=2 {
+            held.push(call(id, MAX_AHEAD_BYTES));
+            assert!(held.poll_release().is_none());
+        }
+        held.push(call(3, 1));
+        for id in 1..=3 {
+            assert!(matches!(held.poll_release(), Some(Release::Miss(missed)) if missed == id));
+        }
+        assert_eq!(account.bytes(), 0);
+    }
+
+    #[test]
+    fn the_calls_of_all_members_share_a_limit_until_the_members_leave() {
+        let account = Arc::new(ServerMemory::new(64 << 20).queue());
+        let mut members = Vec::new();
+        while has_space(&account) {
+            let mut held = HeldCalls::new(account.clone());
+            held.push(call(1, MAX_AHEAD_BYTES - CALL_BYTES));
+            members.push(held);
+        }
+        assert_eq!(members.len() * MAX_AHEAD_BYTES, 4 << 20);
+        members.clear();
+        assert_eq!(account.bytes(), 0);
+    }
+}
