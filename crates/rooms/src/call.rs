@@ -11,10 +11,15 @@ use serde_json::value::RawValue;
 use wingbeat_channels::{Payload, PayloadError};
 use wingbeat_phoenix::{FromEvent, Name, PayloadRef};
 
+use crate::cluster::held_calls::HeldCall;
+
 /// A value of [`Room::In`](crate::Room::In).
 pub(crate) enum Call {
     Value(Box<dyn Any + Send>),
     Serialized(Payload),
+    /// A serialized call that has waited for its turn on this node. It still counts among the held calls, so the room's
+    /// queue does not refuse it for its size.
+    Held(Box<HeldCall>),
 }
 
 impl Call {
@@ -35,6 +40,7 @@ impl Call {
                     .or_else(|_| binary_to_json(&input)?.parse())
             }
             Self::Serialized(json) => json.parse(),
+            Self::Held(held) => Self::Serialized(held.payload).into_value(),
         }
     }
 
@@ -43,6 +49,7 @@ impl Call {
             Self::Value(value) => serialize(&value.downcast_ref::<T>(), may_be_binary),
             Self::Serialized(Payload::Binary(input)) if !may_be_binary => binary_to_json(&input),
             Self::Serialized(payload) => Ok(payload),
+            Self::Held(held) => Self::Serialized(held.payload).into_serialized::<T>(may_be_binary),
         }
     }
 }

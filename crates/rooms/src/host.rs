@@ -11,7 +11,7 @@ use wingbeat_channels::{Payload, Topic};
 use crate::Map;
 use crate::call::Call;
 use crate::cluster::fair_queue::SendLane;
-use crate::cluster::held_calls::{HeldCall, HeldCalls, Release};
+use crate::cluster::held_calls::{HeldCalls, Release};
 use crate::cluster::message::WireMessage;
 use crate::cluster::wire::{AnswerReport, SessionId};
 use crate::cluster::{HostInput, RoomCluster};
@@ -91,7 +91,7 @@ impl EnvelopeHandler<'_> {
                 Some(session),
                 Some(payload),
             ) => {
-                self.hold(session, &topic, member, HeldCall { id, payload });
+                self.hold(session, &topic, member, id, payload);
             }
             (WireMessage::Taken { member, bytes }, Some(session), _) => {
                 if let Some(held) = self.held_calls(session, member) {
@@ -213,13 +213,13 @@ impl EnvelopeHandler<'_> {
         self.hosted(session, member)?.held.as_deref_mut()
     }
 
-    fn hold(&mut self, session: SessionId, topic: &str, member: u64, call: HeldCall) {
+    fn hold(&mut self, session: SessionId, topic: &str, member: u64, id: u64, payload: Payload) {
         let wire = &self.cluster.wire;
         let Some(hosted) = self.hosted(session, member) else {
-            wire.send(session, SendLane::of(topic), &WireMessage::Miss { id: call.id }, None);
+            wire.send(session, SendLane::of(topic), &WireMessage::Miss { id }, None);
             return;
         };
-        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(wire.held_bytes.clone()))).push(call);
+        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(wire.held_bytes.clone()))).push(id, payload);
         self.release_calls(session, member);
     }
 
@@ -256,15 +256,17 @@ impl EnvelopeHandler<'_> {
         let wire = &self.cluster.wire;
         let lane = SendLane::of(topic);
         while let Some(release) = held.poll_release() {
-            let HeldCall { id, payload } = match release {
+            let call = match release {
                 Release::Run(call) => call,
                 Release::Miss(id) => {
                     wire.send(session, lane, &WireMessage::Miss { id }, None);
                     continue;
                 }
             };
+            let id = call.id;
+            let call = if call.has_waited { Call::Held(Box::new(call)) } else { Call::Serialized(call.payload) };
             let caller = WaitingCaller::Guest { wire: wire.clone(), session, lane, id };
-            let request = RoomRequest::Call(CallOrigin::Member(member), Call::Serialized(payload), caller);
+            let request = RoomRequest::Call(CallOrigin::Member(member), call, caller);
             let Some(slot) = self.node.find(topic) else {
                 request.miss(None);
                 held.stop();

@@ -148,7 +148,7 @@ impl RoomRequest {
         self.has_caller() && !matches!(self, Self::Call(CallOrigin::RouteIfLoaded, ..))
     }
 
-    /// The size of the payload in bytes, if another node has sent the request. Otherwise 0.
+    /// The size of the payload in bytes, if another node has sent the request and no other limit counts it. Otherwise 0.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Join(attendee, WaitingCaller::Guest { .. }) => attendee.member.meta.borrow().len(),

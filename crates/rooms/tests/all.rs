@@ -2,6 +2,7 @@
 //! here does not run.
 
 mod access;
+mod ahead;
 mod app;
 mod bytes;
 mod calls;

@@ -57,14 +57,23 @@ pub(crate) enum AnswerProgress {
     Last,
 }
 
+/// A call in line. It counts in the account of all held calls as long as it exists.
 pub(crate) struct HeldCall {
     pub(crate) id: u64,
     pub(crate) payload: Payload,
+    /// Whether the call has arrived before its turn.
+    pub(crate) has_waited: bool,
+    charge: HeldCharge,
 }
 
-impl HeldCall {
-    fn bytes(&self) -> usize {
-        call_bytes(self.payload.borrow().len())
+struct HeldCharge {
+    account: Arc<QueueAccount>,
+    bytes: usize,
+}
+
+impl Drop for HeldCharge {
+    fn drop(&mut self) {
+        self.account.remove(self.bytes);
     }
 }
 
@@ -107,22 +116,28 @@ impl HeldCalls {
     }
 
     /// Adds a call. Call [`poll_release`](Self::poll_release) after this, and after each other change.
-    pub(crate) fn push(&mut self, call: HeldCall) {
+    pub(crate) fn push(&mut self, id: u64, payload: Payload) {
         if self.bytes >= MAX_HELD_BYTES {
             self.stop();
         }
-        self.bytes += call.bytes();
-        self.account.add(call.bytes());
-        self.calls.push_back(call);
+        let bytes = call_bytes(payload.borrow().len());
+        self.bytes += bytes;
+        self.account.add(bytes);
+        let charge = HeldCharge { account: self.account.clone(), bytes };
+        self.calls.push_back(HeldCall { id, payload, has_waited: !self.is_next_due(), charge });
     }
 
     /// The next call that need not be held any longer.
     pub(crate) fn poll_release(&mut self) -> Option<Release> {
         match self.turn {
-            CallTurn::Free if self.untaken_bytes < MAX_UNTAKEN_BYTES => self.pop().map(Release::Run),
+            _ if self.is_next_due() => self.pop().map(Release::Run),
             CallTurn::Stopped => self.pop().map(|call| Release::Miss(call.id)),
             CallTurn::Free | CallTurn::Taken { .. } | CallTurn::Removed { .. } => None,
         }
+    }
+
+    fn is_next_due(&self) -> bool {
+        matches!(self.turn, CallTurn::Free) && self.untaken_bytes < MAX_UNTAKEN_BYTES
     }
 
     /// Records that the room has got `call`.
@@ -170,18 +185,11 @@ impl HeldCalls {
 
     fn pop(&mut self) -> Option<HeldCall> {
         let call = self.calls.pop_front()?;
-        self.bytes -= call.bytes();
-        self.account.remove(call.bytes());
+        self.bytes -= call.charge.bytes;
         if self.calls.capacity() > 4 * self.calls.len() + 8 {
             self.calls.shrink_to_fit();
         }
         Some(call)
-    }
-}
-
-impl Drop for HeldCalls {
-    fn drop(&mut self) {
-        self.account.remove(self.bytes);
     }
 }
 
@@ -191,8 +199,8 @@ mod tests {
 
     use super::*;
 
-    fn call(id: u64, bytes: usize) -> HeldCall {
-        HeldCall { id, payload: Payload::Binary(vec![0; bytes].into()) }
+    fn payload(bytes: usize) -> Payload {
+        Payload::Binary(vec![0; bytes].into())
     }
 
     #[test]
@@ -201,10 +209,10 @@ mod tests {
         let mut held = HeldCalls::new(account.clone());
         held.begin_turn(0, Instant::now());
         for id in 1..=2 {
-            held.push(call(id, MAX_AHEAD_BYTES));
+            held.push(id, payload(MAX_AHEAD_BYTES));
             assert!(held.poll_release().is_none());
         }
-        held.push(call(3, 1));
+        held.push(3, payload(1));
         for id in 1..=3 {
             assert!(matches!(held.poll_release(), Some(Release::Miss(missed)) if missed == id));
         }
@@ -217,7 +225,7 @@ mod tests {
         let mut members = Vec::new();
         while has_space(&account) {
             let mut held = HeldCalls::new(account.clone());
-            held.push(call(1, MAX_AHEAD_BYTES - CALL_BYTES));
+            held.push(1, payload(MAX_AHEAD_BYTES - CALL_BYTES));
             members.push(held);
         }
         assert_eq!(members.len() * MAX_AHEAD_BYTES, 4 << 20);

@@ -85,6 +85,19 @@ impl Link {
         });
     }
 
+    /// From now on, each envelope of this node arrives this much later.
+    pub(crate) fn delay(&self, delay: Duration) {
+        let (sender, mut envelopes) = mpsc::unbounded_channel();
+        let link = self.clone();
+        self.traffic().slow = Some(sender);
+        tokio::spawn(async move {
+            while let Some((sent_at, to, envelope)) = envelopes.recv().await {
+                sleep_until(sent_at + delay).await;
+                let _ = link.deliver(to.as_deref(), envelope);
+            }
+        });
+    }
+
     fn passes(&self) -> bool {
         self.requests.fetch_add(1, Ordering::Relaxed);
         !self.is_cut.load(Ordering::Relaxed)

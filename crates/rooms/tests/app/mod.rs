@@ -113,6 +113,10 @@ pub(crate) enum Edit {
         text: String,
         bytes: usize,
     },
+    /// Broadcasts a text of this size.
+    Shout {
+        bytes: usize,
+    },
     Refuse,
     Stop {
         is_error: bool,
@@ -173,6 +177,7 @@ impl Room for List {
             }
             Edit::Block { ms } => std::thread::sleep(Duration::from_millis(ms)),
             Edit::Echo { text, bytes } => return Outcome::ok(json!({ "got": text.len(), "text": "x".repeat(bytes) })),
+            Edit::Shout { bytes } => cx.broadcast("shouted", json!({ "text": "x".repeat(bytes) })),
             Edit::Refuse => return Outcome::reason("no"),
             Edit::Stop { is_error: true } => return Outcome::stop(Reason::Other("bad".into())),
             Edit::Stop { is_error: false } => return Outcome::stop_with(Reason::Normal, Reply::status("bye")),
