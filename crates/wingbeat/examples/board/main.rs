@@ -24,10 +24,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use wingbeat::Drain;
 use wingbeat::prelude::*;
-use wingbeat::rooms::{self, RoomOptions, WithRoom};
+use wingbeat::rooms::{self, AuthorizedChannel, RoomOptions, WithRoom};
 
 use limits::{Card, CardId};
-use room::{Board, BoardChannel, Edit};
+use room::{Board, Edit};
 use store::Store;
 
 /// The only board. With a pattern such as `board:*`, each topic would have its own.
@@ -50,7 +50,7 @@ impl Socket for GuestSocket {
     type State = Store;
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<BoardChannel>(TOPIC);
+        routes.channel::<AuthorizedChannel<Self, Board>>(TOPIC);
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<Store>) -> Result<Self, Refusal> {

@@ -1,10 +1,10 @@
-//! The board, which exists once in the cluster, and the channel of one person at it.
+//! The board, which exists once in the cluster, and who may join it.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::rooms::{Member, Membership, Room, RoomContext, RoomError, enter};
+use wingbeat::rooms::{Access, Authorize, Member, Room, RoomContext, RoomError};
 
 use super::limits::{Card, CardId, Colour, MAX_CARDS, Person, Point, Text};
 use super::{GuestSocket, Store};
@@ -62,19 +62,8 @@ impl Room for Board {
     }
 }
 
-pub(crate) struct BoardChannel(Membership<Board>);
-
-impl Channel for BoardChannel {
-    type Socket = GuestSocket;
-    type In = Edit;
-
-    async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let person: Person = payload.parse()?;
-        let (membership, snapshot) = enter(cx, person).await?;
-        Ok(Joined::with(Self(membership), snapshot))
-    }
-
-    async fn handle_in(&mut self, edit: Edit, _: &mut Context<Self>) -> Outcome {
-        self.0.call(edit).await
+impl Authorize<Board> for GuestSocket {
+    async fn authorize(&self, _: &Topic, payload: Payload, _: &Store) -> Result<Access<Board>, Refusal> {
+        Ok(Access::new(payload.parse::<Person>()?))
     }
 }
