@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 
@@ -13,12 +15,15 @@ import { FaultyProxy } from "../kit/proxy.js";
 import { Cluster, SCHEMA } from "./cluster.js";
 import { connect, Listener, Speaker } from "./fleet.js";
 import { Boards } from "./rooms/boards.js";
+import { Ledger } from "./rooms/ledger.js";
+import { Member } from "./rooms/member.js";
 
 const { Presence } = await client("phoenix");
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE;
 const earlier = folder && join(folder, "reference-app");
 const TOPIC = "log:releases";
+const BURST = 1_000;
 
 /** The first releases had no rooms and no PostgreSQL. The options of their apps show that. */
 const help = earlier ? execFileSync(earlier, ["--help"], { encoding: "utf8" }) : "";
@@ -27,9 +32,9 @@ const hasOption = (option) => help.includes(`${option} `);
 const portOf = (node) => Number(node.address.split(":")[1]);
 
 /** Starts a node of each release. The first one creates the log. */
-async function startNodes(t, name, first) {
+async function startNodes(t, name, first, options = []) {
   const broker = await Broker.start(t, name);
-  const cluster = await Cluster.start(t, 0, name, broker.url);
+  const cluster = await Cluster.start(t, 0, name, broker.url, options);
   const programs = [earlier, undefined];
   for (const program of first === "earlier" ? programs : programs.reverse()) await cluster.add(program);
   return cluster.nodes;
@@ -102,6 +107,33 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
       await boards.recover();
       await boards.check();
     });
+
+    for (const first of ["earlier", "new"]) {
+      test(`${releases} run a burst of pushes in order, in a room of the ${first} one`, options, async (t) => {
+        const saves = await mkdtemp(join(tmpdir(), "wingbeat-boards-"));
+        const starting = startNodes(t, name, first, ["--rooms", saves]);
+        // After the hook that stops the nodes, which write to the folder.
+        const nodes = await starting.finally(() => t.after(() => rm(saves, { recursive: true })));
+        const ledger = new Ledger("board:burst");
+        const members = [];
+        // The node of the first join becomes the owner.
+        for (const node of nodes) {
+          const member = new Member(connect(0, node.address), ledger);
+          t.after(() => member.socket.disconnect());
+          await member.joined;
+          members.push(member);
+        }
+        const [watcher, sender] = members;
+        // More than a member may have under way.
+        const numbers = Array.from({ length: BURST }, (_, n) => n);
+        const replied = [];
+        await Promise.all([watcher.hears(BURST), ...numbers.map((n) => sender.add().then(() => replied.push(n)))]);
+        assert.deepEqual(watcher.items, numbers);
+        assert.deepEqual(replied, numbers);
+        assert.deepEqual(ledger.faults(watcher.items), []);
+        assert.deepEqual([watcher.joins, sender.joins], [1, 1]);
+      });
+    }
   }
 
   if (name === "postgres") {
