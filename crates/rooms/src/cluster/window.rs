@@ -20,6 +20,11 @@ const GROW_BELOW: Duration = Duration::from_millis(750);
 /// A window is halved if an acknowledgement takes longer than this.
 const SHRINK_ABOVE: Duration = Duration::from_millis(1500);
 
+/// On a more distant link, each acknowledgement is later than these bounds, and the window would shrink to its smallest
+/// size. There the window grows and shrinks by how much later than the fastest one an acknowledgement is.
+const GROW_BELOW_EXTRA: Duration = Duration::from_millis(250);
+const SHRINK_ABOVE_EXTRA: Duration = Duration::from_millis(1000);
+
 /// Limits the bytes that this node has sent to another node without an acknowledgement. The limit adapts to the delay
 /// of the acknowledgements.
 #[derive(Debug)]
@@ -31,6 +36,8 @@ pub(super) struct SendWindow {
     unacked_bytes: usize,
     unmarked: usize,
     marks: VecDeque<AckRequest>,
+    /// The shortest delay of an acknowledgement so far, which is about the round trip of the idle link.
+    round_trip: Duration,
 }
 
 /// A message that has asked for an acknowledgement.
@@ -48,7 +55,14 @@ struct AckRequest {
 
 impl SendWindow {
     pub(super) fn new(part_bytes: usize) -> Self {
-        Self { part_bytes, bytes: FIRST_PARTS * part_bytes, unacked_bytes: 0, unmarked: 0, marks: VecDeque::new() }
+        Self {
+            part_bytes,
+            bytes: FIRST_PARTS * part_bytes,
+            unacked_bytes: 0,
+            unmarked: 0,
+            marks: VecDeque::new(),
+            round_trip: Duration::MAX,
+        }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -82,10 +96,14 @@ impl SendWindow {
             && let Some(mark) = self.marks.pop_front()
         {
             self.unacked_bytes -= mark.bytes;
-            match now.saturating_duration_since(mark.sent_at) {
+            let delay = now.saturating_duration_since(mark.sent_at);
+            self.round_trip = self.round_trip.min(delay);
+            let shrink_above = SHRINK_ABOVE.max(self.round_trip + SHRINK_ABOVE_EXTRA);
+            let grow_below = GROW_BELOW.max(self.round_trip + GROW_BELOW_EXTRA);
+            match delay {
                 _ if !mark.is_current => {}
-                delay if delay > SHRINK_ABOVE => self.resize(self.bytes / 2),
-                delay if delay < GROW_BELOW && mark.has_filled => self.resize(self.bytes * 2),
+                delay if delay > shrink_above => self.resize(self.bytes / 2),
+                delay if delay < grow_below && mark.has_filled => self.resize(self.bytes * 2),
                 _ => {}
             }
         }
@@ -127,6 +145,14 @@ mod tests {
     fn the_largest_snapshot_crosses_the_most_distant_broker_within_the_time_of_a_join() {
         let (time, _) = transfer(4 << 20, 100 << 20, Duration::from_millis(600));
         assert!(time < Duration::from_millis(3200), "{time:?}");
+    }
+
+    /// A round trip between two nodes takes up to six round trips to PostgreSQL.
+    #[test]
+    fn the_window_grows_on_a_fast_link_with_a_round_trip_of_seconds() {
+        let round_trip = Duration::from_secs(2);
+        let (time, _) = transfer(20 << 20, 100 << 20, round_trip);
+        assert!(time < 12 * round_trip, "{time:?}");
     }
 
     #[test]
