@@ -19,8 +19,9 @@ const TARGET: Duration = Duration::from_secs(1);
 /// A read asks for at most this many times the bytes of the previous one, which may have passed only buffers.
 const MAX_GROWTH: u32 = 4;
 
-/// After a read has failed, reads ask for at most half as much for this long. The size may have been the cause: a
-/// broker closes a connection whose output exceeds its limit.
+/// If a second read fails within this time, reads ask for at most half as much for this long. The size may be the cause:
+/// a broker closes a connection whose output exceeds its limit. One failure alone is usually a lost connection, after
+/// which the node has a backlog and needs large reads.
 const CAUTION: Duration = Duration::from_secs(60);
 
 /// Chooses the size of each read of one node.
@@ -30,7 +31,7 @@ pub struct ReadSize(Mutex<Sizes>);
 #[derive(Debug)]
 struct Sizes {
     last: LastRead,
-    /// A limit below [`MAX_BYTES`], and when it ends.
+    /// The limit after a recent failure, and when it ends.
     ceiling: Option<(usize, Instant)>,
 }
 
@@ -56,7 +57,8 @@ impl ReadSize {
             LastRead::Answered { next_bytes } => next_bytes,
             LastRead::Unanswered { asked_bytes } => {
                 if asked_bytes > MIN_BYTES {
-                    sizes.ceiling = Some((asked_bytes / 2, now + CAUTION));
+                    let max_bytes = if sizes.ceiling.is_some() { asked_bytes / 2 } else { MAX_BYTES };
+                    sizes.ceiling = Some((max_bytes, now + CAUTION));
                 }
                 MIN_BYTES
             }
@@ -116,10 +118,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_size_that_has_failed_is_avoided_for_a_while() {
+    async fn a_lost_connection_does_not_keep_reads_small() {
         let size = ReadSize::default();
-        read(&size, 0, u32::MAX).await;
-        size.begin();
+        for _ in 0..2 {
+            size.handle_answer(100 << 10, Instant::now());
+            assert_eq!(size.begin(), 400 << 10);
+            // The first attempts to read again fail, too.
+            size.begin();
+            size.begin();
+            assert_eq!(read(&size, 0, u32::MAX).await, [256, 1_024, 4_096, 4_096, 4_096]);
+            advance(CAUTION).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_size_that_has_failed_twice_is_avoided_for_a_while() {
+        let size = ReadSize::default();
+        for _ in 0..2 {
+            read(&size, 0, u32::MAX).await;
+            size.begin();
+        }
         assert_eq!(read(&size, 0, u32::MAX).await, [256, 1_024, 2_048, 2_048, 2_048]);
         advance(CAUTION).await;
         assert_eq!(size.begin(), MAX_BYTES);
