@@ -232,6 +232,8 @@ async fn a_shutdown_cuts_the_flush_of_a_drain_short() {
     let hangs = Arc::new(Notify::new());
     let adapter = Holding { node: Hub::new().node("one"), held: Mutex::default(), hangs: Some(hangs.clone()) };
     let (mut running, _) = start("start", endpoint(adapter)).await;
+    // The first flush measures the round trip to the broker.
+    hangs.notified().await;
     tokio::select! {
         () = running.drain(Drain::default().with_within(100 * PATIENCE)) => panic!("the drain does not flush"),
         () = hangs.notified() => {}

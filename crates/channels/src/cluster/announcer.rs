@@ -5,19 +5,19 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
-use super::nodes::{Announcement, Nodes, Profile};
+use super::nodes::{Announcement, MAX_ROUND_TRIP, Nodes, Profile};
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::times::ANNOUNCEMENT_INTERVAL;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// How long the other nodes may take to answer this node's first announcement (its `Hello`). A new node with a shared
-/// log is not ready before that.
+/// How long the other nodes may take to answer this node's first announcement (its `Hello`), beside the
+/// [travel time](Nodes::travel_time). A new node with a shared log is not ready before that.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
 
 impl Cluster {
@@ -26,7 +26,8 @@ impl Cluster {
     pub(crate) async fn other_nodes(&self, wanted: fn(&Profile) -> bool) -> Option<Vec<String>> {
         let deadline = Instant::now() + 3 * TICK;
         while self.adapter().is_connected() {
-            if self.nodes().time_since_hello().is_some_and(|time| time >= ANSWERS_WITHIN) {
+            let answer_time = ANSWERS_WITHIN + self.nodes().travel_time();
+            if self.nodes().time_since_hello().is_some_and(|time| time >= answer_time) {
                 return Some(self.nodes().names(wanted));
             }
             if Instant::now() >= deadline {
@@ -64,12 +65,13 @@ impl Cluster {
     pub(crate) async fn keep_announcing(cluster: Weak<Self>, nodes: Arc<Nodes>) {
         let (mut ticks, mut count) = (interval(TICK), 0);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // After this node has sent a `Hello`: the time by which the other nodes have answered it.
-        let mut answered_at = nodes.is_known.load(Ordering::Relaxed).then(|| Instant::now() + ANSWERS_WITHIN);
+        let begin_wait = || Box::pin(Self::wait_for_answers(&cluster, &nodes));
+        // Set from this node's `Hello` until the other nodes have had time to answer it.
+        let mut answers = nodes.is_known.load(Ordering::Relaxed).then(begin_wait);
         loop {
             let is_due = tokio::select! {
-                () = sleep_until(answered_at.unwrap_or_else(Instant::now)), if answered_at.is_some() => {
-                    answered_at = None;
+                Some(()) = async { Some(answers.as_mut()?.await) } => {
+                    answers = None;
                     nodes.handle_answered();
                     false
                 }
@@ -91,13 +93,24 @@ impl Cluster {
                 nodes.handle_disconnected();
             } else if !nodes.is_known.load(Ordering::Relaxed) {
                 cluster.announce();
-                answered_at = Some(Instant::now() + ANSWERS_WITHIN);
+                answers = Some(begin_wait());
             } else if is_due {
                 cluster.announce();
             } else {
                 cluster.send_catch_up();
             }
         }
+    }
+
+    /// Measures the round trip to the broker, and waits until the other nodes have had time to answer the `Hello` that
+    /// this node has just sent.
+    async fn wait_for_answers(cluster: &Weak<Self>, nodes: &Nodes) {
+        let Some(adapter) = cluster.upgrade().map(|cluster| cluster.adapter().clone()) else { return };
+        let sent_at = Instant::now();
+        let _ = timeout(MAX_ROUND_TRIP, adapter.flush()).await;
+        drop(adapter);
+        nodes.set_round_trip(sent_at.elapsed());
+        sleep_until(sent_at + ANSWERS_WITHIN + nodes.travel_time()).await;
     }
 
     /// Sends `announcement` to the node `to`, or to all nodes. Returns whether the adapter has accepted it.

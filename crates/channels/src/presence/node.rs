@@ -184,7 +184,8 @@ impl ReplicationTask {
 
     fn greet(&mut self, service: &PresenceService) {
         let (is_connected, now) = (self.pubsub.is_connected(), self.begun.elapsed());
-        let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, now);
+        let travel_time = self.pubsub.cluster().map_or(Duration::ZERO, |cluster| cluster.nodes().travel_time());
+        let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, travel_time, now);
         output.messages.iter().for_each(|(to, message)| self.send(to, message));
         self.greet_at = (!is_done).then(|| Instant::now() + GREET_EVERY);
         if is_done {

@@ -30,6 +30,13 @@ use crate::envelope::Envelope;
 use crate::history::{Feed, HistorySummary};
 use crate::worker::LocalDelivery;
 
+/// The longest round trip to the broker that a node allows for. It assumes this one until it has measured its own.
+pub(super) const MAX_ROUND_TRIP: Duration = Duration::from_millis(400);
+
+/// How many round trips to the broker a question to another node and its answer can take. Two are enough unless nodes
+/// must fetch their messages, as on PostgreSQL.
+const ROUND_TRIPS_PER_ANSWER: u32 = 6;
+
 /// The payload of an envelope in which a node announces itself, or exchanges removals with other nodes.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -55,6 +62,8 @@ pub(crate) struct Nodes {
     pub(super) is_known: AtomicBool,
     /// When it has done so.
     hello_at: Mutex<Option<Instant>>,
+    /// How long the broker took to confirm the last `Hello`.
+    round_trip: Mutex<Duration>,
     /// Whether this node has announced that it shuts down.
     pub(super) has_left: AtomicBool,
     /// Notified when this node must announce itself: another node has sent a `Hello`, or this node has reconnected.
@@ -75,6 +84,7 @@ impl Nodes {
             have_answered,
             is_known,
             hello_at: Mutex::default(),
+            round_trip: Mutex::new(MAX_ROUND_TRIP),
             has_left,
             asked,
             catch_up,
@@ -116,6 +126,16 @@ impl Nodes {
     pub(super) fn time_since_hello(&self) -> Option<Duration> {
         let hello_at = *self.hello_at.lock();
         hello_at.filter(|_| self.is_known.load(Ordering::Relaxed)).map(|at| at.elapsed())
+    }
+
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        *self.round_trip.lock() = round_trip.min(MAX_ROUND_TRIP);
+    }
+
+    /// How long a question to another node and its answer can be under way, if that node is no further from the broker
+    /// than this one.
+    pub(crate) fn travel_time(&self) -> Duration {
+        ROUND_TRIPS_PER_ANSWER * *self.round_trip.lock()
     }
 
     /// The nodes whose settings are `wanted`.

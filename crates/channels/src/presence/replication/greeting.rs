@@ -7,8 +7,8 @@
 
 use super::*;
 
-/// How long a starting node waits for other nodes to answer its first request. It always waits this long, because it
-/// cannot know how many nodes there are.
+/// How long a starting node waits for other nodes to answer its first request, beside the time that the messages are
+/// under way. It always waits this long, because it cannot know how many nodes there are.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
 /// After this time, a starting node no longer waits for the presences that it has requested. It gets them after later
@@ -24,17 +24,18 @@ pub(super) struct Greeting {
 
 impl<M: WireMeta> Replication<M> {
     /// Call this regularly after the start. Returns `true` once this node has the presences of all other nodes, or has
-    /// given up waiting for them.
+    /// given up waiting for them. A request and its answer are under way for up to `travel_time`.
     pub(crate) fn greet(
         &mut self,
         state: &PresenceSet<M>,
         is_connected: bool,
+        travel_time: Duration,
         now: Duration,
     ) -> (bool, ReplicationOutput<M>) {
         let mut output = ReplicationOutput::new();
         let is_over = |greeting: &mut Greeting| {
             let has_answers = self.peers.have_answered();
-            now >= greeting.since + if has_answers { ANSWERS_WITHIN } else { GIVE_UP_AFTER }
+            now >= greeting.since + if has_answers { ANSWERS_WITHIN + travel_time } else { GIVE_UP_AFTER }
         };
         if !is_connected {
             self.greeting = None;

@@ -1,0 +1,37 @@
+// Tests that a distant node knows the other nodes, and their presences, as soon as it is ready.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Broker, optionOf } from "../kit/brokers.js";
+import { limit } from "../kit/wait.js";
+import { api, serve, sign } from "../standalone/server.js";
+import { User } from "../standalone/user.js";
+import { BROKERS, linkTo } from "./distance.js";
+
+const ROUND_TRIP = 280;
+const TOPIC = "doc:1";
+
+/** Without revocations a node reads no shared log, which would delay its start. */
+const FLAGS = "--allow doc:*=presence --revoke-for off";
+
+async function join(t, node, sub) {
+  const user = await User.connect(node, sign({ sub }));
+  t.after(() => user.socket.terminate());
+  assert.equal((await user.join(TOPIC)).status, "ok");
+  return user;
+}
+
+for (const { name, skip } of BROKERS) {
+  test(`a new node on ${name} knows the others when it is ready, at ${ROUND_TRIP} ms`, { skip, ...limit }, async (t) => {
+    const broker = await Broker.start(t, name);
+    const link = await linkTo(t, broker, ROUND_TRIP);
+    const start = () => serve(t, `${FLAGS} ${optionOf(name)} ${link.reroute(broker.url)}`);
+    const ann = await join(t, await start(), "ann");
+    await ann.join("doc:2");
+    const node = await start();
+    const [{ members }, bob] = await Promise.all([api(node, "topic?topic=doc:2"), join(t, node, "bob")]);
+    const listed = Object.keys(await bob.first(TOPIC, "presence_state"));
+    assert.deepEqual({ members, isAnnListed: listed.includes("ann") }, { members: 1, isAnnListed: true });
+  });
+}
