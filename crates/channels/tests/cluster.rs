@@ -4,9 +4,11 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, Inbound, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, adapter_suite};
 use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, not_found};
@@ -207,7 +209,7 @@ fn malformed_envelopes_are_refused() {
     client.expect(&[r#"[null,null,"room:a","news",{"n":2}]"#]);
 }
 
-/// The clock is paused, because a node waits only 300 ms for the answers of others.
+/// The clock is paused, because a node waits only a short time for the answers of others.
 #[tokio::test(start_paused = true)]
 async fn one_node_counts_the_members_of_all() {
     let hub = Hub::new();
@@ -222,4 +224,52 @@ async fn one_node_counts_the_members_of_all() {
     let counts: Vec<_> = counts.iter().map(|count| (&*count.topic, count.members, count.subscriptions)).collect();
     assert_eq!(counts, [("room:a", 3, 0), ("room:b", 1, 1)]);
     assert_eq!(one.run(one.handle().list()).await.len(), 1, "alone it knows its own");
+}
+
+/// A hub whose messages to single nodes take this long.
+struct Delaying(HubNode, Duration);
+
+impl Adapter for Delaying {
+    fn node_name(&self) -> &str {
+        self.0.node_name()
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        self.0.start(inbound)
+    }
+
+    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.0.broadcast(topic, envelope)
+    }
+
+    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        let hub = self.0.clone();
+        let arrival = sleep(self.1);
+        let node = node.to_owned();
+        let topic = topic.to_owned();
+        tokio::spawn(async move {
+            arrival.await;
+            hub.direct_broadcast(&node, &topic, envelope)
+        });
+        Ok(())
+    }
+
+    fn shutdown(&self) {
+        self.0.shutdown();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_list_of_all_nodes_waits_up_to_two_seconds_for_a_known_node() {
+    for (delay_millis, topics, took_millis) in [(0, 1, 300), (600, 1, 600), (5_000, 0, 2_000)] {
+        let hub = Hub::new();
+        let one = TestEndpoint::start(endpoint(Config::new(), hub.node("one")));
+        let distant = Delaying(hub.node("other"), Duration::from_millis(delay_millis));
+        let other = TestEndpoint::start(endpoint(Config::new(), distant));
+        let socket = other.connect::<RoomSocket>(json!({})).await.expect("let in");
+        let _member = socket.join("room:a", json!({})).await.expect("admitted");
+        let asked_at = Instant::now();
+        let counts = one.run(other.run(one.handle().list_all_nodes())).await;
+        assert_eq!((counts.len(), asked_at.elapsed().as_millis()), (topics, took_millis));
+    }
 }

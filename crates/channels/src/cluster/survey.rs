@@ -19,11 +19,12 @@ use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
 use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topics};
 
-/// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a node waits for the members of one topic. It stops as soon as all nodes that it knows have answered.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(2);
+/// A survey of all topics takes at least this long, because nodes of early releases answer it, but do not announce
+/// themselves.
+const MIN_TOPICS_WAIT: Duration = Duration::from_millis(300);
 
 /// The most topics in a node's answer to a survey. The node chooses the topics with the most members.
 const MAX_TOPICS: usize = 10_000;
@@ -51,7 +52,7 @@ pub(crate) struct MemberCount {
 
 impl MemberCount {
     pub(crate) async fn on_this_node(local: &LocalDelivery, node: &str, topic: &Topic) -> Self {
-        match timeout(MEMBERS_TIMEOUT, count_members(local, topic)).await {
+        match timeout(ANSWER_TIMEOUT, count_members(local, topic)).await {
             Ok(Some(members)) => Self { members, unanswered: Vec::new() },
             _ => Self { members: 0, unanswered: vec![node.to_owned()] },
         }
@@ -95,9 +96,14 @@ impl Surveys {
     /// All topics with members or subscriptions, on this node and on all that answer in time.
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
+        let is_connected = self.cluster.adapter().is_connected();
+        let mut awaited = if is_connected { self.cluster.nodes().names(|_| true) } else { Vec::new() };
         let mut question = self.ask(&SurveyMessage::Ask(()));
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
-        while let Ok(Some((_, answer))) = timeout_at(deadline, question.answers.recv()).await {
+        let asked_at = Instant::now();
+        loop {
+            let wait = if awaited.is_empty() { MIN_TOPICS_WAIT } else { ANSWER_TIMEOUT };
+            let Ok(Some((node, answer))) = timeout_at(asked_at + wait, question.answers.recv()).await else { break };
+            awaited.retain(|other| *other != node);
             counts.extend(answer);
         }
         add_up(counts)
@@ -107,7 +113,7 @@ impl Surveys {
     pub(crate) async fn members(&self, topic: &Topic) -> Option<MemberCount> {
         let mut awaited = self.cluster.other_nodes(|_| true).await?;
         let mut question = self.ask(&SurveyMessage::AskMembers(topic.to_string()));
-        let deadline = Instant::now() + MEMBERS_TIMEOUT;
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
         let mut count = MemberCount::on_this_node(&self.local, self.cluster.adapter().node_name(), topic).await;
         while !awaited.is_empty()
             && let Ok(Some((node, answer))) = timeout_at(deadline, question.answers.recv()).await
