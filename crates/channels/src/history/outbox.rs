@@ -8,7 +8,7 @@
 //!
 //! An adapter may need a round trip for each entry without a sender's id, because those must keep their order. So the
 //! messages of a call that have no id share one entry, and overtake those with an id. These come from calls of the HTTP
-//! API that have no answer yet, so nobody relies on their order.
+//! API that began less than a second earlier and have no answer yet, so nobody relies on their order.
 //!
 //! The node's messages for other nodes ([notes](super::note)) have calls of their own, which alternate with those for
 //! broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind them.
@@ -516,6 +516,14 @@ mod tests {
         assert_eq!(entries.iter().filter(|entry| entry.has_private_id).count(), 1);
         let expected = [0].into_iter().chain((1..100).step_by(2)).chain((2..100).step_by(2));
         assert_eq!(outbox.handle_confirmed(&[true; 51], now), Vec::from_iter(expected));
+    }
+
+    #[test]
+    fn no_message_overtakes_a_call_whose_sender_may_have_given_up_waiting() {
+        let now = Instant::now();
+        let outbox = &mut with_groups(&[None, Some(7)], now);
+        outbox.push_together(group(1, 1), None, now + 2 * SECOND).expect("there is space");
+        assert_eq!(next_call(outbox, now + 2 * SECOND), [(1, 1), (7, 2), (1, 3)]);
     }
 
     #[test]
