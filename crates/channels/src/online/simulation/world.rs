@@ -76,7 +76,6 @@ pub(super) struct Node {
     sent: VecDeque<(Millis, Rc<Message>)>,
     inbox: VecDeque<(Millis, Rc<Message>)>,
     tick_at: Millis,
-    /// While the node waits for the broker's confirmation: when it gives up.
     /// How many messages were ever added to `sent`.
     sent_count: usize,
     confirmation: Option<Confirmation>,
