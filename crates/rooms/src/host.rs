@@ -99,6 +99,12 @@ impl EnvelopeHandler<'_> {
                     self.release_calls(session, member);
                 }
             }
+            (WireMessage::GaveUp { member, call }, Some(session), _) => {
+                if let Some(held) = self.held_calls(session, member) {
+                    held.handle_giving_up(call);
+                    self.release_calls(session, member);
+                }
+            }
             (WireMessage::Call { id, topic, member, if_loaded, .. }, Some(session), Some(call)) => {
                 let route = if if_loaded { CallOrigin::RouteIfLoaded } else { CallOrigin::Route };
                 self.handle_call(session, id, &topic, member.map_or(route, CallOrigin::Member), call);
@@ -226,7 +232,7 @@ impl EnvelopeHandler<'_> {
     fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
         let Some(&member) = self.turns.get(&(session, request)) else { return };
         if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {
-            held.handle_progress(progress);
+            held.handle_progress(request, progress);
             if held.awaits(request) {
                 return;
             }

@@ -108,13 +108,12 @@ impl RemoteMember {
         }
     }
 
-    /// Reports to the owner that the channel has got the `answer` to a call in line.
-    fn note_taken(&self, answer: Option<&RoomAnswer>) {
+    /// Reports to the owner that the channel has got the `answer` to a `call` in line, or has stopped waiting for it.
+    fn note_taken(&self, call: u64, answer: Option<&RoomAnswer>) {
         let bytes = match answer {
             Some(RoomAnswer::Outcome(Outcome::Reply(reply))) => hooks::payload_bytes(reply),
             Some(_) => 0,
-            // A late answer is dropped when it arrives, and may have any size.
-            None => u32::MAX as usize,
+            None => return self.tell_owner(&WireMessage::GaveUp { member: self.id, call }),
         };
         let bytes = bytes.saturating_add(self.line.taken_bytes.swap(0, Ordering::Relaxed));
         if bytes < TAKEN_STEP_BYTES {
@@ -149,7 +148,7 @@ impl SentCall {
         let answer = as_task(self.wait()).await;
         self.is_settled = true;
         if self.line_bytes.is_some() {
-            self.member.note_taken(answer.as_ref());
+            self.member.note_taken(self.id, answer.as_ref());
         }
         settle(answer, &self.member.kind, &self.member.recipient)
     }

@@ -408,3 +408,17 @@ fn an_observer_sees_each_push_once_and_in_order() {
         assert_eq!(*events.0.lock().unwrap(), ["slow", "add", "refuse"]);
     });
 }
+
+/// The guest drops an answer that comes after the call's timeout, so the owner must not wait until it is passed on.
+#[test]
+fn a_large_reply_that_comes_too_late_delays_no_later_call() {
+    distant(RoomOptions::new(), async |pair| {
+        let ann = pair.join().await;
+        let late = ann.push("slow_echo", json!({ "ms": 5050, "bytes": 300_000 }));
+        assert_reply!(ann, late, "error", { "reason": "no answer" }, within = 6 * SECOND);
+        for _ in 0..3 {
+            let echo = ann.push("echo", json!({ "text": "", "bytes": 300_000 }));
+            assert_reply!(ann, echo, "ok", within = 2 * SECOND);
+        }
+    });
+}

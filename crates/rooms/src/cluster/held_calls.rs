@@ -93,6 +93,8 @@ pub(crate) struct HeldCalls {
     account: Arc<QueueAccount>,
     /// The size of the replies that the guest has not yet passed on to the client, as far as this node knows.
     untaken_bytes: usize,
+    /// The guest drops the answers to the calls up to this id. A member's later calls have greater ids.
+    given_up_to: u64,
     turn: CallTurn,
 }
 
@@ -112,7 +114,7 @@ enum CallTurn {
 
 impl HeldCalls {
     pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, turn: CallTurn::Free }
+        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, given_up_to: 0, turn: CallTurn::Free }
     }
 
     /// Adds a call. Call [`poll_release`](Self::poll_release) after this, and after each other change.
@@ -150,9 +152,10 @@ impl HeldCalls {
         matches!(self.turn, CallTurn::Taken { call, .. } | CallTurn::Removed { call, .. } if call == id)
     }
 
-    /// Handles news of the answer that this member [awaits](Self::awaits).
-    pub(crate) fn handle_progress(&mut self, progress: AnswerProgress) {
+    /// Handles news of the answer to the `call` that this member [awaits](Self::awaits).
+    pub(crate) fn handle_progress(&mut self, call: u64, progress: AnswerProgress) {
         match progress {
+            AnswerProgress::Made(_) if call <= self.given_up_to => {}
             AnswerProgress::Made(bytes) => self.untaken_bytes += bytes,
             AnswerProgress::Sent => self.turn = CallTurn::Free,
             AnswerProgress::Last => self.stop(),
@@ -162,6 +165,13 @@ impl HeldCalls {
     /// Handles the guest's report that it has passed on replies of this size.
     pub(crate) fn handle_taken(&mut self, bytes: usize) {
         self.untaken_bytes = self.untaken_bytes.saturating_sub(bytes);
+    }
+
+    /// Handles the guest's report that it waits no longer for `call`. No reply up to that call will be reported as
+    /// taken, even if the room has yet to make it.
+    pub(crate) fn handle_giving_up(&mut self, call: u64) {
+        self.given_up_to = call;
+        self.untaken_bytes = 0;
     }
 
     /// Records that `call` was dropped at its turn, because its client was logged out or kicked.

@@ -102,6 +102,12 @@ pub(crate) enum WireMessage<'a> {
         member: u64,
         bytes: usize,
     },
+    /// Reports that the member's channel has stopped waiting for this call in line, and so for all earlier ones. The
+    /// guest drops their answers, and does not report them as `Taken`.
+    GaveUp {
+        member: u64,
+        call: u64,
+    },
     /// Removes a member. The guest sends this message for each join, even for one that was refused.
     Leave {
         member: u64,
@@ -200,6 +206,7 @@ impl WireMessage<'_> {
                 WireMessage::Call { id, topic: own(topic), member, if_loaded, in_line }
             }
             Self::Taken { member, bytes } => WireMessage::Taken { member, bytes },
+            Self::GaveUp { member, call } => WireMessage::GaveUp { member, call },
             Self::Leave { member } => WireMessage::Leave { member },
             Self::Fetch { member } => WireMessage::Fetch { member },
             Self::Entered { id, generation, bytes, binary } => WireMessage::Entered { id, generation, bytes, binary },
@@ -327,6 +334,7 @@ mod tests {
                 r#"{"call":{"id":1,"topic":"t","member":2,"in_line":true}}"#,
             ),
             (WireMessage::Taken { member: 2, bytes: 5 }, r#"{"taken":{"member":2,"bytes":5}}"#),
+            (WireMessage::GaveUp { member: 2, call: 5 }, r#"{"gave_up":{"member":2,"call":5}}"#),
             (WireMessage::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
             (WireMessage::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
             (

@@ -113,6 +113,11 @@ pub(crate) enum Edit {
         text: String,
         bytes: usize,
     },
+    /// Replies with a text of this size, after a wait.
+    SlowEcho {
+        ms: u64,
+        bytes: usize,
+    },
     /// Broadcasts a text of this size.
     Shout {
         bytes: usize,
@@ -177,6 +182,10 @@ impl Room for List {
             }
             Edit::Block { ms } => std::thread::sleep(Duration::from_millis(ms)),
             Edit::Echo { text, bytes } => return Outcome::ok(json!({ "got": text.len(), "text": "x".repeat(bytes) })),
+            Edit::SlowEcho { ms, bytes } => {
+                sleep(Duration::from_millis(ms)).await;
+                return Outcome::ok(json!({ "text": "x".repeat(bytes) }));
+            }
             Edit::Shout { bytes } => cx.broadcast("shouted", json!({ "text": "x".repeat(bytes) })),
             Edit::Refuse => return Outcome::reason("no"),
             Edit::Stop { is_error: true } => return Outcome::stop(Reason::Other("bad".into())),
