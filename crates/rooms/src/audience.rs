@@ -31,6 +31,8 @@ pub(crate) struct Audience {
     /// Whether a `handle_*` callback may have changed the room. It is set while such a callback runs, and after one was
     /// cancelled, unless the callback has called `skip_save`.
     pub(crate) is_changing: bool,
+    /// The size of the payloads that the room has broadcast or pushed since its last call began, in bytes.
+    pub(crate) sent_bytes: usize,
     /// Whether the room has stopped sending. Once it has dropped a message for lack of a lease, it sends nothing more,
     /// even if a late renewal succeeds. Its members would otherwise miss that message.
     is_silent: bool,
@@ -50,6 +52,7 @@ impl Audience {
             failed_saves: 0,
             cluster: None,
             is_changing: false,
+            sent_bytes: 0,
             is_silent: false,
             attendees,
             guests,
@@ -156,6 +159,7 @@ impl Audience {
         if !self.serves() {
             return;
         }
+        self.note_sent(&payload);
         hooks::note_broadcast(&self.endpoint, self.address.topic(), event, &payload);
         if let Some((_, wire)) = &self.cluster {
             let (topic, event, generation) = (self.address.topic().as_str().into(), event.into(), self.generation);
@@ -176,6 +180,7 @@ impl Audience {
         if !self.serves() {
             return;
         }
+        self.note_sent(&payload);
         match self.attendees.get(&member).map(|attendee| &attendee.place) {
             Some(ChannelLocation::Here(recipient)) => recipient.push(event, payload),
             Some(ChannelLocation::Guest(session)) => {
@@ -186,6 +191,10 @@ impl Audience {
             }
             None => {}
         }
+    }
+
+    fn note_sent(&mut self, payload: &Payload) {
+        self.sent_bytes = self.sent_bytes.saturating_add(payload.borrow().len());
     }
 
     /// Ends the channels of all members, so that they join again. The room sends nothing more.

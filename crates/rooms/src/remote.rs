@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use wingbeat_channels::hooks::{self, ForwardedOutcome, PushForwarder, Recipient};
+use wingbeat_channels::hooks::{ForwardedOutcome, PushForwarder, Recipient};
 use wingbeat_channels::{Outcome, Payload, Topic};
 use wingbeat_phoenix::{FromEvent as _, Name, PayloadRef};
 use wingbeat_transport::timeout;
@@ -18,6 +18,7 @@ use crate::access::{CallFilter, unauthorized};
 use crate::call::serialize;
 use crate::cluster::RoomCluster;
 use crate::cluster::fair_queue::SendLane;
+use crate::cluster::guest::OwnerAnswer;
 use crate::cluster::held_calls::{MAX_AHEAD_BYTES, TAKEN_STEP_BYTES, call_bytes};
 use crate::cluster::message::WireMessage;
 use crate::cluster::wire::SessionId;
@@ -44,7 +45,7 @@ pub(crate) struct RemoteMember {
 pub(crate) struct CallLine {
     /// The size of the calls whose outcome the channel does not have yet.
     sent_bytes: AtomicUsize,
-    /// The size of the replies that the channel has got since the last report to the owner.
+    /// The size of the answers that the channel has got since the last report to the owner.
     taken_bytes: AtomicUsize,
     is_withdrawn: AtomicBool,
 }
@@ -109,13 +110,9 @@ impl RemoteMember {
     }
 
     /// Reports to the owner that the channel has got the `answer` to a `call` in line, or has stopped waiting for it.
-    fn note_taken(&self, call: u64, answer: Option<&RoomAnswer>) {
-        let bytes = match answer {
-            Some(RoomAnswer::Outcome(Outcome::Reply(reply))) => hooks::payload_bytes(reply),
-            Some(_) => 0,
-            None => return self.tell_owner(&WireMessage::GaveUp { member: self.id, call }),
-        };
-        let bytes = bytes.saturating_add(self.line.taken_bytes.swap(0, Ordering::Relaxed));
+    fn note_taken(&self, call: u64, answer: Option<&OwnerAnswer>) {
+        let Some(answer) = answer else { return self.tell_owner(&WireMessage::GaveUp { member: self.id, call }) };
+        let bytes = answer.bytes.saturating_add(self.line.taken_bytes.swap(0, Ordering::Relaxed));
         if bytes < TAKEN_STEP_BYTES {
             self.line.taken_bytes.store(bytes, Ordering::Relaxed);
         } else {
@@ -136,7 +133,7 @@ impl RemoteMember {
 struct SentCall {
     member: Arc<RemoteMember>,
     id: u64,
-    answer: oneshot::Receiver<RoomAnswer>,
+    answer: oneshot::Receiver<OwnerAnswer>,
     /// For a call in line: its part of `CallLine::sent_bytes`.
     line_bytes: Option<usize>,
     /// Whether the call has its outcome.
@@ -150,10 +147,10 @@ impl SentCall {
         if self.line_bytes.is_some() {
             self.member.note_taken(self.id, answer.as_ref());
         }
-        settle(answer, &self.member.kind, &self.member.recipient)
+        settle(answer.map(|received| received.answer), &self.member.kind, &self.member.recipient)
     }
 
-    async fn wait(&mut self) -> Option<RoomAnswer> {
+    async fn wait(&mut self) -> Option<OwnerAnswer> {
         let member = &self.member;
         if self.line_bytes.is_some() && self.answer.is_empty() {
             // Otherwise each call that was sent ahead would wait for its own timeout, one after the other.

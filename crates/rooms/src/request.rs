@@ -88,6 +88,11 @@ pub(crate) enum WaitingCaller {
 /// A room's answer to a caller. It may have to wait for a save.
 pub(crate) enum RoomReply {
     Outcome(Outcome),
+    /// The outcome of a call, and the size of the broadcasts and pushes that the call has made.
+    OfCall {
+        outcome: Outcome,
+        sent_bytes: usize,
+    },
     /// The reply to a guest's join whose snapshot has waited for a save. The guest may now fetch the snapshot.
     HeldSnapshot,
 }
@@ -166,11 +171,14 @@ impl RoomRequest {
 
 impl WaitingCaller {
     pub(crate) fn answer(self, outcome: impl Into<Outcome>) {
-        let outcome = outcome.into();
+        self.send_outcome(outcome.into(), 0);
+    }
+
+    fn send_outcome(self, outcome: Outcome, sent_bytes: usize) {
         match self {
             Self::Here(sender) => drop(sender.send(RoomAnswer::Outcome(outcome))),
             Self::Guest { wire, session, lane, id } => {
-                let (message, body) = WireMessage::answer(id, outcome);
+                let (message, body) = WireMessage::answer(id, outcome, sent_bytes);
                 wire.send(session, lane, &message, body.as_ref());
             }
         }
@@ -185,6 +193,7 @@ impl WaitingCaller {
             }
             (_, Some(refusal), _) => self.answer(refusal),
             (RoomReply::Outcome(outcome), None, _) => self.answer(outcome),
+            (RoomReply::OfCall { outcome, sent_bytes }, None, _) => self.send_outcome(outcome, sent_bytes),
             (RoomReply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
                 self.send_snapshot();
             }
@@ -197,7 +206,7 @@ impl WaitingCaller {
         let Self::Guest { wire, session, lane, id } = self else { return };
         let (lane, max_bytes) = (lane.for_snapshots(), if wire.is_paced(session) { usize::MAX } else { PART_BYTES });
         let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
-            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)));
+            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), 0);
             wire.send(session, lane, &answer, body.as_ref())
         });
         if !is_sent {

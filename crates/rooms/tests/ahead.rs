@@ -422,3 +422,24 @@ fn a_large_reply_that_comes_too_late_delays_no_later_call() {
         }
     });
 }
+
+/// A broadcast that fits into one envelope does not wait for the session's window. So a burst of small calls with large
+/// broadcasts could fill the link, where the answers for other members and the renewals of the lease wait behind them.
+#[test]
+fn the_broadcasts_of_a_burst_do_not_fill_a_slow_link() {
+    distant(RoomOptions::new(), async |pair| {
+        let ann = pair.join().await;
+        let bob = pair.guest.enter("bob").await;
+        pair.owner_link.slow_down(1_000_000);
+        for _ in 0..200 {
+            ann.push("shout", json!({ "bytes": 50_000 }));
+        }
+        let last = ann.push("add", json!({ "n": 1 }));
+        sleep(SECOND).await;
+        let steps = bob.push("steps", json!({}));
+        assert_reply!(bob, steps, "ok", within = 6 * SECOND);
+        assert_reply!(ann, last, "ok", within = 15 * SECOND);
+        let wait = pair.owner_link.traffic().longest_wait;
+        assert!(wait < SECOND, "{wait:?}");
+    });
+}

@@ -206,7 +206,7 @@ mod tests {
     const PART: usize = 1024;
 
     fn answer(id: u64, bytes: usize) -> MessagePiece {
-        let message = WireMessage::Answer { id, status: None, stop: None };
+        let message = WireMessage::Answer { id, status: None, stop: None, sent_bytes: 0 };
         MessagePiece { message, kind: Some(BodyKind::Binary), body: vec![id as u8; bytes].into(), stream: None }
     }
 

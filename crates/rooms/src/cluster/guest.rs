@@ -47,9 +47,16 @@ struct GuestState {
 /// A request that waits for the owner's answer.
 struct SentRequest {
     session: SessionId,
-    sender: oneshot::Sender<RoomAnswer>,
+    sender: oneshot::Sender<OwnerAnswer>,
     /// For a join: its topic, and the handle that delivers messages to its client.
     joiner: Option<(Topic, Recipient)>,
+}
+
+/// An answer of a room on another node.
+pub(crate) struct OwnerAnswer {
+    pub(crate) answer: RoomAnswer,
+    /// The size of the reply to a call, and of the broadcasts and pushes that the call has made.
+    pub(crate) bytes: usize,
 }
 
 /// The local members of one room that runs on another node.
@@ -144,7 +151,7 @@ impl Guest {
         }
         while !self.wire.is_silent(session) {
             if let Ok(answer) = timeout(CHECK_INTERVAL, &mut answer).await {
-                return answer.unwrap_or(RoomAnswer::MISS);
+                return answer.map_or(RoomAnswer::MISS, |received| received.answer);
             }
         }
         RoomAnswer::MISS
@@ -166,7 +173,7 @@ impl Guest {
             return Some(RoomAnswer::MISS);
         };
         let _asked = SentRequestGuard { guest: self, id, call: Some((topic, None)) };
-        answer.await.ok()
+        Some(answer.await.ok()?.answer)
     }
 
     /// Sends the call `id`, and returns the receiver of its answer; `None` if the call will certainly not arrive. The
@@ -178,7 +185,7 @@ impl Guest {
         lane: SendLane,
         message: &WireMessage<'_>,
         call: &Payload,
-    ) -> Option<oneshot::Receiver<RoomAnswer>> {
+    ) -> Option<oneshot::Receiver<OwnerAnswer>> {
         let answer = self.add_request(session, id, None);
         if !self.wire.send(session, lane, message, Some(call)) {
             self.forget_request(id, None);
@@ -205,7 +212,7 @@ impl Guest {
         session: SessionId,
         id: u64,
         joiner: Option<(Topic, Recipient)>,
-    ) -> oneshot::Receiver<RoomAnswer> {
+    ) -> oneshot::Receiver<OwnerAnswer> {
         let (sender, answer) = oneshot::channel();
         self.state.lock().requests.insert(id, SentRequest { session, sender, joiner });
         answer
@@ -272,7 +279,7 @@ impl Guest {
                     && state.admit(&topic, Some(session), generation)
                     && recipient.begin()
                 {
-                    let _ = sender.send(answer);
+                    let _ = sender.send(OwnerAnswer { answer, bytes: 0 });
                     let mirror = state.mirrors.entry(topic).or_insert(GuestMembers {
                         session,
                         generation,
@@ -281,10 +288,11 @@ impl Guest {
                     mirror.members.insert(id, recipient);
                 }
             }
-            (WireMessage::Answer { id, status, stop }, Some(_), body) => {
-                state.answer(id, RoomAnswer::Outcome(message::outcome(status, stop, body)));
+            (WireMessage::Answer { id, status, stop, sent_bytes }, Some(_), body) => {
+                let bytes = sent_bytes.saturating_add(message::body(body.as_ref()).1.len());
+                state.answer(id, RoomAnswer::Outcome(message::outcome(status, stop, body)), bytes);
             }
-            (WireMessage::Miss { id }, Some(_), _) => state.answer(id, RoomAnswer::MISS),
+            (WireMessage::Miss { id }, Some(_), _) => state.answer(id, RoomAnswer::MISS, 0),
             (WireMessage::Push { topic, member, event }, Some(_), Some(payload)) => {
                 if let Some((recipient, payload)) = state.member(&topic, member).zip(hooks::check(&event, payload).ok())
                 {
@@ -364,9 +372,9 @@ impl GuestState {
         self.end_mirror(topic, |_| true);
     }
 
-    fn answer(&mut self, id: u64, answer: RoomAnswer) {
+    fn answer(&mut self, id: u64, answer: RoomAnswer, bytes: usize) {
         if let Some(waiting) = self.requests.remove(&id) {
-            let _ = waiting.sender.send(answer);
+            let _ = waiting.sender.send(OwnerAnswer { answer, bytes });
         }
     }
 }

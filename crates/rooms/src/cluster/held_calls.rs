@@ -28,8 +28,9 @@ const MAX_HELD_BYTES: usize = 2 * MAX_AHEAD_BYTES;
 /// While the held calls of all members take this much memory, guests send no more calls ahead.
 const MAX_TOTAL_BYTES: usize = 32 << 20;
 
-/// A member's next call waits while replies of this total size have not been passed on to its client. Otherwise the
-/// replies for a client that does not read would pile up on its node.
+/// A member's next call waits while replies of this total size have not been passed on to its client. A reply counts
+/// with the broadcasts and pushes of its call. Otherwise they would pile up for a client that does not read, or on a
+/// slow link to the broker: most broadcasts do not wait for the session's window.
 const MAX_UNTAKEN_BYTES: usize = 256 << 10;
 
 /// A guest reports the replies that it has passed on whenever they have this total size.
@@ -49,7 +50,7 @@ pub(super) fn has_space(account: &QueueAccount) -> bool {
 /// What has become of the answer to a request of another node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnswerProgress {
-    /// The room has answered, with a reply of this size in bytes.
+    /// The room has answered, with a reply, broadcasts and pushes of this total size in bytes.
     Made(usize),
     /// The answer has left this node.
     Sent,

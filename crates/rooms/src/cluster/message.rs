@@ -97,7 +97,8 @@ pub(crate) enum WireMessage<'a> {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_line: bool,
     },
-    /// Reports that the member's channel has got replies of this total size to its calls in line.
+    /// Reports that the member's channel has got the answers to calls in line. `bytes` is the sum of their bodies and
+    /// their `sent_bytes`.
     Taken {
         member: u64,
         bytes: usize,
@@ -132,6 +133,9 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         status: Option<Cow<'a, str>>,
         stop: Option<StopReason>,
+        /// The size of the broadcasts and pushes that the call has made. Earlier releases ignore this field.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        sent_bytes: usize,
     },
     /// The sender does not have the room, and has not run the request.
     Miss {
@@ -158,6 +162,10 @@ pub(crate) enum WireMessage<'a> {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stop: Option<Dismissal>,
     },
+}
+
+fn is_zero(bytes: &usize) -> bool {
+    *bytes == 0
 }
 
 /// Why the channel that made a call must end: the reason of an `Outcome::Stop`, in its form between nodes.
@@ -210,8 +218,8 @@ impl WireMessage<'_> {
             Self::Leave { member } => WireMessage::Leave { member },
             Self::Fetch { member } => WireMessage::Fetch { member },
             Self::Entered { id, generation, bytes, binary } => WireMessage::Entered { id, generation, bytes, binary },
-            Self::Answer { id, ref status, ref stop } => {
-                WireMessage::Answer { id, status: status.as_ref().map(own), stop: stop.clone() }
+            Self::Answer { id, ref status, ref stop, sent_bytes } => {
+                WireMessage::Answer { id, status: status.as_ref().map(own), stop: stop.clone(), sent_bytes }
             }
             Self::Miss { id } => WireMessage::Miss { id },
             Self::Broadcast { ref topic, generation, ref event, except } => {
@@ -227,7 +235,7 @@ impl WireMessage<'_> {
     }
 
     /// Builds the `Answer` message, and its body, that carry the `outcome` of the request `id` to another node.
-    pub(crate) fn answer(id: u64, outcome: Outcome) -> (Self, Option<Payload>) {
+    pub(crate) fn answer(id: u64, outcome: Outcome, sent_bytes: usize) -> (Self, Option<Payload>) {
         let (reason, reply) = match outcome {
             Outcome::NoReply => (None, None),
             Outcome::Reply(reply) => (None, Some(reply)),
@@ -239,7 +247,7 @@ impl WireMessage<'_> {
             reason => StopReason::Named(reason.to_string()),
         });
         let (status, payload) = reply.map(hooks::into_parts).unzip();
-        (Self::Answer { id, status, stop }, payload.flatten())
+        (Self::Answer { id, status, stop, sent_bytes }, payload.flatten())
     }
 }
 
@@ -335,6 +343,10 @@ mod tests {
             ),
             (WireMessage::Taken { member: 2, bytes: 5 }, r#"{"taken":{"member":2,"bytes":5}}"#),
             (WireMessage::GaveUp { member: 2, call: 5 }, r#"{"gave_up":{"member":2,"call":5}}"#),
+            (
+                WireMessage::answer(1, Outcome::NoReply, 5).0,
+                r#"{"answer":{"id":1,"status":null,"stop":null,"sent_bytes":5}}"#,
+            ),
             (WireMessage::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
             (WireMessage::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
             (
@@ -342,7 +354,7 @@ mod tests {
                 r#"{"entered":{"id":1,"generation":9,"bytes":5}}"#,
             ),
             (
-                WireMessage::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok"))).0,
+                WireMessage::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok")), 0).0,
                 r#"{"answer":{"id":1,"status":"ok","stop":{"named":"normal"}}}"#,
             ),
             (WireMessage::Miss { id: 1 }, r#"{"miss":{"id":1}}"#),
@@ -392,7 +404,7 @@ mod tests {
             Outcome::stop(Reason::Other("normal".into())),
             Outcome::stop_with(Reason::ShutdownFor("tea".into()), Reply::status("ok")),
         ] {
-            let (WireMessage::Answer { status, stop, .. }, body) = WireMessage::answer(1, sent.clone()) else {
+            let (WireMessage::Answer { status, stop, .. }, body) = WireMessage::answer(1, sent.clone(), 0) else {
                 unreachable!()
             };
             assert_eq!(format!("{:?}", outcome(status, stop, body)), format!("{sent:?}"));

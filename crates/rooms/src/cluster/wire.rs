@@ -165,8 +165,9 @@ impl Wire {
         body: Option<&Payload>,
     ) -> bool {
         match *message {
-            WireMessage::Answer { id: request, stop: None, .. } => {
-                self.report_answer(id, request, AnswerProgress::Made(message::body(body).1.len()));
+            WireMessage::Answer { id: request, stop: None, sent_bytes, .. } => {
+                let bytes = sent_bytes.saturating_add(message::body(body).1.len());
+                self.report_answer(id, request, AnswerProgress::Made(bytes));
             }
             WireMessage::Answer { id: request, .. } | WireMessage::Miss { id: request } => {
                 self.report_answer(id, request, AnswerProgress::Last);

@@ -49,16 +49,18 @@ impl Runner {
             return Ok(());
         }
         let member = attendee.as_ref().map(|attendee| &attendee.member);
+        self.instance.audience().sent_bytes = 0;
         let outcome = match self.run_callback(|room| room.handle_call(call, member)).await {
             Ok(outcome) => outcome,
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
+        let reply = RoomReply::OfCall { outcome, sent_bytes: self.instance.audience().sent_bytes };
         if planted!(ConfirmsRetryAtOnce) && !self.instance.audience().is_changing {
-            caller.reply(RoomReply::Outcome(outcome), self.refusal_without_lease());
+            caller.reply(reply, self.refusal_without_lease());
             return Ok(());
         }
         self.note_change();
-        self.reply(caller, RoomReply::Outcome(outcome));
+        self.reply(caller, reply);
         Ok(())
     }
 
