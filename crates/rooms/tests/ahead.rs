@@ -408,3 +408,38 @@ fn an_observer_sees_each_push_once_and_in_order() {
         assert_eq!(*events.0.lock().unwrap(), ["slow", "add", "refuse"]);
     });
 }
+
+/// The guest drops an answer that comes after the call's timeout, so the owner must not wait until it is passed on.
+#[test]
+fn a_large_reply_that_comes_too_late_delays_no_later_call() {
+    distant(RoomOptions::new(), async |pair| {
+        let ann = pair.join().await;
+        let late = ann.push("slow_echo", json!({ "ms": 5050, "bytes": 300_000 }));
+        assert_reply!(ann, late, "error", { "reason": "no answer" }, within = 6 * SECOND);
+        for _ in 0..3 {
+            let echo = ann.push("echo", json!({ "text": "", "bytes": 300_000 }));
+            assert_reply!(ann, echo, "ok", within = 2 * SECOND);
+        }
+    });
+}
+
+/// A broadcast that fits into one envelope does not wait for the session's window. So a burst of small calls with large
+/// broadcasts could fill the link, where the answers for other members and the renewals of the lease wait behind them.
+#[test]
+fn the_broadcasts_of_a_burst_do_not_fill_a_slow_link() {
+    distant(RoomOptions::new(), async |pair| {
+        let ann = pair.join().await;
+        let bob = pair.guest.enter("bob").await;
+        pair.owner_link.slow_down(1_000_000);
+        for _ in 0..200 {
+            ann.push("shout", json!({ "bytes": 50_000 }));
+        }
+        let last = ann.push("add", json!({ "n": 1 }));
+        sleep(SECOND).await;
+        let steps = bob.push("steps", json!({}));
+        assert_reply!(bob, steps, "ok", within = 6 * SECOND);
+        assert_reply!(ann, last, "ok", within = 15 * SECOND);
+        let wait = pair.owner_link.traffic().longest_wait;
+        assert!(wait < SECOND, "{wait:?}");
+    });
+}

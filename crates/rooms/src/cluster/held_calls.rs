@@ -28,8 +28,9 @@ const MAX_HELD_BYTES: usize = 2 * MAX_AHEAD_BYTES;
 /// While the held calls of all members take this much memory, guests send no more calls ahead.
 const MAX_TOTAL_BYTES: usize = 32 << 20;
 
-/// A member's next call waits while replies of this total size have not been passed on to its client. Otherwise the
-/// replies for a client that does not read would pile up on its node.
+/// A member's next call waits while replies of this total size have not been passed on to its client. A reply counts
+/// with the broadcasts and pushes of its call. Otherwise they would pile up for a client that does not read, or on a
+/// slow link to the broker: most broadcasts do not wait for the session's window.
 const MAX_UNTAKEN_BYTES: usize = 256 << 10;
 
 /// A guest reports the replies that it has passed on whenever they have this total size.
@@ -49,7 +50,7 @@ pub(super) fn has_space(account: &QueueAccount) -> bool {
 /// What has become of the answer to a request of another node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnswerProgress {
-    /// The room has answered, with a reply of this size in bytes.
+    /// The room has answered, with a reply, broadcasts and pushes of this total size in bytes.
     Made(usize),
     /// The answer has left this node.
     Sent,
@@ -93,6 +94,8 @@ pub(crate) struct HeldCalls {
     account: Arc<QueueAccount>,
     /// The size of the replies that the guest has not yet passed on to the client, as far as this node knows.
     untaken_bytes: usize,
+    /// The guest drops the answers to the calls up to this id. A member's later calls have greater ids.
+    given_up_to: u64,
     turn: CallTurn,
 }
 
@@ -112,7 +115,7 @@ enum CallTurn {
 
 impl HeldCalls {
     pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, turn: CallTurn::Free }
+        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, given_up_to: 0, turn: CallTurn::Free }
     }
 
     /// Adds a call. Call [`poll_release`](Self::poll_release) after this, and after each other change.
@@ -150,9 +153,10 @@ impl HeldCalls {
         matches!(self.turn, CallTurn::Taken { call, .. } | CallTurn::Removed { call, .. } if call == id)
     }
 
-    /// Handles news of the answer that this member [awaits](Self::awaits).
-    pub(crate) fn handle_progress(&mut self, progress: AnswerProgress) {
+    /// Handles news of the answer to the `call` that this member [awaits](Self::awaits).
+    pub(crate) fn handle_progress(&mut self, call: u64, progress: AnswerProgress) {
         match progress {
+            AnswerProgress::Made(_) if call <= self.given_up_to => {}
             AnswerProgress::Made(bytes) => self.untaken_bytes += bytes,
             AnswerProgress::Sent => self.turn = CallTurn::Free,
             AnswerProgress::Last => self.stop(),
@@ -162,6 +166,13 @@ impl HeldCalls {
     /// Handles the guest's report that it has passed on replies of this size.
     pub(crate) fn handle_taken(&mut self, bytes: usize) {
         self.untaken_bytes = self.untaken_bytes.saturating_sub(bytes);
+    }
+
+    /// Handles the guest's report that it waits no longer for `call`. No reply up to that call will be reported as
+    /// taken, even if the room has yet to make it.
+    pub(crate) fn handle_giving_up(&mut self, call: u64) {
+        self.given_up_to = call;
+        self.untaken_bytes = 0;
     }
 
     /// Records that `call` was dropped at its turn, because its client was logged out or kicked.
