@@ -1,6 +1,5 @@
 //! The shared log: a Redis stream whose ids are the offsets. The script `append.lua` appends to it.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,9 +47,9 @@ pub(crate) struct BrokerLog {
     /// read looks for this item, to notice if Redis has lost the log.
     newest: Mutex<Option<IndexItem>>,
     read_size: ReadSize,
-    /// The size of the largest entry of the last read that had any. It is `usize::MAX` before the first read and after
-    /// an error, because on a slow link many large entries never arrive in time.
-    largest_bytes: AtomicUsize,
+    /// The size of the largest entry of the last read that had any. `None` before the first read and after an error,
+    /// because on a slow link many large entries never arrive in time.
+    largest_bytes: Mutex<Option<usize>>,
 }
 
 impl BrokerLog {
@@ -61,7 +60,7 @@ impl BrokerLog {
             appender: LogAppender::default(),
             newest: Mutex::default(),
             read_size: ReadSize::default(),
-            largest_bytes: usize::MAX.into(),
+            largest_bytes: Mutex::default(),
         }
     }
 
@@ -80,19 +79,20 @@ impl BrokerLog {
     /// Implements `SharedLog::read`.
     async fn read_entries(&self, connection: &BrokerConnection, after: u64) -> Result<Vec<LogEntry>, Fault> {
         let max_bytes = self.read_size.begin();
-        let largest_bytes = self.largest_bytes.swap(usize::MAX, Ordering::Relaxed);
+        let largest_bytes = self.largest_bytes.lock().take();
         // A read from the start needs no check that Redis still has the log of the previous read.
         let known = self.newest.lock().clone().filter(|_| after > 0);
         let known_id = known.as_ref().map_or("0-0", |(id, _)| id);
         let known_offset = offset(known_id)?;
         let index = self.key("index");
-        // Only a node that is behind spends a round trip on the size of the entries. At the end of the log, the entries
-        // do not exist yet.
-        let count = if after < known_offset {
-            let count = self.count_that_fits(&connection.log, after, max_bytes).await;
-            count.map_err(|error| connection.handle_error(error))?
-        } else {
-            (max_bytes / largest_bytes).clamp(1, MAX_UNKNOWN)
+        // Only a node that may be behind spends a round trip on the size of the entries. At the end of the log, the
+        // entries do not exist yet.
+        let count = match largest_bytes {
+            Some(largest_bytes) if after >= known_offset => (max_bytes / largest_bytes).clamp(1, MAX_UNKNOWN),
+            _ => {
+                let count = self.count_that_fits(&connection.log, after, max_bytes).await;
+                count.map_err(|error| connection.handle_error(error))?
+            }
         };
         let sent_at = Instant::now();
         let mut commands = redis::pipe();
@@ -117,7 +117,7 @@ impl BrokerLog {
         let entries = entries.collect::<Result<Vec<_>, Fault>>()?;
         let sizes = entries.iter().map(|read| read.entry.len() + ENTRY_OVERHEAD);
         self.read_size.handle_answer(sizes.clone().sum(), sent_at);
-        self.largest_bytes.store(sizes.max().unwrap_or(largest_bytes), Ordering::Relaxed);
+        *self.largest_bytes.lock() = sizes.max().or(largest_bytes);
         Ok(entries)
     }
 }
