@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
@@ -70,7 +71,7 @@ impl Cluster {
         let mut answers = nodes.is_known.load(Ordering::Relaxed).then(begin_wait);
         loop {
             let is_due = tokio::select! {
-                Some(()) = async { Some(answers.as_mut()?.await) } => {
+                Some(()) = OptionFuture::from(answers.as_mut()) => {
                     answers = None;
                     nodes.handle_answered();
                     false
