@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::OptionFuture;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
@@ -71,7 +70,7 @@ impl Cluster {
         let mut answers = nodes.is_known.load(Ordering::Relaxed).then(begin_wait);
         loop {
             let is_due = tokio::select! {
-                Some(()) = OptionFuture::from(answers.as_mut()) => {
+                () = async { answers.as_mut().expect("the guard has checked it").await }, if answers.is_some() => {
                     answers = None;
                     nodes.handle_answered();
                     false
