@@ -59,16 +59,13 @@ fn cl_in8_what_changes_is_told_of_messages_of_a_kind() {
 #[test]
 fn cl_in22_half_an_emoji_hides_nothing() {
     for (said, protocol, summary) in [
-        (r#"["3","4","room:1","say",{"text":"hi \ud83d"}]"#, "Phoenix", r#"room:1 say {"text":"hi \u{fffd}"}"#),
-        (r#"42["say","\ude00"]"#, "Socket.IO", r#"say ["\u{fffd}"]"#),
-        (r#"{"a":"\ud83d"}"#, "JSON", r#"{"a":"\u{fffd}"}"#),
+        (r#"["3","4","room:1","say",{"text":"hi \ud83d"}]"#, "Phoenix", r#"room:1 say {"text":"hi \ufffd"}"#),
+        (r#"42["say","\ude00"]"#, "Socket.IO", r#"say ["\ufffd"]"#),
+        (r#"{"a":"\ud83d"}"#, "JSON", r#"{"a":"\ufffd"}"#),
         (r"C:\ud83d", "text", r"C:\ud83d"),
     ] {
         let decoded = decode(None, Side::Client, &text(said));
-        assert_eq!(
-            (decoded.protocol, decoded.summary.as_str()),
-            (protocol, &*summary.replace(r"\u{fffd}", "\u{fffd}"))
-        );
+        assert_eq!((decoded.protocol, decoded.summary.as_str()), (protocol, summary));
     }
     let (_, tree) = View::new(br#"{"a":"\ud83d"}"#).tree().expect("JSON");
     assert_eq!(tree["a"], "\u{fffd}");
@@ -165,4 +162,37 @@ proptest! {
         }
         prop_assert!(changes(&message.payload, &message.payload).is_empty());
     }
+}
+
+#[test]
+fn a_summary_shows_json_as_it_came() {
+    const JSON: &str = r#"{"z":1.10, "id":12345678901234567890123,"a":1e3}"#;
+    let embedded = serde_json::to_string(JSON).unwrap();
+    let publish = format!("0{}\0\x01t{JSON}", char::from(JSON.len() as u8 + 3));
+    for (protocol, payload) in [
+        (Protocol::Plain(Encoding::Json), JSON.to_owned()),
+        (Protocol::Phoenix, format!(r#"[null,null,"t","e",{JSON}]"#)),
+        (Protocol::Phoenix, format!(r#"[null,"@1.2.0","t","e",{JSON}]"#)),
+        (Protocol::Phoenix, format!(r#"["1","2","t","phx_reply",{{"status":"ok","response":{JSON}}}]"#)),
+        (Protocol::Phoenix, format!(r#"{{"topic":"t","event":"e","ref":null,"payload":{JSON}}}"#)),
+        (Protocol::SocketIo, format!(r#"42["e",{JSON},2]"#)),
+        (Protocol::GraphqlTransportWs, format!(r#"{{"type":"next","id":"1","payload":{JSON}}}"#)),
+        (Protocol::Mqtt, publish),
+        (Protocol::Stomp, format!("MESSAGE\ndestination:t\n\n{JSON}\0")),
+        (Protocol::Wamp, format!("[36,1,2,{{}},[],{JSON}]")),
+        (Protocol::SignalR, format!("{{\"type\":1,\"target\":\"e\",\"arguments\":[{JSON}]}}\x1e")),
+        (Protocol::JsonRpc, format!(r#"[{{"id":1,"result":1}},{{"id":2,"result":{JSON}}}]"#)),
+        (Protocol::ActionCable, format!(r#"{{"identifier":"t","message":{JSON}}}"#)),
+        (Protocol::SockJs, format!("a[{embedded}]")),
+        (Protocol::Centrifugo, format!(r#"{{"push":{{"channel":"t","pub":{JSON}}}}}"#)),
+        (Protocol::Pusher, format!(r#"{{"event":"e","data":{embedded}}}"#)),
+        (Protocol::Gossip, format!(r#"{{"event":"e","payload":{JSON}}}"#)),
+    ] {
+        let kind = if protocol == Protocol::Mqtt { MessageKind::Binary } else { MessageKind::Text };
+        let decoded = decode(Some(protocol), Side::Server, &message(kind, payload));
+        assert!(decoded.summary.contains(JSON), "{protocol}: {}", decoded.summary);
+        assert!(decoded.parts.iter().all(|(name, _)| *name != "expected"), "{protocol}: {decoded:?}");
+    }
+    let binary = message(MessageKind::Binary, format!("\x02\x01\x01te{JSON}"));
+    assert_eq!(decode(Some(Protocol::Phoenix), Side::Server, &binary).summary, format!("t e {JSON}"));
 }

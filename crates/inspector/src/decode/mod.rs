@@ -22,6 +22,7 @@ mod raw_message;
 mod statistics;
 mod summary;
 mod view;
+mod written;
 
 use serde_json::Value;
 
@@ -36,6 +37,7 @@ pub use summary::MAX_SUMMARY_BYTES;
 pub use view::{Change, HexLine, MAX_CHANGES, Text, View, changes};
 
 use raw_message::RawMessage;
+pub(crate) use summary::counted;
 
 /// Only this many bytes of a message are decoded: 256 KiB. For a longer message, that is enough to read the headers of
 /// most protocols, but not the complete payload.

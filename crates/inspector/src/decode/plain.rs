@@ -12,7 +12,7 @@ const SHOWN_BYTES: usize = 32;
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Decoded {
     if let Some((encoding, value)) = Encoding::guess(raw.bytes) {
-        return tree(encoding, value);
+        return tree(encoding, value, raw.bytes);
     }
     match raw.text() {
         Some(text) => {
@@ -26,17 +26,17 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Decoded {
 
 /// Decodes a message in the format that the user selected.
 pub(super) fn in_encoding(encoding: Encoding, raw: RawMessage<'_>) -> Option<Decoded> {
-    encoding.read(raw.bytes).map(|value| tree(encoding, value))
+    encoding.read(raw.bytes).map(|value| tree(encoding, value, raw.bytes))
 }
 
-fn tree(encoding: Encoding, value: Value) -> Decoded {
+fn tree(encoding: Encoding, value: Value, source: &[u8]) -> Decoded {
     // Most custom protocols use one of these names for the kind of a message.
     let kind =
         value.as_object().and_then(|object| ["type", "event", "op", "action"].iter().find_map(|key| text(object, key)));
     let is_heartbeat = kind.is_some_and(is_heartbeat_text);
     let event = kind.map(str::to_owned);
     let decoded = Decoded { protocol: encoding.name(), is_heartbeat, body: Some(value), ..Decoded::default() };
-    Decoded { event, ..decoded.summed_up() }
+    Decoded { event, ..decoded.summed_up_from(source) }
 }
 
 fn is_heartbeat_text(text: &str) -> bool {
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn cl_in8_in12_what_has_no_protocol_is_told_as_what_it_is() {
         for (raw, protocol, summary, is_heartbeat) in [
-            (RawMessage::by_client(r#"{ "b": 1, "a": [] }"#), "JSON", r#"{"a":[],"b":1}"#, false),
+            (RawMessage::by_client(r#"{ "b": 1, "a": [] }"#), "JSON", r#"{ "b": 1, "a": [] }"#, false),
             (RawMessage::by_client(r#"{"a":1}"#).binary(), "JSON", r#"{"a":1}"#, false),
             (RawMessage::by_client(r#"{"type":"ping"}"#), "JSON", r#"{"type":"ping"}"#, true),
             (RawMessage::by_client("hello\nworld"), "text", "hello world", false),

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use serde_json::Value;
 
 use super::Decoded;
+use super::written::as_written;
 
 /// The longest summary, in bytes: 240. Longer ones are cut and end with `…`.
 pub const MAX_SUMMARY_BYTES: usize = 240;
@@ -22,14 +23,20 @@ impl Decoded {
         self
     }
 
-    /// Writes the summary from topic, event, status and body.
-    pub(super) fn summed_up(mut self) -> Self {
+    /// Writes the summary from topic, event, status and body, for a body that did not come as JSON.
+    pub(super) fn summed_up(self) -> Self {
+        self.summed_up_from(b"")
+    }
+
+    /// Writes the summary from topic, event, status and body. `source` is what the body was parsed from. If it is JSON,
+    /// the summary shows the body as it is written there.
+    pub(super) fn summed_up_from(mut self, source: &[u8]) -> Self {
         let mut line = SummaryLine::default();
         for word in [&self.topic, &self.event, &self.status].into_iter().flatten() {
             line.word(word);
         }
         if let Some(body) = &self.body {
-            line.value(body);
+            line.value(body, source);
         }
         self.summary = line.finish();
         self
@@ -51,7 +58,12 @@ impl Decoded {
     }
 }
 
-/// Builds a summary. It stops writing at the limit, so a long message costs no more than a short one.
+/// A number with its noun: `1 message`, `2 messages`.
+pub(crate) fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Builds a summary. It stops writing at the limit.
 #[derive(Default)]
 pub(super) struct SummaryLine {
     bytes: Vec<u8>,
@@ -64,16 +76,20 @@ impl SummaryLine {
         let _ = self.gap().and_then(|()| self.write_all(word.as_bytes()));
     }
 
-    /// Appends text unchanged and other values as JSON. Empty values are left out.
-    pub(super) fn value(&mut self, value: &Value) {
+    /// Appends text unchanged and other values as JSON: as they are written in `source`, if that is JSON. Empty values
+    /// are left out.
+    pub(super) fn value(&mut self, value: &Value, source: &[u8]) {
         match value {
             Value::Null => {}
             Value::Array(items) if items.is_empty() => {}
             Value::Object(members) if members.is_empty() => {}
             Value::String(text) => self.word(text),
-            _ => {
-                let _ = self.gap().and_then(|()| Ok(serde_json::to_writer(&mut *self, value)?));
-            }
+            _ => match as_written(value, source) {
+                Some(text) => self.word(&text),
+                None => {
+                    let _ = self.gap().and_then(|()| Ok(serde_json::to_writer(&mut *self, value)?));
+                }
+            },
         }
     }
 

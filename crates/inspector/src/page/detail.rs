@@ -141,7 +141,8 @@ fn views(content: &[u8]) -> Vec<Value> {
     if let Some((encoding, tree)) = view.tree() {
         views.push(json!({ "name": encoding.name(), "tree": tree }));
     }
-    let name = if text.broken_at.is_some() { "Text, with invalid UTF-8 replaced" } else { "Text" };
+    let name =
+        if text.broken_at.is_some() { "Text, Bytes that are not valid UTF-8 are shown as \u{fffd}" } else { "Text" };
     views.push(json!({ "name": name, "text": text.text }));
     let dump = view.hex(0..MAX_HEX_LINES);
     let dump: Vec<_> =
@@ -151,4 +152,15 @@ fn views(content: &[u8]) -> Vec<Value> {
         json!({ "name": "Base64", "text": View::new(&content[..content.len().min(MAX_HEX_LINES * 16)]).base64() }),
     );
     views
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The page shows what follows the comma as a sentence.
+    #[test]
+    fn the_note_on_invalid_text_is_a_sentence() {
+        assert_eq!(views(b"a\xff")[0]["name"], "Text, Bytes that are not valid UTF-8 are shown as \u{fffd}");
+    }
 }

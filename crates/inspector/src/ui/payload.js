@@ -86,8 +86,7 @@ function viewsOf({ row, views, diff }) {
         show: () => element("div", { class: "sheet tree code" }, tree(value)),
         copy: () => JSON.stringify(value, null, 2),
       };
-    // Split a name such as `Text, with invalid UTF-8 replaced`: the first part names the tab, and the rest is a note
-    // above the text.
+    // A name can have a comma: the first part names the tab, and the rest is a sentence to show above the text.
     const [short = "", ...notes] = name.split(", ");
     const shown = name === "Base64" ? fromBase64(text ?? "") : new TextEncoder().encode(text ?? "");
     // Check for a truncated payload only if no bytes were replaced, because replacements change the length of the text.

@@ -40,7 +40,13 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         ..Decoded::of(PROTOCOL, event)
     };
     let (reason, reconnect) = (name(object.get("reason")), name(object.get("reconnect")));
-    Some(decoded.part("identifier", identifier).part("reason", reason).part("reconnect", reconnect).summed_up())
+    Some(
+        decoded
+            .part("identifier", identifier)
+            .part("reason", reason)
+            .part("reconnect", reconnect)
+            .summed_up_from(raw.bytes),
+    )
 }
 
 /// Formats an identifier as `ChatChannel {"room":1}`. Other values stay unchanged.

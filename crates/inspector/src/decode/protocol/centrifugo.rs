@@ -9,11 +9,12 @@ const PROTOCOL: &str = "Centrifugo";
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     let lines = raw.bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).take(MAX_TOGETHER);
-    let raw = lines.map(|line| decode_one(raw.from, serde_json::from_slice(line).ok()?));
+    let raw = lines.map(|line| decode_one(raw.from, line));
     Decoded::together(raw.collect::<Option<_>>()?)
 }
 
-fn decode_one(from: Side, mut object: JsonObject) -> Option<Decoded> {
+fn decode_one(from: Side, line: &[u8]) -> Option<Decoded> {
+    let mut object: JsonObject = serde_json::from_slice(line).ok()?;
     if object.is_empty() {
         let ping = Some("ping".to_owned());
         let (event, request, reply_to) = match from {
@@ -34,7 +35,7 @@ fn decode_one(from: Side, mut object: JsonObject) -> Option<Decoded> {
     let code = if is_error { name(body.get("code")) } else { None };
     let decoded = Decoded { topic, status, request, reply_to, body: Some(body), ..Decoded::default() };
     let event = Some(event).filter(|_| !is_error);
-    Some(Decoded { protocol: PROTOCOL, event, ..decoded }.part("code", code).summed_up())
+    Some(Decoded { protocol: PROTOCOL, event, ..decoded }.part("code", code).summed_up_from(line))
 }
 
 #[cfg(test)]

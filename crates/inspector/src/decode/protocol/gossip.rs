@@ -38,7 +38,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         body,
         ..Decoded::default()
     };
-    Some(decoded.part("ref", name(object.get("ref"))).summed_up())
+    Some(decoded.part("ref", name(object.get("ref"))).summed_up_from(raw.bytes))
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Deco
     let status = status.map(str::to_owned);
     let is_heartbeat = matches!(kind.as_str(), "ping" | "pong" | "ka");
     let decoded = Decoded { is_heartbeat, topic: id, status, request, reply_to, body, ..Decoded::of(protocol, kind) };
-    Some(decoded.part("operationName", operation).summed_up())
+    Some(decoded.part("operationName", operation).summed_up_from(raw.bytes))
 }
 
 /// The GraphQL protocol that defines this type of message, or the newer protocol if both define it. `None` for pings,

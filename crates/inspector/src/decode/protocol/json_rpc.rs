@@ -1,7 +1,7 @@
 //! Decodes JSON-RPC 2.0: single calls and batches. Also accepts the `Content-Length` header of language servers, and
 //! messages without the `jsonrpc` version field, as Chrome DevTools send them.
 
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::decode::raw_message::{JsonObject, RawMessage, name};
 use crate::decode::{Decoded, MAX_TOGETHER};
@@ -12,18 +12,14 @@ pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Deco
         Some(rest) => &rest[rest.windows(4).position(|end| end == b"\r\n\r\n")? + 4..],
         None => raw.bytes,
     };
-    let calls = match serde_json::from_slice(bytes).ok()? {
-        Value::Array(calls) => calls,
-        call => vec![call],
-    };
-    let decoded = calls.into_iter().take(MAX_TOGETHER).map(|call| match call {
-        Value::Object(call) => decode_one(protocol, call),
-        _ => None,
-    });
+    let json: &RawValue = serde_json::from_slice(bytes).ok()?;
+    let calls: Vec<&RawValue> = serde_json::from_str(json.get()).unwrap_or_else(|_| vec![json]);
+    let decoded = calls.into_iter().take(MAX_TOGETHER).map(|call| decode_one(protocol, call.get()));
     Decoded::together(decoded.collect::<Option<_>>()?)
 }
 
-fn decode_one(protocol: &'static str, mut call: JsonObject) -> Option<Decoded> {
+fn decode_one(protocol: &'static str, json: &str) -> Option<Decoded> {
+    let mut call: JsonObject = serde_json::from_str(json).ok()?;
     let id = name(call.get("id"));
     let session = name(call.get("sessionId"));
     let decoded = if let Some(method) = name(call.get("method")) {
@@ -36,7 +32,7 @@ fn decode_one(protocol: &'static str, mut call: JsonObject) -> Option<Decoded> {
         let status = Some("ok".to_owned());
         Decoded { protocol, status, reply_to: id, body: Some(call.remove("result")?), ..Decoded::default() }
     };
-    Some(decoded.part("sessionId", session).summed_up())
+    Some(decoded.part("sessionId", session).summed_up_from(json.as_bytes()))
 }
 
 #[cfg(test)]

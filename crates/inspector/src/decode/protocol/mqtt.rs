@@ -79,7 +79,7 @@ fn packet(input: &mut ByteCursor<'_>) -> Option<Decoded> {
             body.byte()?;
             answer(decoded, "connection", body.byte()?)
         }
-        3 => publish(decoded, flags, body)?,
+        3 => return publish(decoded, flags, body),
         4 | 5 | 7 => {
             let id = body.number(2)?.to_string();
             answer(decoded, &id, body.byte().unwrap_or(0)).part("packet_id", Some(id))
@@ -166,7 +166,12 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
     let flag = |mask, name: &str| (flags & mask != 0).then(|| name.to_owned());
     let decoded = decoded.part("qos", Some(qos.to_string())).part("packet_id", id);
     let decoded = decoded.part("retain", flag(1, "true")).part("dup", flag(8, "true"));
-    Some(parts.into_iter().fold(decoded, |decoded, (name, value)| decoded.part(name, Some(value))))
+    Some(
+        parts
+            .into_iter()
+            .fold(decoded, |decoded, (name, value)| decoded.part(name, Some(value)))
+            .summed_up_from(body.0),
+    )
 }
 
 /// Reads the properties of a PUBLISH in version 5 (§3.3.2.3), if there are any.

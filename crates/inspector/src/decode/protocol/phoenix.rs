@@ -65,7 +65,8 @@ struct PhoenixFields {
 }
 
 impl PhoenixFields {
-    fn decoded(self, from: Side) -> Decoded {
+    /// `source` is what the body was parsed from.
+    fn decoded(self, from: Side, source: &[u8]) -> Decoded {
         let is_reply = self.event == events::REPLY;
         let is_heartbeat = self.topic == events::PHOENIX && (is_reply || self.event == events::HEARTBEAT);
         let decoded = Decoded {
@@ -77,51 +78,52 @@ impl PhoenixFields {
             body: self.body,
             ..Decoded::of("Phoenix", self.event)
         };
-        phoenix_history::with_summary(decoded.part("join_ref", self.join_ref), from, self.message_ref)
+        phoenix_history::with_summary(decoded.part("join_ref", self.join_ref), from, self.message_ref, source)
     }
 }
 
 /// Decodes a client's message as a server would, and a server's message as a client would.
 fn read(wire: &(impl Serializer + ClientSerializer), raw: RawMessage<'_>) -> Option<Decoded> {
     let (text, mut scratch) = (raw.text(), Vec::new());
-    let parts = match (raw.from, text) {
-        (Side::Client, Some(text)) => of_client(wire.decode_text(text, &mut scratch).ok()?),
-        (Side::Client, None) => of_client(wire.decode_binary(raw.bytes, &mut scratch).ok()?),
-        (Side::Server, Some(text)) => of_server(wire.read_text(text, &mut scratch).ok()?),
-        (Side::Server, None) => of_server(wire.read_binary(raw.bytes, &mut scratch).ok()?),
-    };
-    parts.map(|parts| parts.decoded(raw.from))
+    match (raw.from, text) {
+        (Side::Client, Some(text)) => of_client(wire.decode_text(text, &mut scratch).ok()?, raw.bytes),
+        (Side::Client, None) => of_client(wire.decode_binary(raw.bytes, &mut scratch).ok()?, raw.bytes),
+        (Side::Server, Some(text)) => of_server(wire.read_text(text, &mut scratch).ok()?, raw.bytes),
+        (Side::Server, None) => of_server(wire.read_binary(raw.bytes, &mut scratch).ok()?, raw.bytes),
+    }
 }
 
-fn of_client(message: Message<'_>) -> Option<PhoenixFields> {
+fn of_client(message: Message<'_>, bytes: &[u8]) -> Option<Decoded> {
     let reference = |reference: &Ref<'_>| (!reference.is_null()).then(|| reference.to_text().into_owned());
-    let body = match message.payload {
-        PayloadRef::Json(_) => message.payload.parse().ok()?,
-        PayloadRef::Binary(bytes) => encoding::content(bytes),
+    let (body, source) = match message.payload {
+        PayloadRef::Json(_) => (message.payload.parse().ok()?, bytes),
+        PayloadRef::Binary(payload) => (encoding::content(payload), payload),
     };
-    Some(PhoenixFields {
+    let fields = PhoenixFields {
         join_ref: reference(&message.join_ref),
         message_ref: reference(&message.message_ref),
         topic: message.topic.as_str()?.to_owned(),
         event: message.event.as_str()?.to_owned(),
         status: None,
         body: Some(body),
-    })
+    };
+    Some(fields.decoded(Side::Client, source))
 }
 
-fn of_server(incoming: Incoming<'_>) -> Option<PhoenixFields> {
-    let body = match incoming.payload.as_binary() {
-        Some(bytes) => encoding::content(bytes),
-        None => incoming.payload.parse().ok()?,
+fn of_server(incoming: Incoming<'_>, bytes: &[u8]) -> Option<Decoded> {
+    let (body, source) = match incoming.payload.as_binary() {
+        Some(payload) => (encoding::content(payload), payload),
+        None => (incoming.payload.parse().ok()?, bytes),
     };
-    Some(PhoenixFields {
+    let fields = PhoenixFields {
         join_ref: incoming.join_ref.map(Into::into),
         message_ref: incoming.message_ref.map(Into::into),
         topic: incoming.topic.into_owned(),
         event: incoming.event.into_owned(),
         status: incoming.status.map(Into::into),
         body: Some(body),
-    })
+    };
+    Some(fields.decoded(Side::Server, source))
 }
 
 fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
@@ -137,7 +139,7 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     let (topic, body) = (topic.to_owned(), Some(body));
     let parts = PhoenixFields { join_ref, message_ref, topic, event: "broadcast".to_owned(), status: None, body };
     let metadata = Some(metadata.to_owned()).filter(|metadata| !metadata.is_empty());
-    Some(parts.decoded(raw.from).part("user_event", Some(event.to_owned())).part("metadata", metadata))
+    Some(parts.decoded(raw.from, input.0).part("user_event", Some(event.to_owned())).part("metadata", metadata))
 }
 
 /// Decodes a JSON message of version 2 that is cut off within its payload. Reads only the four items before the
@@ -163,7 +165,7 @@ fn decode_items(from: Side, message: Value) -> Option<Decoded> {
     }
     let (join_ref, message_ref) = (name(Some(join_ref)), name(Some(message_ref)));
     let (topic, event) = (topic.clone(), event.clone());
-    Some(PhoenixFields { join_ref, message_ref, topic, event, status, body }.decoded(from))
+    Some(PhoenixFields { join_ref, message_ref, topic, event, status, body }.decoded(from, b""))
 }
 
 /// Collects the first four items of a list, and ignores the rest, even if it is not valid.

@@ -6,7 +6,7 @@ use wingbeat_phoenix::events;
 
 use crate::decode::Decoded;
 use crate::decode::raw_message::name;
-use crate::decode::summary::SummaryLine;
+use crate::decode::summary::{SummaryLine, counted};
 use crate::record::Side;
 
 /// The name of the server's event about the history, and of the client's request in the payload of a join.
@@ -14,7 +14,7 @@ const HISTORY: &str = events::HISTORY;
 
 /// Adds the summary to `decoded`, with a description of what the message says about the history. A broadcast's ref that
 /// begins with `@` is the broadcast's position in the history.
-pub(super) fn with_summary(decoded: Decoded, from: Side, message_ref: Option<String>) -> Decoded {
+pub(super) fn with_summary(decoded: Decoded, from: Side, message_ref: Option<String>, source: &[u8]) -> Decoded {
     let event = decoded.event.as_deref().unwrap_or_default();
     let body = decoded.body.as_ref().unwrap_or(&Value::Null);
     let (words, position) = match (from, event) {
@@ -32,14 +32,14 @@ pub(super) fn with_summary(decoded: Decoded, from: Side, message_ref: Option<Str
     let message_ref = message_ref.filter(|text| Some(text) != position.as_ref());
     let decoded = decoded.part("ref", message_ref).part("position", position);
     match words {
-        Some(words) => with_words(decoded, &words),
-        None => decoded.summed_up(),
+        Some(words) => with_words(decoded, &words, source),
+        None => decoded.summed_up_from(source),
     }
 }
 
 /// Writes the summary with the description `words` between the event and the body. For [`HISTORY`] events, `words`
 /// replace the body.
-fn with_words(mut decoded: Decoded, words: &str) -> Decoded {
+fn with_words(mut decoded: Decoded, words: &str, source: &[u8]) -> Decoded {
     let mut line = SummaryLine::default();
     for word in [&decoded.topic, &decoded.event].into_iter().flatten() {
         line.word(word);
@@ -49,7 +49,7 @@ fn with_words(mut decoded: Decoded, words: &str) -> Decoded {
     if decoded.event.as_deref() == Some(HISTORY) {
         decoded.status = name(body.get("state"));
     } else {
-        line.value(body);
+        line.value(body, source);
     }
     decoded.summary = line.finish();
     decoded
@@ -59,7 +59,7 @@ fn with_words(mut decoded: Decoded, words: &str) -> Decoded {
 fn describe_request(history: &Value) -> String {
     match (history["at"].as_str(), history["last"].as_u64()) {
         (Some(at), _) => format!("again, missed all after {at}"),
-        (None, Some(last)) => format!("with the last {last} messages"),
+        (None, Some(last)) => format!("with the last {}", counted(last, "message")),
         (None, None) => "with history".to_owned(),
     }
 }
@@ -69,9 +69,9 @@ fn describe_event(body: &Value) -> String {
     let at = body["at"].as_str().unwrap_or_default();
     let missed = body["missed"].as_u64().unwrap_or_default();
     match body["state"].as_str() {
-        Some("recovered") => format!("recovered: {missed} missed messages after {at}"),
-        Some("gap") => format!("gap: more was missed than is kept; {missed} messages after {at}"),
-        Some(state) => format!("{state}: {missed} messages after {at}"),
+        Some("recovered") => format!("recovered: {} after {at}", counted(missed, "missed message")),
+        Some("gap") => format!("gap: more was missed than is kept; {} after {at}", counted(missed, "message")),
+        Some(state) => format!("{state}: {} after {at}", counted(missed, "message")),
         None => format!("at {at}"),
     }
 }
@@ -92,6 +92,15 @@ mod tests {
     use super::super::phoenix::decode;
     use super::*;
     use crate::decode::raw_message::RawMessage;
+
+    #[test]
+    fn one_message_is_singular() {
+        assert_eq!(describe_request(&serde_json::json!({ "last": 1 })), "with the last 1 message");
+        for state in ["recovered", "gap", "new"] {
+            let words = describe_event(&serde_json::json!({ "state": state, "missed": 1, "at": "@1" }));
+            assert!(words.ends_with(" message after @1"), "{words}");
+        }
+    }
 
     #[test]
     fn positions_and_recoveries_are_told_as_what_they_are() {

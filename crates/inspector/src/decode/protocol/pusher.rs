@@ -25,7 +25,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     let status = status.map(str::to_owned);
     let decoded =
         Decoded { is_heartbeat, topic: channel, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("user_id", name(object.get("user_id"))).summed_up())
+    Some(decoded.part("user_id", name(object.get("user_id"))).summed_up_from(raw.bytes))
 }
 
 #[cfg(test)]
@@ -37,7 +37,7 @@ mod tests {
         for (text, summary, request, reply_to) in [
             (
                 r#"{"event":"pusher:connection_established","data":"{\"socket_id\":\"1.2\",\"activity_timeout\":120}"}"#,
-                r#"pusher:connection_established {"activity_timeout":120,"socket_id":"1.2"}"#,
+                r#"pusher:connection_established {"socket_id":"1.2","activity_timeout":120}"#,
                 "",
                 "",
             ),

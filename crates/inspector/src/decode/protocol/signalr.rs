@@ -17,7 +17,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     // Try both formats instead of checking the first byte: `{` is also the length prefix of a MessagePack record of 123
     // bytes.
     let records = of_json(raw.bytes).or_else(|| of_message_pack(raw.bytes))?;
-    let decoded = records.into_iter().map(|record| message(raw.from, record)).collect::<Option<_>>()?;
+    let decoded =
+        records.into_iter().map(|(record, source)| message(raw.from, record, source)).collect::<Option<_>>()?;
     Decoded::together(decoded)
 }
 
@@ -26,17 +27,18 @@ pub(super) fn is_json(raw: RawMessage<'_>) -> bool {
     raw.bytes.last() == Some(&END) && decode(raw).is_some()
 }
 
-fn of_json(bytes: &[u8]) -> Option<Vec<JsonObject>> {
+fn of_json(bytes: &[u8]) -> Option<Vec<(JsonObject, &[u8])>> {
     let records = bytes.split(|byte| *byte == END).filter(|record| !record.is_empty()).take(MAX_TOGETHER);
-    records.map(|record| serde_json::from_slice(record).ok()).collect()
+    records.map(|record| Some((serde_json::from_slice(record).ok()?, record))).collect()
 }
 
-fn of_message_pack(bytes: &[u8]) -> Option<Vec<JsonObject>> {
+fn of_message_pack(bytes: &[u8]) -> Option<Vec<(JsonObject, &[u8])>> {
     let mut input = ByteCursor(bytes);
     let mut records = Vec::new();
     while !input.is_empty() && records.len() < MAX_TOGETHER {
         let length = usize::try_from(input.varint(5)?).ok()?;
-        records.push(named(Encoding::MessagePack.read(input.take(length)?)?)?);
+        let record = input.take(length)?;
+        records.push((named(Encoding::MessagePack.read(record)?)?, record));
     }
     Some(records)
 }
@@ -59,8 +61,8 @@ fn named(record: Value) -> Option<JsonObject> {
     Some(Map::from_iter(names.iter().map(|name| (*name).to_owned()).zip(items)))
 }
 
-fn message(from: Side, mut record: JsonObject) -> Option<Decoded> {
-    let Some(kind) = record.get("type") else { return handshake(from, record) };
+fn message(from: Side, mut record: JsonObject, source: &[u8]) -> Option<Decoded> {
+    let Some(kind) = record.get("type") else { return handshake(from, record, source) };
     let id = name(record.get("invocationId"));
     let is_failed = record.get("error").is_some_and(|error| !error.is_null());
     let (event, body, request, reply_to) = match kind.as_u64()? {
@@ -87,11 +89,11 @@ fn message(from: Side, mut record: JsonObject) -> Option<Decoded> {
     let id = name(record.get("invocationId"));
     let is_heartbeat = event == "Ping";
     let decoded = Decoded { is_heartbeat, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("invocationId", id).summed_up())
+    Some(decoded.part("invocationId", id).summed_up_from(source))
 }
 
 /// Decodes the handshake, which selects the protocol, and its answer.
-fn handshake(from: Side, record: JsonObject) -> Option<Decoded> {
+fn handshake(from: Side, record: JsonObject, source: &[u8]) -> Option<Decoded> {
     let handshake = Some("handshake".to_owned());
     let decoded = Decoded::of(PROTOCOL, "handshake");
     let decoded = match from {
@@ -102,7 +104,7 @@ fn handshake(from: Side, record: JsonObject) -> Option<Decoded> {
         }
         Side::Client | Side::Server => return None,
     };
-    Some(Decoded { body: Some(record.into()), ..decoded }.summed_up())
+    Some(Decoded { body: Some(record.into()), ..decoded }.summed_up_from(source))
 }
 
 #[cfg(test)]

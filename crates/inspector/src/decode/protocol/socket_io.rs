@@ -41,7 +41,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         "6" if rest.is_empty() => engine("noop"),
         _ => return None,
     };
-    Some(decoded.summed_up())
+    Some(decoded.summed_up_from(rest.as_bytes()))
 }
 
 /// The same as [`decode`], but for Engine.IO 3, where binary messages also begin with the type of the packet, as a byte
@@ -88,7 +88,7 @@ fn packet(from: Side, text: &str) -> Option<Decoded> {
     let topic = (namespace != "/").then(|| namespace.to_owned());
     let status = status.map(str::to_owned);
     let decoded = Decoded { topic, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("attachments", attachments).summed_up())
+    Some(decoded.part("attachments", attachments).summed_up_from(json.as_bytes()))
 }
 
 /// Takes the name of the event, which is the first item in the list with its arguments.
@@ -126,7 +126,7 @@ mod tests {
             (
                 r#"0{"sid":"lv_VI97HAXpY6yYWAAAC","pingInterval":25000}"#,
                 false,
-                r#"open {"pingInterval":25000,"sid":"lv_VI97HAXpY6yYWAAAC"}"#,
+                r#"open {"sid":"lv_VI97HAXpY6yYWAAAC","pingInterval":25000}"#,
                 "",
                 "",
             ),

@@ -114,7 +114,7 @@ fn frame(input: &mut ByteCursor<'_>) -> Option<Decoded> {
         body: (!body.is_empty()).then(|| encoding::content(body)),
         ..Decoded::of(PROTOCOL, command)
     };
-    Some(SHOWN_HEADERS.into_iter().fold(decoded, |decoded, name| decoded.part(name, header(name))).summed_up())
+    Some(SHOWN_HEADERS.into_iter().fold(decoded, |decoded, name| decoded.part(name, header(name))).summed_up_from(body))
 }
 
 /// Decodes escaped colons and newlines in a header (§"Value Encoding").

@@ -55,7 +55,8 @@ const KINDS: [WampMessageType; 24] = [
 ];
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
-    Decoded::together(messages(raw)?.into_iter().map(decode_one).collect::<Option<_>>()?)
+    let decoded = messages(raw)?.into_iter().map(|(message, source)| decode_one(message, source));
+    Decoded::together(decoded.collect::<Option<_>>()?)
 }
 
 /// Whether the message is a HELLO or a WELCOME, which open a session. Both have `roles`.
@@ -66,14 +67,14 @@ pub(super) fn is_opening(raw: RawMessage<'_>) -> bool {
 
 /// Splits a WebSocket message into WAMP messages. There can be several if the subprotocol ends in `.batched`. Each text
 /// message then ends with a control character, and each binary message begins with a length of four bytes.
-fn messages(raw: RawMessage<'_>) -> Option<Vec<Value>> {
+fn messages(raw: RawMessage<'_>) -> Option<Vec<(Value, &[u8])>> {
     if let Some(text) = raw.text() {
         // The specification separates messages with 0x1E, but the most common library uses 0x18. Neither byte occurs in
         // JSON.
         let texts = text.split(['\u{1e}', '\u{18}']).filter(|text| !text.is_empty()).take(MAX_TOGETHER);
-        return texts.map(|text| serde_json::from_str(text).ok()).collect();
+        return texts.map(|text| Some((serde_json::from_str(text).ok()?, text.as_bytes()))).collect();
     }
-    let read = |bytes| Encoding::MessagePack.read(bytes).or_else(|| Encoding::Cbor.read(bytes));
+    let read = |bytes| Some((Encoding::MessagePack.read(bytes).or_else(|| Encoding::Cbor.read(bytes))?, bytes));
     // A leading zero byte means a batch: a list never begins with that byte, but a length prefix below 16 MiB does.
     if raw.bytes.first() != Some(&0) {
         return Some(vec![read(raw.bytes)?]);
@@ -87,7 +88,7 @@ fn messages(raw: RawMessage<'_>) -> Option<Vec<Value>> {
     Some(messages)
 }
 
-fn decode_one(message: Value) -> Option<Decoded> {
+fn decode_one(message: Value, source: &[u8]) -> Option<Decoded> {
     let Value::Array(mut items) = message else { return None };
     let number = items.first()?.as_u64()?;
     let WampMessageType(_, event, pairing, uri, rest) = KINDS.into_iter().find(|kind| kind.0 == number)?;
@@ -115,7 +116,7 @@ fn decode_one(message: Value) -> Option<Decoded> {
     let (reason, topic) = if is_reason { (uri, None) } else { (None, uri) };
     let status = status.map(str::to_owned);
     let decoded = Decoded { topic, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("subscription", subscription).part("reason", reason).summed_up())
+    Some(decoded.part("subscription", subscription).part("reason", reason).summed_up_from(source))
 }
 
 #[cfg(test)]
