@@ -285,3 +285,38 @@ fn cl_in10_a_recording_comes_back_from_its_file() {
         assert_eq!(loaded.follow().take(usize::MAX), entries, "{}", String::from_utf8_lossy(&file));
     }
 }
+
+#[test]
+fn cl_in6_the_header_of_an_incomplete_frame_is_checked() {
+    for (wire, is_invalid) in [(b"er\"}", true), (b"\x81r\"}", false)] {
+        let recorder = Recorder::new(RecorderOptions::default());
+        let tape = open(&recorder, true);
+        let mut finder = FrameFinder::default();
+        finder.find_all(wire, |_| panic!("the frame is incomplete"));
+        finder.finish(|frame| tape.frame(Side::Server, Timestamp::now(), &frame));
+        let rows = Watcher::new(&recorder, "from:server".parse().unwrap(), None).take(100);
+        assert_eq!(rows[0].violation.is_some(), is_invalid);
+        assert_eq!(rows[0].preview == "its header announces 114 bytes", is_invalid, "{}", rows[0].preview);
+    }
+}
+
+#[test]
+fn a_missing_subprotocol_is_named_if_the_client_leaves_without_a_frame() {
+    let chat = || vec![("Sec-WebSocket-Protocol".to_owned(), "chat".to_owned())];
+    for (request, status, response, wire, is_named) in [
+        (chat(), 101, Vec::new(), &b""[..], true),
+        (chat(), 101, chat(), b"", false),
+        (chat(), 403, Vec::new(), b"", false),
+        (Vec::new(), 101, Vec::new(), b"", false),
+        (chat(), 101, Vec::new(), b"\x81\x80mask", false),
+    ] {
+        let recorder = Recorder::new(RecorderOptions::default());
+        let handshake = Handshake { request, status, response, ..Handshake::default() };
+        let tape = recorder.open(Connection { handshake, ..Connection::default() }, true, None).unwrap();
+        say(&tape, Side::Client, wire);
+        tape.end(Timestamp::now(), Some("the client hung up".to_owned()));
+        let cause = recorder.connections().remove(0).end.unwrap().cause.unwrap();
+        assert_eq!(cause.contains("the server selected no subprotocol"), is_named, "{cause}");
+        assert!(cause.ends_with("the client hung up"), "{cause}");
+    }
+}

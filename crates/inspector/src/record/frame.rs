@@ -89,7 +89,8 @@ pub struct Frame {
     pub payload_bytes: u64,
     /// The unmasked payload. It is compressed if RSV1 is set. `None` if it may contain a part of a secret; then
     /// [`message`](Self::message) shows the masked content. Shorter than [`payload_bytes`](Self::payload_bytes) if it
-    /// exceeds the limit of the recorder, or the connection ended within the frame.
+    /// exceeds the limit of the recorder, if the connection ended within the frame, or if the header is invalid and
+    /// arrived before the rest.
     pub payload: Option<Bytes>,
     /// The message that ends with this frame, if it is a data frame.
     pub message: Option<Message>,

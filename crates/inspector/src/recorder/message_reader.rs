@@ -116,15 +116,7 @@ impl MessageReader {
             }
             Ok(None) => return ReadResult::Nothing,
             Err(error) => {
-                // These errors mean that a limit of the recorder was exceeded, not that the sender violated the
-                // protocol.
-                let is_ours = matches!(
-                    error,
-                    ProtocolError::FrameTooBig { .. }
-                        | ProtocolError::MessageTooBig { .. }
-                        | ProtocolError::TooManyFragments { .. }
-                        | ProtocolError::RatioTooHigh { .. }
-                );
+                let is_ours = is_limit(&error);
                 self.has_failed = self.reads_all || !is_ours;
                 self.is_skipping = !self.has_failed && !frame.fin;
                 self.incomplete = None;
@@ -142,15 +134,47 @@ impl MessageReader {
         frame: &RawFrame<'_>,
         pool: &mut DeflatePool,
     ) -> Result<Option<(MessageKind, Vec<u8>)>, ProtocolError> {
+        let reader = self.reader.get_or_insert_with(|| Box::new(reader(self.from, self.limits, self.deflate)));
+        let mut wire = Vec::new();
         if frame.payload.len() as u64 != frame.payload_bytes {
+            if self.checks_protocol {
+                RawFrame { payload: &[], ..*frame }.encode(&mut wire);
+                read_message(reader, pool, &mut wire)?;
+            }
             let limit = self.limits.max_frame_bytes;
             return Err(ProtocolError::FrameTooBig { limit });
         }
-        let reader = self.reader.get_or_insert_with(|| Box::new(reader(self.from, self.limits, self.deflate)));
-        let mut wire = Vec::new();
         frame.encode(&mut wire);
         read_message(reader, pool, &mut wire)
     }
+
+    /// Whether [`handle_frame`](Self::handle_frame) would report a violation for `frame`, whatever its payload is.
+    pub(super) fn rejects_header(&self, frame: &RawFrame<'_>, pool: &mut DeflatePool) -> bool {
+        if self.has_failed || !self.checks_protocol {
+            return false;
+        }
+        // Ask a new reader, because ours must still read the frame if it is valid. An empty first fragment tells the
+        // new reader that a message has begun.
+        let mut wire = match (self.incomplete, self.from) {
+            (None, _) => Vec::new(),
+            (Some(_), Side::Client) => b"\x02\x80\0\0\0\0".to_vec(),
+            (Some(_), Side::Server) => b"\x02\0".to_vec(),
+        };
+        RawFrame { payload: &[], ..*frame }.encode(&mut wire);
+        read_message(&mut reader(self.from, self.limits, self.deflate), pool, &mut wire)
+            .is_err_and(|error| !is_limit(&error))
+    }
+}
+
+/// Whether `error` means that a limit of the recorder was exceeded, not that the sender violated the protocol.
+const fn is_limit(error: &ProtocolError) -> bool {
+    matches!(
+        error,
+        ProtocolError::FrameTooBig { .. }
+            | ProtocolError::MessageTooBig { .. }
+            | ProtocolError::TooManyFragments { .. }
+            | ProtocolError::RatioTooHigh { .. }
+    )
 }
 
 /// Passes the frame in `input` to `reader`. Returns the kind and the payload of the message that ends with it.

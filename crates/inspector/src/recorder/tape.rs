@@ -14,6 +14,9 @@ use super::remote::Remote;
 use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
 use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Tally, Timestamp};
 
+/// The likely cause if a client that offered a subprotocol leaves without a frame.
+const NO_SUBPROTOCOL: &str = "the server selected no subprotocol, and a browser that has offered one then gives up";
+
 /// Records one connection. Clones record the same connection.
 #[derive(Clone)]
 pub struct Tape(pub(super) Arc<TapeInner>);
@@ -90,6 +93,14 @@ impl TapeContent {
         }
     }
 
+    /// Whether the client offered a subprotocol, got none, and has sent nothing. RFC 6455 §4.1 allows such a response,
+    /// so it is no fault of the handshake, but a browser fails the connection.
+    fn may_have_missed_subprotocol(&self) -> bool {
+        let Connection { handshake, from_client, .. } = &self.connection;
+        let has_offered = handshake.request_header("sec-websocket-protocol").is_some();
+        handshake.is_accepted() && has_offered && handshake.subprotocol().is_none() && from_client.frames == 0
+    }
+
     fn tally(&mut self, from: Side) -> &mut Tally {
         match from {
             Side::Client => &mut self.connection.from_client,
@@ -144,6 +155,12 @@ impl Tape {
         self.enforce_limits(&mut content);
         drop(content);
         resources.wake();
+    }
+
+    /// Whether the header of the next frame of `from` violates the protocol.
+    pub(crate) fn rejects_header(&self, from: Side, frame: &RawFrame<'_>) -> bool {
+        let content = self.0.content.lock();
+        content.readers[from as usize].rejects_header(frame, &mut self.0.resources.pool.lock())
     }
 
     fn join(&self, content: &mut TapeContent, from: Side, frame: &RawFrame<'_>) {
@@ -314,7 +331,10 @@ impl Tape {
             Some((by, code, reason)) => (Some(by), code, reason),
             None => (None, 1006, String::new()),
         };
-        let cause = cause.or_else(|| content.cause.take());
+        let mut cause = cause.or_else(|| content.cause.take());
+        if by.is_none() && content.may_have_missed_subprotocol() {
+            cause = Some(cause.map_or_else(|| NO_SUBPROTOCOL.to_owned(), |cause| format!("{NO_SUBPROTOCOL}; {cause}")));
+        }
         let reason = self.0.resources.masked_text(reason);
         content.connection.end = Some(End { at, by, code, reason, is_clean: content.is_clean, cause });
         content.connection.topics = Vec::new();

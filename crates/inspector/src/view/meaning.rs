@@ -3,7 +3,7 @@
 use wingbeat_websocket::Opcode;
 
 use super::row::code_with_name;
-use crate::decode::{Decoded, Protocol, decode};
+use crate::decode::{Decoded, Protocol, counted, decode};
 use crate::record::Frame;
 
 /// Describes a frame. For the last frame of a message, the result is the decoded message.
@@ -15,11 +15,13 @@ pub fn meaning(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
     let payload = frame.payload.as_deref().unwrap_or_default();
     let text = String::from_utf8_lossy(payload);
     let summary = match frame.known_opcode() {
+        _ if frame.violation.is_some() && (payload.len() as u64) < frame.payload_bytes => {
+            format!("its header announces {}", counted(frame.payload_bytes, "byte"))
+        }
         Some(Opcode::Close) => describe_close(payload),
         Some(Opcode::Ping | Opcode::Pong) if text.contains(char::is_control) => format!("{} bytes", payload.len()),
         Some(Opcode::Ping | Opcode::Pong) => text.into_owned(),
-        None if frame.payload_bytes == 1 => "1 byte".to_owned(),
-        None => format!("{} bytes", frame.payload_bytes),
+        None => counted(frame.payload_bytes, "byte"),
         _ if frame.payload.is_none() => format!("a fragment of {} bytes, shown with its message", frame.payload_bytes),
         _ if !is_readable(&text) => format!("a fragment of {} bytes", frame.payload_bytes),
         _ => format!("a fragment: {text}"),
