@@ -186,3 +186,73 @@ fn the_proxy_accepts_clients_while_nobody_reads_its_output() {
         assert!(ended.stdout == input, "{}", ended.stderr);
     }
 }
+
+/// A HAR as Playwright writes it with `content: "attach"`.
+fn har_with_attached(name: &str) -> String {
+    let response = serde_json::json!({ "status": 101, "content": { "size": -1, "_file": name } });
+    format!(r#"{{"log":{{"entries":[{{"request":{{"url":"ws://h/feed"}},"response":{response}}}]}}}}"#)
+}
+
+const ATTACHED: &str = r#"{"type":"send","time":1798898545361.9,"opcode":1,"data":"one"}
+{"type":"receive","time":1798898545362.9,"opcode":1,"data":"two"}
+"#;
+
+#[test]
+fn the_attached_messages_of_a_har_are_read_from_its_folder() {
+    let folder = Folder::new("attached");
+    let har = file(&folder, "session.har", har_with_attached("a.jsonl"));
+    let windows = format!("\u{feff}{}", ATTACHED.replace('\n', "\r\n"));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for content in [ATTACHED.as_bytes(), windows.as_bytes(), &utf16] {
+        folder.write("a.jsonl", content);
+        let ended = run(&["inspect", &har, "--text"], b"");
+        assert_eq!(ended.status, Some(0), "{ended:?}");
+        assert!(ended.stdout.contains("→ one\n"), "{ended:?}");
+        assert!(ended.stdout.contains("← two\n"), "{ended:?}");
+    }
+    if cfg!(unix) {
+        let piped = run(&["inspect", "/dev/stdin", "--text"], har_with_attached("a.jsonl").as_bytes());
+        assert_eq!(piped.status, Some(1), "{piped:?}");
+        assert!(piped.stderr.contains(r#""a.jsonl": the HAR is not a file on disk"#), "{piped:?}");
+    }
+}
+
+#[test]
+fn an_attached_file_that_is_outside_missing_or_malformed_is_an_error() {
+    let outer = Folder::new("attached");
+    let outside = outer.write("outside.jsonl", ATTACHED);
+    let folder = Folder::within(outside.parent().expect("a folder"), "har");
+    folder.write("cut.jsonl", &ATTACHED[..ATTACHED.len() - 9]);
+    folder.write("other.jsonl", ATTACHED.replace("receive", "other"));
+    #[cfg(unix)]
+    std::os::unix::fs::symlink(&outside, folder.arg("link.jsonl")).expect("a link");
+    for (name, expected) in [
+        ("../outside.jsonl", "absolute or has `..`"),
+        (&outer.arg("outside.jsonl"), "absolute or has `..`"),
+        #[cfg(unix)]
+        ("link.jsonl", "a link that leaves this folder"),
+        (".", "a folder or a special file"),
+        ("missing.jsonl", "found none"),
+        ("cut.jsonl", "line 2: expected an object of JSON"),
+        ("other.jsonl", "line 2: expected `send`, `receive` or `error`"),
+    ] {
+        let ended = run(&["inspect", &file(&folder, "session.har", har_with_attached(name)), "--text"], b"");
+        assert_eq!((ended.status, &*ended.stdout), (Some(1), ""), "{ended:?}");
+        assert!(ended.stderr.contains(&format!("{name:?}")), "{ended:?}");
+        assert!(ended.stderr.contains(expected), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_replay_or_comparison_without_messages_is_no_success() {
+    let (listener, url) = listen();
+    let echoing = thread::spawn(move || Peer::accept_on(&listener).echo());
+    let folder = Folder::new("replay");
+    let path = file(&folder, "silent.ndjson", RECORDING.lines().next().expect("the handshake"));
+    for [option, other] in [["--replay", &url], ["--compare", &path]] {
+        let ended = run(&["inspect", &path, option, other], b"");
+        assert_eq!(ended.status, Some(1), "{ended:?}");
+        assert!(ended.stderr.contains("has no messages, so none were compared"), "{ended:?}");
+    }
+    echoing.join().expect("it echoes");
+}

@@ -20,6 +20,8 @@ pub mod decode;
 mod deprecated;
 pub mod faults;
 pub mod format;
+#[doc(hidden)]
+pub mod hooks;
 mod page;
 mod problem;
 pub mod proxy;

@@ -266,3 +266,13 @@ fn optional_fields_of_another_shape_are_ignored() {
         assert_eq!(&frames[0].content().expect("a payload")[..], b"hi");
     }
 }
+
+#[test]
+fn a_har_without_its_folder_says_where_its_messages_are() {
+    let entry = |status: u16| json!({ "request": { "url": "ws://h/" }, "response": { "status": status, "content": { "_file": "a.jsonl" } } });
+    let error = read(entry(101)).unwrap_err().to_string();
+    assert!(error.starts_with(r#"the messages of a WebSocket are in the file "a.jsonl": "#), "{error}");
+    let cut = format!(r#"{{"log":{{"entries":[{},{{"req"#, entry(101));
+    assert_eq!(wingbeat_inspector::format::read(cut.as_bytes()).unwrap_err().to_string(), error);
+    assert_eq!(read(entry(403)).unwrap().0.handshake.status, 403, "the file of a refusal has its body");
+}

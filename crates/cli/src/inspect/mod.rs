@@ -1,6 +1,7 @@
 //! `wingbeat inspect`: shows every frame between clients and a server, and replays or compares recordings.
 
 mod access;
+mod attached;
 mod lines;
 mod page;
 mod proxy;
@@ -17,9 +18,10 @@ use clap::Args;
 use wingbeat::inspector::faults::{Rule, Rules};
 use wingbeat::inspector::record::Entry;
 use wingbeat::inspector::replay::Variable;
-use wingbeat::inspector::{Inspector, Recorder, RecorderOptions, format};
+use wingbeat::inspector::{Inspector, Recorder, RecorderOptions, format, hooks};
 
 pub(crate) use self::access::{Access, access, address, mount};
+use self::attached::AttachedFiles;
 use self::lines::Printer;
 use crate::connection_args::ConnectionArgs;
 use crate::exit::Failure;
@@ -49,7 +51,8 @@ Examples:
 
 Exit status:
   0    interrupted by Ctrl-C, or a replay or comparison found no differences
-  1    a file cannot be used, or a replay or comparison found differences
+  1    a file cannot be used, or a replay or comparison found differences or
+       had no messages to compare
   2    the command line is wrong
   3    the connection for a replay failed
   4    the server refused the connection for a replay";
@@ -223,7 +226,10 @@ impl FaultArgs {
 fn read(path: &Path) -> Result<Vec<Entry>, Failure> {
     let failed = |error: &dyn std::fmt::Display| Failure::input(format!("{}: {error}", path.display()));
     let file = File::open(path).and_then(|file| files::read(file, format::MAX_FILE_BYTES));
-    let recording = format::read_recording(&file.map_err(|error| failed(&error))?).map_err(|error| failed(&error))?;
+    let bytes = file.map_err(|error| failed(&error))?;
+    let mut attached = AttachedFiles::new(path, bytes.len());
+    let mut load = |name: &str| attached.read(name).map_err(|error| error.to_string());
+    let recording = hooks::read_with_attached(&bytes, &mut load).map_err(|error| failed(&error))?;
     if recording.entries.is_empty() {
         return Err(failed(&"expected a recording with a WebSocket, found an empty one"));
     }

@@ -27,6 +27,11 @@ impl ReplayArgs {
             (None, None) => return Ok(ExitCode::SUCCESS),
         };
         let differences = compare(&then, &now, &Ignored::new(&self.ignore));
+        if differences.is_empty() && then.messages.is_empty() {
+            return Err(Failure::input(
+                "the recorded connection has no messages, so none were compared; choose another with --connection",
+            ));
+        }
         let is_terminal = io::stdout().is_terminal();
         for difference in &differences {
             let line = difference.to_string();

@@ -48,6 +48,15 @@ pub enum ReadError {
     /// The HAR contains no WebSocket.
     #[error("expected a WebSocket, found none among the {0} entries of the HAR")]
     NoWebSocket(usize),
+    /// The messages of a WebSocket are in a file beside the HAR, and that file could not be read.
+    #[error("the messages of a WebSocket are in the file {file:?}: {what}")]
+    #[non_exhaustive]
+    Attached {
+        /// The name of the file, as the HAR gives it.
+        file: String,
+        /// Why it could not be read.
+        what: String,
+    },
     /// A line is invalid.
     #[error("line {line}: {what}")]
     Line {
@@ -84,6 +93,11 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Entry>, ReadError> {
 /// # Errors
 /// The same as [`read`].
 pub fn read_recording(bytes: &[u8]) -> Result<Recording, ReadError> {
+    read_with_attached(bytes, &mut har::no_folder)
+}
+
+/// The same as [`read_recording`], but gets the files in which a HAR keeps messages from `load`.
+pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> Result<Recording, ReadError> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(ReadError::TooLarge(bytes.len()));
     }
@@ -95,7 +109,9 @@ pub fn read_recording(bytes: &[u8]) -> Result<Recording, ReadError> {
     let first = match Objects::new(&text).next() {
         None => return Ok(Recording::default()),
         Some(Ok(first)) => first.json,
-        Some(Err(JsonScanError::Cut { line })) => return har::read_incomplete(&text).ok_or_else(|| cut_off(line)),
+        Some(Err(JsonScanError::Cut { line })) => {
+            return har::read_incomplete(&text, load)?.ok_or_else(|| cut_off(line));
+        }
         Some(Err(JsonScanError::Wrong { .. }))
             if !text.trim_start().trim_start_matches('[').trim_start().starts_with('{') =>
         {
@@ -109,7 +125,7 @@ pub fn read_recording(bytes: &[u8]) -> Result<Recording, ReadError> {
         }
         Ok(FormatProbe { method: Some(_), .. }) => devtools::read_events(&text),
         Ok(FormatProbe { log: Some(_), .. }) => {
-            har::read(first).map(|entries| Recording { entries, cut_in_line: None })
+            har::read_complete(first, load).map(|entries| Recording { entries, cut_in_line: None })
         }
         Ok(FormatProbe { .. }) => unknown("JSON without `kind`, `method` or `log`"),
         Err(_) => unknown(&format!("`{}..`", first.chars().take(20).collect::<String>().escape_debug())),

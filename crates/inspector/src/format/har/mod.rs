@@ -21,12 +21,19 @@
 //! one with opcode -1 or type `error` is a violation of the protocol, numbers may be texts, times may be in any order,
 //! `https://` means `wss://`, and an entry without messages is only a handshake. The masking keys are then unknown.
 //! Entries that are not WebSockets are ignored.
+//!
+//! Playwright can write the messages into another file, one a line, and name it in `response.content._file`. This
+//! module opens no files, so it returns [`ReadError::Attached`](super::ReadError::Attached) for such a HAR. The command
+//! `wingbeat inspect` reads them.
 
+mod attached;
 mod message;
 mod reading;
 mod writing;
 
+pub(crate) use attached::LoadFile;
+pub(super) use attached::no_folder;
 pub(super) use message::HarMessage;
 pub use reading::read;
-pub(super) use reading::{HarEntry, entries, read_incomplete};
+pub(super) use reading::{HarEntry, entries, read_complete, read_incomplete};
 pub use writing::write;

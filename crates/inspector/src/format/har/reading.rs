@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use super::attached::{self, LoadFile, no_folder};
 use super::message::{HarMessage, number, optional};
 use crate::{
     format::{
@@ -74,6 +75,8 @@ pub(in crate::format) struct HarResponse {
 #[serde(default)]
 struct HarContent {
     text: Option<String>,
+    #[serde(rename = "_file", deserialize_with = "optional")]
+    file: Option<String>,
 }
 
 /// The headers. Those without a name are ignored.
@@ -90,18 +93,36 @@ fn fields<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, Str
 
 /// Reads the WebSockets of a HAR.
 pub fn read(text: &str) -> Result<Vec<Entry>, ReadError> {
+    read_complete(text, &mut no_folder)
+}
+
+/// The same as [`read`], but gets attached files from `load`.
+pub(in crate::format) fn read_complete(text: &str, load: &mut LoadFile<'_>) -> Result<Vec<Entry>, ReadError> {
     let har: Har =
         leniently(text, |text| serde_json::from_str(text)).map_err(|error| ReadError::Har(error.to_string()))?;
     let all = har.log.entries.len();
-    let websockets: Vec<_> = har.log.entries.into_iter().filter(HarEntry::is_websocket).collect();
+    let mut websockets: Vec<_> = har.log.entries.into_iter().filter(HarEntry::is_websocket).collect();
     if websockets.is_empty() && all > 0 {
         return Err(ReadError::NoWebSocket(all));
+    }
+    for websocket in &mut websockets {
+        websocket.load_messages(load)?;
     }
     entries(websockets)
 }
 
 /// Reads the complete WebSockets of a HAR whose end is missing. `None` if there are none.
-pub(in crate::format) fn read_incomplete(text: &str) -> Option<Recording> {
+pub(in crate::format) fn read_incomplete(text: &str, load: &mut LoadFile<'_>) -> Result<Option<Recording>, ReadError> {
+    let Some((mut websockets, cut_in_line)) = websockets_before_cut(text) else { return Ok(None) };
+    for websocket in &mut websockets {
+        websocket.load_messages(load)?;
+    }
+    let entries = entries(websockets).ok().filter(|entries| !entries.is_empty());
+    Ok(entries.map(|entries| Recording { entries, cut_in_line }))
+}
+
+/// The complete WebSockets of a HAR whose end is missing, and the line in which the incomplete entry begins.
+fn websockets_before_cut(text: &str) -> Option<(Vec<HarEntry>, Option<usize>)> {
     let (log, rest) = text.split_once("\"entries\"").filter(|(log, _)| log.contains("\"log\""))?;
     let rest = rest.trim_start().strip_prefix(':')?;
     let (mut websockets, mut cut_in_line) = (Vec::new(), None);
@@ -114,8 +135,7 @@ pub(in crate::format) fn read_incomplete(text: &str) -> Option<Recording> {
         }
     }
     websockets.retain(HarEntry::is_websocket);
-    let entries = entries(websockets).ok().filter(|entries| !entries.is_empty())?;
-    Some(Recording { entries, cut_in_line })
+    Some((websockets, cut_in_line))
 }
 
 /// The entries of all connections, ordered by time.
@@ -146,6 +166,20 @@ impl HarEntry {
             || self.messages.is_some()
             || self.response.status == Some(101.0)
             || self.request.url.as_deref().is_some_and(|url| url.starts_with("ws"))
+    }
+
+    /// Reads the messages from the attached file, if the entry names one and has no messages itself.
+    fn load_messages(&mut self, load: &mut LoadFile<'_>) -> Result<(), ReadError> {
+        // The file of a refused handshake has the body of the response.
+        let is_refused = self.response.status.is_some_and(|status| status >= 300.0);
+        let has_messages = self.messages.as_ref().is_some_and(|messages| !messages.is_empty());
+        if !is_refused
+            && !has_messages
+            && let Some(HarContent { file: Some(file), .. }) = &self.response.content
+        {
+            self.messages = Some(attached::messages(file, load)?);
+        }
+        Ok(())
     }
 
     fn id(&self) -> Option<u64> {
