@@ -223,3 +223,20 @@ test("on_a_phone_a_ping_and_a_pong_have_a_label", async () => {
     assert.equal(await preview.evaluate((cell) => getComputedStyle(cell, "::before").content), `"${kind} "`);
   }
 });
+
+test("at 1,280 pixels, the list shows 80 characters of a message", async () => {
+  const { onlooker } = await Onlooker.arrive(browser, "", { viewport: { width: 1280, height: 800 } });
+  await onlooker.counts("25 lines");
+  const characters = await onlooker
+    .lines("phx_join")
+    .locator(".preview")
+    .evaluate((cell) => {
+      // This browser hides its scrollbars, but they take 15 pixels in others.
+      const space = cell.clientWidth - 15;
+      const text = document.createRange();
+      cell.textContent = "x";
+      text.selectNodeContents(cell);
+      return space / text.getBoundingClientRect().width;
+    });
+  assert.ok(characters >= 80, `${characters} characters`);
+});

@@ -22,7 +22,7 @@ try {
     await lines("kettle").first().click();
     await page.getByRole("button", { name: /^Payload len/ }).hover();
     await grid.locator("[aria-selected=true]").waitFor();
-    await page.screenshot({ path: `${FOLDER}/header.png`, clip: { x: 320, y: 434, width: 960, height: 272 } });
+    await page.screenshot({ path: `${FOLDER}/header.png`, clip: { x: 256, y: 434, width: 1024, height: 272 } });
   });
   await picture(
     "fragments",
