@@ -23,14 +23,9 @@ pub(crate) fn read(input: &[u8]) -> Result<Vec<Key>, String> {
     let text = pem::text(input);
     let sections = match pem::public_keys(input) {
         Ok(sections) => sections,
-        Err(PemError::Missing) if text.contains("PRIVATE") && text.contains("-----BEGIN") => {
-            return Err(found("a private key; get its public key with `openssl pkey -in FILE -pubout`"));
-        }
         // The console of Keycloak shows a key without BEGIN and END lines.
         Err(PemError::Missing) if decode(&text).is_some_and(|der| parse(&der).is_some()) => vec![text],
-        Err(PemError::Missing) if text.trim().is_empty() => return Err(found("an empty text")),
-        Err(PemError::Missing) if text.trim().contains('\n') || text.contains('{') => return Err(found("other text")),
-        Err(PemError::Missing) => return Err(found("none; pass the content of a PEM file, not its name")),
+        Err(PemError::Missing) => return Err(found(describe(text.trim()))),
         Err(error) => return Err(found(&error.to_string())),
     };
     let read = |section: &String| {
@@ -39,6 +34,24 @@ pub(crate) fn read(input: &[u8]) -> Result<Vec<Key>, String> {
         key.check_public().map(|()| key)
     };
     sections.iter().map(read).collect()
+}
+
+/// Says what a text without a public key in PEM has instead, and what to do.
+fn describe(text: &str) -> &'static str {
+    // This comes before other private keys, because `openssl` cannot read those of OpenSSH.
+    if text.contains("BEGIN OPENSSH PRIVATE KEY") || text.starts_with("ssh-") || text.starts_with("ecdsa-sha2-") {
+        "a key of OpenSSH; for RSA or ECDSA, get its public key in PEM with `ssh-keygen -e -m PKCS8 -f FILE`"
+    } else if text.contains("PRIVATE") && text.contains("-----BEGIN") {
+        "a private key; get its public key with `openssl pkey -in FILE -pubout`"
+    } else if text.is_empty() {
+        "an empty text"
+    } else if text.contains(['\n', '{']) {
+        "other text"
+    } else if text.starts_with('/') || text.contains('.') {
+        "none; pass the content of a PEM file, not its name"
+    } else {
+        "none"
+    }
 }
 
 /// Decodes the base64 of one section.

@@ -91,10 +91,17 @@ fn the_error_of_an_unusable_pem_names_the_cause_and_quotes_nothing() {
         (STANDARD.encode(RSA_PEM), "encoded in base64 once more"),
         (r#"{"keys": []}"#.to_owned(), "found other text"),
         ("keys/public.pem".to_owned(), "the content of a PEM file, not its name"),
+        ("/run/secrets/key".to_owned(), "the content of a PEM file, not its name"),
+        ("0f3c9a1d7b5e4826".repeat(4), "found none"),
+        ("ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAABgQCd ada@example.com\n".to_owned(), "`ssh-keygen -e -m PKCS8 -f FILE`"),
+        ("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIP8Z".to_owned(), "found a key of OpenSSH"),
+        ("ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTIt".to_owned(), "found a key of OpenSSH"),
+        (section("OPENSSH PRIVATE KEY", b"openssh-key-v1\0"), "found a key of OpenSSH"),
         (String::new(), "found an empty text"),
     ] {
         let error = format!("{:?}", Verifier::from_pem(&pem).unwrap_err());
         assert!(error.contains(expected), "{error}");
+        assert_eq!(error.contains("not its name"), expected.contains("not its name"), "{error}");
         assert!(error.split(' ').all(|word| word.len() < 16), "{error}");
     }
 }
