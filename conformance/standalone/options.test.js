@@ -69,7 +69,7 @@ test("a wrong flag or variable stops the start, and the message shows the right 
   }
 });
 
-test("public topics need no key, and come without the chat and without a warning", limit, async (t) => {
+test("public topics need no key, and come without the chat and its warning about a secret", limit, async (t) => {
   const server = await serve(t, "", { WINGBEAT_JWT_SECRET: "", WINGBEAT_PUBLIC: "news:*\n prices:*\n" });
   assert.equal((await (await User.connect(server)).join("prices:eur")).status, "ok");
   await assert.rejects(User.connect(server, sign({ sub: "7" }, "")), /403.*no key/);

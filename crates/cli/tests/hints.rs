@@ -2,7 +2,7 @@
 
 use wingbeat_testkit::{Folder, Peer, Program, ask, ask_to_end, upgrade};
 
-use crate::support::{run, serve};
+use crate::support::{Ended, run, serve, wingbeat};
 
 const KEY: &str = "0f3c9a1d7b5e48260f3c9a1d7b5e4826";
 
@@ -111,6 +111,22 @@ fn a_star_that_makes_a_pattern_needless_is_a_warning() {
         let ended = run(&["--check", "--jwt-secret", KEY, flag, patterns], b"");
         assert_eq!((ended.status, ended.stderr.contains("is needless")), (Some(0), warns), "{patterns}: {ended:?}");
     }
+}
+
+#[test]
+fn an_empty_key_beside_public_topics_is_a_warning() {
+    let check = |variables: &[(&str, &str)]| {
+        let mut command = wingbeat(&["--check", "--public", "news:*"]);
+        let ended = Ended::of(command.envs(variables.iter().copied()).spawn().unwrap());
+        assert_eq!(ended.status, Some(0), "{ended:?}");
+        ended.stderr
+    };
+    for name in ["WINGBEAT_JWT_SECRET", "WINGBEAT_JWT_SECRET_FILE", "WINGBEAT_JWT_KEY", "WINGBEAT_JWKS"] {
+        let log = check(&[(name, "")]);
+        assert!(log.contains(&format!("{name} is empty, so the server refuses every token")), "{log}");
+    }
+    assert_eq!(check(&[]), "");
+    assert_eq!(check(&[("WINGBEAT_JWT_SECRET", KEY), ("WINGBEAT_JWKS", "")]), "");
 }
 
 #[test]

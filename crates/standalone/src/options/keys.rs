@@ -13,6 +13,10 @@ use crate::outgoing::JwksTlsArgs;
 /// The limit for the file of `--jwt-key`, in bytes.
 const MAX_FILE_BYTES: usize = 1 << 20;
 
+/// The environment variables that give a key.
+pub(super) const KEY_VARIABLES: &[&str] =
+    &["WINGBEAT_JWT_SECRET", "WINGBEAT_JWT_SECRET_FILE", "WINGBEAT_JWT_KEY", "WINGBEAT_JWKS"];
+
 const NO_KEY: &str = "expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give \
                       --jwt-key FILE or --jwks URL. A server needs no key if --public is its only rule";
 

@@ -27,7 +27,7 @@ use crate::member::CLIENT_EVENT;
 use crate::outgoing::WebhookTlsArgs;
 use crate::rules::TopicRule;
 use crate::webhook::{self, Webhook};
-use keys::{VerifierOptions, VerifierParts};
+use keys::{KEY_VARIABLES, VerifierOptions, VerifierParts};
 use limits::ConnectionOptions;
 use values::KeptTopics;
 
@@ -222,8 +222,16 @@ impl Options {
     }
 
     /// Warns of environment variables that are empty, and therefore count as not set. If a deployment template has lost
-    /// one of these values, the server is more open than intended.
+    /// one of these values, the server is more open than intended, or refuses all users.
     fn warn_of_empty_variables(&self) {
+        if !self.has_users()
+            && let Some(name) = KEY_VARIABLES.iter().find(|name| is_empty(name.as_ref()))
+        {
+            tracing::warn!(
+                "{name} is empty, so the server refuses every token, and revocations are off; set a key, or remove \
+                 the variable if all topics are public"
+            );
+        }
         for (name, is_unset, effect) in [
             ("WINGBEAT_ISSUER", self.keys.issuer.is_empty(), "tokens may have any issuer"),
             ("WINGBEAT_USER_CLAIM", self.keys.user_claim.is_none(), "the id of a user is in the claim sub"),
