@@ -42,6 +42,36 @@ fn binary_lines_can_be_hex_or_base64() {
 }
 
 #[test]
+fn escapes_put_line_breaks_and_zero_bytes_into_one_text_message() {
+    let line = r"SEND\ndestination:/a\\cb\n\nhello\0\r";
+    for (args, expected) in [(&["--escapes"][..], "SEND\ndestination:/a\\cb\n\nhello\0\r"), (&[], line)] {
+        let (listener, url) = listen();
+        let server = serving(move || {
+            let mut peer = Peer::accept_on(&listener);
+            let text = peer.recv_text();
+            peer.recv_close();
+            text
+        });
+        let ended = run(&[&["connect", &url], args].concat(), format!("{line}\r\n").as_bytes());
+        assert_eq!(ended.status, Some(0), "{ended:?}");
+        assert_eq!(server.join().expect("its part"), expected);
+    }
+}
+
+#[test]
+fn an_unknown_escape_is_an_error_that_names_its_line() {
+    let (listener, url) = listen();
+    let server = serving(move || {
+        let mut peer = Peer::accept_on(&listener);
+        while !matches!(peer.recv(), Some(Received::Close(_)) | None) {}
+    });
+    let ended = run(&["connect", "--escapes", &url], b"one\na\\cb\n");
+    assert_ne!(ended.status, Some(0), "{ended:?}");
+    assert!(ended.stderr.contains(r"line 2: expected \n, \r, \t, \0 or \\, found 'c'"), "{ended:?}");
+    server.join().expect("its part");
+}
+
+#[test]
 fn json_has_the_messages_of_both_sides() {
     let (listener, url) = listen();
     let server = serving(move || {

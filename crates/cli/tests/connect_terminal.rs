@@ -36,6 +36,20 @@ fn typed_lines_are_sent_and_answers_are_shown() {
 }
 
 #[test]
+fn a_typed_line_can_have_escapes() {
+    let (listener, url) = listen();
+    let mut screen = Screen::start(&["connect", "--escapes", &url]);
+    let mut peer = Peer::accept_on(&listener);
+    screen.see("connected");
+    screen.press("a\\cb\r");
+    screen.see("found 'c'");
+    screen.press("CONNECT\\n\\n\\0\r");
+    assert_eq!(peer.recv_text(), "CONNECT\n\n\0");
+    peer.close(1000, "");
+    assert_eq!(screen.end().1, Some(0));
+}
+
+#[test]
 fn messages_do_not_disturb_the_typed_line() {
     let (listener, url) = listen();
     let mut screen = Screen::start(&["connect", &url]);

@@ -1,5 +1,6 @@
 //! `wingbeat connect`: sends and receives messages on any WebSocket, from a terminal or in a pipe.
 
+mod escapes;
 mod handshake;
 mod session;
 mod transcript;
@@ -55,6 +56,9 @@ pub(crate) struct Connect {
     /// Ends messages in a pipe with a zero byte instead of a line break, so that a message can have several lines
     #[arg(short = '0', long)]
     null: bool,
+    /// Reads \n, \r, \t, \0 and \\ in a text message as escapes, so that one line can be a frame of STOMP
+    #[arg(short, long, conflicts_with = "binary")]
+    escapes: bool,
     /// Shows binary messages as base64:.. instead of hex:..
     #[arg(long)]
     base64: bool,
@@ -169,7 +173,12 @@ impl Connect {
         let console = Console::open(framing)?;
         let form = OutputFormat::choose(self.json, &console);
         let notation = if self.base64 { Notation::Base64 } else { Notation::Hex };
-        let pipe = PipeOptions { is_binary: self.binary, framing, sends_one_by_one: self.reconnect };
+        let pipe = PipeOptions {
+            is_binary: self.binary,
+            has_escapes: self.escapes,
+            framing,
+            sends_one_by_one: self.reconnect,
+        };
         Ok(ConnectSession::new(console, MessageFormatter { form, notation }, pipe, self.linger))
     }
 }

@@ -1,6 +1,7 @@
 //! Runs `wingbeat connect`: sends the console's input as WebSocket messages, and prints received messages. With
 //! `--reconnect`, one session uses several connections, one after the other.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -10,6 +11,7 @@ use wingbeat::client::{
 use wingbeat::websocket::hooks::redact;
 use wingbeat_base::grace::Grace;
 
+use super::escapes;
 use super::transcript::MessageFormatter;
 use super::typed::{HELP, TypedLine};
 use crate::console::{Console, ConsoleInput, MessageDelimiter};
@@ -26,6 +28,8 @@ const MAX_WAITING_BYTES: usize = 1 << 20;
 pub(super) struct PipeOptions {
     /// Sends binary messages instead of text.
     pub(super) is_binary: bool,
+    /// Reads escapes such as `\n` in text messages, also in typed ones.
+    pub(super) has_escapes: bool,
     /// Where a message ends.
     pub(super) framing: MessageDelimiter,
     /// Whether to read the next message from the pipe only after the previous one was written to the server. If the
@@ -239,7 +243,9 @@ impl ConnectSession {
                 Failure::input(format!("line {number} is not UTF-8, as text must be; --binary sends any bytes"))
             })?;
             let line = text.strip_suffix('\r').filter(|_| framing == MessageDelimiter::Lines);
-            self.send(socket, Message::Text(line.unwrap_or(text)))?
+            let text = self.text_of(line.unwrap_or(text));
+            let text = text.map_err(|error| Failure::input(format!("line {}: {error}", self.messages)))?;
+            self.send(socket, Message::Text(&text))?
         };
         self.unsent = Some(message);
         Ok(())
@@ -256,7 +262,13 @@ impl ConnectSession {
                     Ok(())
                 }
             },
-            Ok(TypedLine::Text(text)) => self.send(socket, Message::Text(text)).map(drop),
+            Ok(TypedLine::Text(text)) => match self.text_of(text) {
+                Ok(text) => self.send(socket, Message::Text(&text)).map(drop),
+                Err(error) => {
+                    self.remark(&error);
+                    Ok(())
+                }
+            },
             Ok(TypedLine::Binary(bytes)) => self.send(socket, Message::Binary(&bytes)).map(drop),
             Ok(TypedLine::Ping(text)) => self.ping(socket, text.as_bytes()),
             Ok(TypedLine::Close(code, reason)) => self.close(socket, SessionPhase::Closed, code, reason),
@@ -269,6 +281,11 @@ impl ConnectSession {
                 Ok(())
             }
         }
+    }
+
+    /// The text message that a line of the input stands for.
+    fn text_of<'a>(&self, line: &'a str) -> Result<Cow<'a, str>, String> {
+        if self.pipe.has_escapes { escapes::read(line).map(Cow::Owned) } else { Ok(Cow::Borrowed(line)) }
     }
 
     /// Returns whether the connection has accepted the message.
