@@ -1,6 +1,8 @@
 # The image of `wingbeat serve`; see docs/guide/deploy.md.
 
 FROM rust:1-trixie AS build
+# With these tools, `cargo xtask dist` optimises the program for the load of a training run.
+RUN rustup component add llvm-tools
 WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \

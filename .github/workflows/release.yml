@@ -27,7 +27,7 @@ jobs:
           - { target: aarch64-apple-darwin, os: macos-latest }
           - { target: x86_64-pc-windows-msvc, os: windows-latest }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    timeout-minutes: 120
     env:
       TARGET: ${{ matrix.target }}
       GLIBC: ${{ matrix.glibc }}
@@ -36,6 +36,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: dtolnay/rust-toolchain@stable
+        with:
+          components: llvm-tools
       - name: Install cargo-zigbuild, which links for an older glibc
         if: matrix.glibc
         run: |

@@ -24,3 +24,4 @@ mod serve;
 mod supabase;
 mod support;
 mod token;
+mod training;

@@ -1,5 +1,6 @@
 //! `cargo xtask dist`: makes the archive of a release, and a file with its checksum.
 
+mod build;
 mod licences;
 
 use std::fs;
@@ -8,7 +9,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use sha2::{Digest as _, Sha256};
 
-use crate::workspace::{Failure, PROFILE, Workspace};
+use self::build::Build;
+use crate::workspace::{Failure, Workspace};
 
 const PACKAGE: &str = "wingbeat-cli";
 
@@ -31,21 +33,13 @@ pub(crate) struct Dist {
 impl Dist {
     /// Returns the path of the archive.
     pub(crate) fn run(&self, workspace: &Workspace) -> Result<PathBuf, Failure> {
-        let target = self.target.clone().map_or_else(|| host(workspace), Ok)?;
-        let program = self.program.clone().map_or_else(|| self.build(workspace, &target), Ok)?;
-        pack(workspace, &program, &target, &workspace.target.join("dist"))
-    }
-
-    fn build(&self, workspace: &Workspace, target: &str) -> Result<PathBuf, Failure> {
-        let mut cargo = match (&self.glibc, &self.target) {
-            (Some(glibc), _) => workspace.cargo(["zigbuild", "--target", &format!("{target}.{glibc}")]),
-            (None, Some(_)) => workspace.cargo(["build", "--target", target]),
-            (None, None) => workspace.cargo(["build"]),
+        let host = host(workspace)?;
+        let target = self.target.as_deref().unwrap_or(&host);
+        let program = match &self.program {
+            Some(program) => program.clone(),
+            None => Build { workspace, host: &host, target, glibc: self.glibc.as_deref() }.run()?,
         };
-        if !cargo.args(["--locked", "--timings", "--profile", PROFILE, "--package", PACKAGE]).status()?.success() {
-            return Err(Failure(format!("cannot build the program for {target}")));
-        }
-        Ok(workspace.target.join(self.target.as_deref().unwrap_or_default()).join(PROFILE).join(program_name(target)))
+        pack(workspace, &program, target, &workspace.target.join("dist"))
     }
 }
 

@@ -1,0 +1,43 @@
+//! A short, mixed load for the standalone server. `cargo xtask dist` records which code it runs, and the compiler then
+//! optimises that code for speed and the rest for size. So whatever a busy server does often belongs here.
+//!
+//! Sizes and numbers differ from those of the benchmarks, so that these do not measure a build that was made for them.
+
+mod backend;
+mod payloads;
+mod round;
+mod server;
+mod user;
+
+use std::path::Path;
+
+use self::round::Load;
+use self::server::{Server, Setup};
+
+/// Why the training has failed.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// Starts `program` once for each setup, runs `rounds` rounds of the load, and stops it in order, so that it can write
+/// its profile. This needs Unix.
+///
+/// # Errors
+/// The server has refused something, or has not delivered a message.
+///
+/// # Panics
+/// Panics if the server does not start or stop.
+pub fn train(program: &Path, rounds: usize) -> Result<(), Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    for setup in [Setup::BehindProxy, Setup::Tls] {
+        let server = Server::start(program, setup);
+        runtime.block_on(async {
+            let mut load = Load::start(&server).await?;
+            for _ in 0..rounds {
+                load.run_round().await?;
+            }
+            load.finish().await;
+            Ok::<_, Error>(())
+        })?;
+        server.stop()?;
+    }
+    Ok(())
+}
