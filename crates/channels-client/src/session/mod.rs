@@ -21,6 +21,7 @@ mod login;
 mod overflow;
 mod probe;
 mod pushing;
+mod refusal;
 mod renewal;
 mod rights;
 #[cfg(test)]

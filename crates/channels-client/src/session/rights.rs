@@ -3,6 +3,7 @@
 use serde_json::Value;
 use wingbeat_phoenix::{Payload, events};
 
+use super::refusal::RefusalKind;
 use super::token::{Phase, TokenFault, TokenState};
 use super::{ChannelId, Deadline, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
@@ -29,6 +30,23 @@ pub(crate) struct ChannelRenewal {
     join_ref: u64,
     /// Unless the server has asked for the payload, the client sends it only if it has a token.
     is_asked: bool,
+}
+
+impl ChannelRights {
+    /// Tells the channel's token of a refused join.
+    fn handle_refused(&mut self, kind: RefusalKind, now: Instant) {
+        match kind {
+            RefusalKind::NoRight if self.token.is_fresh() => self.token.back_off(TokenFault::NoRight, now),
+            RefusalKind::NoRight | RefusalKind::RevokedToken | RefusalKind::RevokedSocket => {
+                self.token.handle_refusal(TokenFault::NoRight, now);
+            }
+            RefusalKind::InvalidToken => {
+                self.token.handle_refusal(TokenFault::Invalid, now);
+            }
+            RefusalKind::TooManyChannels => self.token.handle_failure(now),
+            RefusalKind::Other => {}
+        }
+    }
 }
 
 impl<A> ProtocolSession<A> {
@@ -88,36 +106,32 @@ impl<A> ProtocolSession<A> {
             self.handle_join_answer(channel, answer, now);
             return self.handle_renewal(channel, is_renewed, true, now);
         };
-        let field = |name| error.response().and_then(|response| text_field(response, name)).unwrap_or_default();
-        let reason = field("reason");
-        let lacks_right = field("right") == "join";
-        let stale = match field("stale").as_str() {
-            // Earlier releases of the server say it only in the reason.
-            "" if reason.ends_with("revoked for this topic") => "socket".to_owned(),
-            "" if reason.starts_with("token is ") || reason.starts_with("token has ") => "token".to_owned(),
-            stale => stale.to_owned(),
-        };
-        if lacks_right && stale.is_empty() && rights.token.is_fresh() {
-            rights.token.back_off(TokenFault::NoRight, now);
-        } else if lacks_right || !stale.is_empty() {
-            rights.token.handle_refusal(if lacks_right { TokenFault::NoRight } else { TokenFault::Invalid }, now);
-        } else if reason == "too many channels joined" {
-            rights.token.handle_failure(now);
-        }
+        let kind = RefusalKind::of(&error);
+        rights.handle_refused(kind, now);
         let is_untried = rights.round == Some(self.token.round);
-        let may_help = is_untried || stale == "socket" || (!is_renewed && (stale.is_empty() || self.renewal.is_some()));
-        if lacks_right && may_help && self.policy.can_renew {
-            if is_untried {
-                self.token.expire();
-            } else if self.renewal.is_none() {
-                self.token.handle_refusal(TokenFault::NoRight, now);
+        let may_renewal_help = match kind {
+            RefusalKind::NoRight => is_untried || !is_renewed,
+            RefusalKind::RevokedToken => is_untried || (!is_renewed && self.renewal.is_some()),
+            RefusalKind::RevokedSocket => true,
+            _ => false,
+        };
+        if may_renewal_help && self.policy.can_renew && self.demand_renewal(is_untried, now) {
+            if let Some(record) = self.channels.get_mut(&channel) {
+                record.rights.held = record.join_ref.map(|join_ref| (join_ref, error));
             }
-            if self.renewal.is_some() || self.token.is_due(now) {
-                rights.held = record.join_ref.map(|join_ref| (join_ref, error));
-                return self.begin_renewal(now);
-            }
+            return self.begin_renewal(now);
         }
         self.handle_join_answer(channel, Err(error), now);
+    }
+
+    /// Demands a fresh token of the socket. Returns whether a renewal is running, or may begin now.
+    fn demand_renewal(&mut self, is_untried: bool, now: Instant) -> bool {
+        if is_untried {
+            self.token.expire();
+        } else if self.renewal.is_none() {
+            self.token.handle_refusal(TokenFault::NoRight, now);
+        }
+        self.renewal.is_some() || self.token.is_due(now)
     }
 
     /// Call this when a renewal of the socket has ended.

@@ -2,7 +2,10 @@
 
 import { isFunction, whenGiven } from "./params.js";
 import { Push } from "./push.js";
+import { refusalKind } from "./refusal.js";
 import { TokenState } from "./token.js";
+
+/** @import { RefusalKind } from "./refusal.js" */
 
 /** @internal */
 export class Rights {
@@ -44,23 +47,13 @@ export class Rights {
   /** Passes on the reply to a join, unless a new token of the socket may change it. @param {any} reply */
   handleJoinReply({ status, response }) {
     const channel = this._channel;
-    const { _renewal: renewal, _token: socketToken } = channel.socket;
-    const isRenewed = renewal.acceptedRound > (this.round ?? 0);
-    const lacksRight = status === "error" && response?.right === "join";
-    const stale = status === "error" && staleTokenOf(response);
+    const isRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
+    const kind = status === "error" ? refusalKind(response) : "other";
     if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
-    else if (lacksRight && !stale && this.token.phase === "fresh") this.token.backOff("no right");
-    else if (lacksRight || stale) this.token.handleRefusal(lacksRight ? "no right" : "invalid");
-    else if (response?.reason === "too many channels joined") this.token.handleFailure();
-    const isUntried = socketToken.round === this.round;
-    const mayHelp = isUntried || stale === "socket" || (!isRenewed && (!stale || renewal.waiters));
-    if (lacksRight && mayHelp && channel.socket._canRenew()) {
-      if (isUntried) socketToken.expire();
-      else if (!renewal.waiters) socketToken.handleRefusal("no right");
-      if (renewal.waiters || socketToken.isDue()) {
-        this.held = { joinRef: channel.joinRef(), response };
-        return renewal.begin();
-      }
+    else this._handleRefused(kind);
+    if (this._mayRenewalHelp(kind, isRenewed) && this._demandRenewal()) {
+      this.held = { joinRef: channel.joinRef(), response };
+      return channel.socket._renewal.begin();
     }
     channel._joinPush.settle(status, response);
     if (isRenewed && this.token.phase === "stale") this.renew();
@@ -85,10 +78,47 @@ export class Rights {
     this.sentToken = token;
     this.round = undefined;
   }
-}
 
-/** Which token a refusal calls stale. Earlier releases say it only in the reason. @param {any} response */
-function staleTokenOf(response) {
-  if (response?.stale) return response.stale;
-  return /revoked for this topic$/.test(response?.reason) ? "socket" : /^token (is|has) /.test(response?.reason);
+  /** Tells the channel's token of a refused join. @param {RefusalKind} kind */
+  _handleRefused(kind) {
+    const { token } = this;
+    switch (kind) {
+      case "no right":
+        return token.phase === "fresh" ? token.backOff("no right") : token.handleRefusal("no right");
+      case "revoked token":
+      case "revoked socket":
+        return token.handleRefusal("no right");
+      case "invalid token":
+        return token.handleRefusal("invalid");
+      case "too many channels":
+        return token.handleFailure();
+    }
+  }
+
+  /**
+   * Whether a new token of the socket may change a refusal.
+   * @param {RefusalKind} kind
+   * @param {boolean} isRenewed whether the server has accepted a fresh token since the channel began to join
+   */
+  _mayRenewalHelp(kind, isRenewed) {
+    const { socket } = this._channel;
+    if (!socket._canRenew()) return false;
+    const isUntried = socket._token.round === this.round;
+    switch (kind) {
+      case "no right":
+        return isUntried || !isRenewed;
+      case "revoked token":
+        return isUntried || (!isRenewed && Boolean(socket._renewal.waiters));
+      default:
+        return kind === "revoked socket";
+    }
+  }
+
+  /** Demands a fresh token of the socket. Returns whether a renewal is running, or may begin now. */
+  _demandRenewal() {
+    const { _renewal: renewal, _token: token } = this._channel.socket;
+    if (token.round === this.round) token.expire();
+    else if (!renewal.waiters) token.handleRefusal("no right");
+    return Boolean(renewal.waiters) || token.isDue();
+  }
 }

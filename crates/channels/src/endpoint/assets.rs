@@ -30,6 +30,7 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/params.js", include_str!("../../js/wingbeat/params.js")),
     ("/wingbeat/presence.js", include_str!("../../js/wingbeat/presence.js")),
     ("/wingbeat/push.js", include_str!("../../js/wingbeat/push.js")),
+    ("/wingbeat/refusal.js", include_str!("../../js/wingbeat/refusal.js")),
     ("/wingbeat/renewal.js", include_str!("../../js/wingbeat/renewal.js")),
     ("/wingbeat/request.js", include_str!("../../js/wingbeat/request.js")),
     ("/wingbeat/rights.js", include_str!("../../js/wingbeat/rights.js")),

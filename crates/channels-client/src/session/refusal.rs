@@ -1,0 +1,67 @@
+//! Reads the refusal of a join or of a renewal. The browser client has the same in `refusal.js`.
+
+use serde_json::Value;
+
+use crate::error::PushError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RefusalKind {
+    /// No token gives the right to join.
+    NoRight,
+    /// The join lacks the right, because its own token is revoked.
+    RevokedToken,
+    /// The join lacks the right, because the socket's token is revoked for the topic.
+    RevokedSocket,
+    /// The token of the request is missing, expired or invalid.
+    InvalidToken,
+    /// The socket may not join a further topic.
+    TooManyChannels,
+    /// No token would help, as far as the client knows.
+    Other,
+}
+
+impl RefusalKind {
+    pub(super) fn of(error: &PushError) -> Self {
+        let response = error.response().and_then(|response| response.parse().ok());
+        Self::read(&response.unwrap_or_default())
+    }
+
+    fn read(response: &Value) -> Self {
+        let reason = response["reason"].as_str().unwrap_or_default();
+        let stale = response["stale"].as_str().filter(|stale| !stale.is_empty()).or_else(|| stale_in(reason));
+        match (response["right"].as_str(), stale) {
+            (Some("join"), None) => Self::NoRight,
+            (Some("join"), Some("socket")) => Self::RevokedSocket,
+            (Some("join"), Some(_)) => Self::RevokedToken,
+            (_, Some(_)) => Self::InvalidToken,
+            // This refusal is Phoenix's, and so has no field.
+            _ if reason == "too many channels joined" => Self::TooManyChannels,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Earlier releases of the server name the stale token only in the reason.
+fn stale_in(reason: &str) -> Option<&'static str> {
+    if reason.ends_with("revoked for this topic") {
+        Some("socket")
+    } else if reason.starts_with("token is ") || reason.starts_with("token has ") {
+        Some("token")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_has_its_kind_from_its_fields_and_else_from_the_reason_of_an_earlier_release() {
+        let cases = include_str!("../../../channels/js/tests/refusal_kinds.json");
+        for (kind, response) in serde_json::from_str::<Vec<(String, Value)>>(cases).unwrap() {
+            let found = format!("{:?}", RefusalKind::read(&response));
+            assert_eq!(found.to_lowercase(), kind.replace(' ', ""), "{response}");
+        }
+    }
+}

@@ -1,0 +1,33 @@
+// Reads the refusal of a join or of a renewal. The Rust client has the same in `session/refusal.rs`.
+
+/**
+ * - `no right`: no token gives the right to join.
+ * - `revoked token`: the join lacks the right, because its own token is revoked.
+ * - `revoked socket`: the join lacks the right, because the socket's token is revoked for the topic.
+ * - `invalid token`: the token of the request is missing, expired or invalid.
+ * - `too many channels`: the socket may not join a further topic.
+ * - `other`: no token would help, as far as the client knows.
+ * @typedef {"no right" | "revoked token" | "revoked socket" | "invalid token" | "too many channels" | "other"} RefusalKind
+ */
+
+/**
+ * @internal
+ * @param {any} response of a reply with the status "error"
+ * @returns {RefusalKind}
+ */
+export function refusalKind(response) {
+  const stale = response?.stale || staleIn(response?.reason);
+  if (response?.right === "join") {
+    if (!stale) return "no right";
+    return stale === "socket" ? "revoked socket" : "revoked token";
+  }
+  if (stale) return "invalid token";
+  // This refusal is Phoenix's, and so has no field.
+  return response?.reason === "too many channels joined" ? "too many channels" : "other";
+}
+
+/** Earlier releases of the server name the stale token only in the reason. @param {any} reason */
+function staleIn(reason) {
+  if (/revoked for this topic$/.test(reason)) return "socket";
+  return /^token (is|has) /.test(reason) ? "token" : undefined;
+}
