@@ -1,13 +1,13 @@
 //! Tests that the client fetches a token when it needs one, and reports a refused one, with a paused clock.
 
 use std::convert::Infallible;
-use std::future::{Ready, ready};
+use std::future::{Ready, pending, ready};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, advance, sleep, timeout};
 use wingbeat_channels_client::{PushError, SocketError, Transport};
 
 use crate::support::{Client, Server, connect, respond};
@@ -212,4 +212,85 @@ async fn only_a_refusal_that_lasts_is_reported() {
         let is_late = refusals.try_recv().ok().map(|after| after >= Duration::from_secs(4));
         assert_eq!(is_late, is_reported.then_some(true), "{head}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_demand_for_a_fresh_token_lasts_beyond_its_connection_until_it_is_met() {
+    let cases: [(&str, &[bool]); 5] = [
+        ("running", &[true]),
+        ("unanswered", &[true]),
+        ("error", &[true]),
+        ("failed", &[false, true]),
+        ("ok", &[false]),
+    ];
+    for (state, later_calls) in cases {
+        for is_by_application in [false, true] {
+            let (mut server, options) = Server::start();
+            let backend = Backend::default();
+            let function = backend.function();
+            let socket = connect(options.with_cached_params_from(move |skip_cache| {
+                let params = function(skip_cache).into_inner().unwrap();
+                async move {
+                    match state {
+                        "running" if params["token"] == 2 => pending().await,
+                        "failed" if params["token"] == 2 => Err("no network"),
+                        _ => Ok(params),
+                    }
+                }
+            }));
+            let mut client = server.accept().await;
+            socket.opened().await;
+            let _ = timeout(Duration::from_secs(1), socket.reauth()).await;
+            if matches!(state, "ok" | "error") {
+                answer(&mut client, "reauth", state).await;
+                sleep(Duration::from_millis(1)).await;
+            }
+            if is_by_application {
+                let _ = timeout(Duration::from_millis(1), socket.disconnect()).await;
+                socket.reconnect();
+            }
+            drop(client);
+            let _client = server.accept().await;
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(&backend.calls()[2..], later_calls, "{state}, {is_by_application}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_demand_for_a_fresh_token_of_a_channel_lasts_beyond_its_connection() {
+    let (mut server, mut client, socket) = Server::with_client().await;
+    let backend = Backend::default();
+    let function = backend.function();
+    let channel = socket.channel_with_cached("doc:1", move |skip_cache| {
+        let payload = function(skip_cache).into_inner();
+        async move {
+            sleep(Duration::from_secs(2)).await;
+            payload
+        }
+    });
+    tokio::join!(channel.join(), client.accept_join()).0.unwrap();
+    let notice = json!({ "topic": "doc:1", "expires_in_ms": 1000 });
+    client.send(json!([null, null, "phoenix", "phx_channel_expiring", notice])).await;
+    sleep(Duration::from_secs(1)).await;
+    drop(client);
+    server.accept().await.accept_join().await;
+    assert_eq!(backend.calls(), [false, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sleep_between_two_failures_of_a_function_does_not_count_as_an_outage() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_heartbeat(Duration::MAX, Duration::MAX));
+    let _client = server.accept().await;
+    let (note, calls) = unbounded_channel();
+    let channel = socket.channel_with("team:1", move || {
+        note.send(()).unwrap();
+        ready(Err::<Value, _>("offline"))
+    });
+    assert!(matches!(channel.join().await, Err(PushError::Params(_))));
+    advance(Duration::from_secs(3600)).await;
+    // The second rejoin has a delay of 2 s, and the pause adds 2 to 2.5 s.
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(calls.len(), 3);
 }

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, advance, sleep};
 use wingbeat_channels_client::{Delays, SocketError};
 use wingbeat_websocket::Received;
 use wingbeat_websocket::handshake::{UpgradeRequest, write_response_head};
@@ -21,6 +21,15 @@ const CASES: &str = include_str!("../../channels/js/tests/tokens.tsv");
 const REFUSALS: &str = include_str!("../../channels/js/tests/refusals.json");
 const START_SECOND: u64 = 10;
 const EVENT_SECOND: u64 = 60;
+/// How much later a client may be back if its connection ends after the event.
+const EXTRA_SECONDS: u64 = 30;
+
+/// The end of the connection at some time after the event. The machine may sleep first.
+#[derive(Clone, Copy, Debug)]
+struct Interruption {
+    after: Duration,
+    sleep_seconds: u64,
+}
 
 struct Run {
     event: &'static str,
@@ -28,6 +37,7 @@ struct Run {
     behaviour: &'static str,
     outage_seconds: u64,
     lag_seconds: u64,
+    interruption: Option<Interruption>,
     start: Instant,
     logout: Notify,
     seen: Mutex<Seen>,
@@ -36,6 +46,7 @@ struct Run {
 #[derive(Default)]
 struct Seen {
     calls: usize,
+    slept_seconds: u64,
     is_final: bool,
     joined: HashSet<String>,
 }
@@ -53,19 +64,31 @@ impl Run {
 
     fn function(self: &Arc<Self>, holder: &'static str) -> impl Fn(bool) -> Fetch + use<> {
         let run = self.clone();
-        let cache = Mutex::new(None);
-        move |skip_cache| match run.fetch(holder, &mut cache.lock().unwrap(), skip_cache) {
-            Err("hangs") => Box::pin(pending()),
-            token => Box::pin(async move { Ok(json!({ "token": token? })) }),
+        let cache = Arc::new(Mutex::new(None::<String>));
+        move |skip_cache| {
+            let run = run.clone();
+            let cache = cache.clone();
+            Box::pin(async move {
+                let uses_cache = !skip_cache && !matches!(run.behaviour, "signs" | "throws") && run.event != "guest";
+                let cached = cache.lock().unwrap().clone();
+                if uses_cache && cached.is_some() {
+                    return Ok(json!({ "token": cached }));
+                }
+                if run.interruption.is_some() && run.has_happened() {
+                    sleep(Duration::from_secs(1)).await;
+                }
+                let token = run.fetch(holder, &mut cache.lock().unwrap());
+                match token {
+                    Err("hangs") => pending().await,
+                    token => Ok(json!({ "token": token? })),
+                }
+            })
         }
     }
 
-    fn fetch(&self, holder: &str, cache: &mut Option<String>, skips: bool) -> Result<Option<String>, &'static str> {
-        if cache.is_some() && !skips && !matches!(self.behaviour, "signs" | "throws") && self.event != "guest" {
-            return Ok(cache.clone());
-        }
-        if self.has_happened() && self.second() - EVENT_SECOND < self.outage_seconds {
-            let mut seen = self.seen.lock().unwrap();
+    fn fetch(&self, holder: &str, cache: &mut Option<String>) -> Result<Option<String>, &'static str> {
+        let mut seen = self.seen.lock().unwrap();
+        if self.has_happened() && self.second() - seen.slept_seconds - EVENT_SECOND < self.outage_seconds {
             seen.calls += 1;
             match if seen.calls == 1 { self.behaviour.trim_end_matches("-once") } else { self.behaviour } {
                 act @ ("fails" | "throws" | "hangs") => return Err(act),
@@ -146,6 +169,24 @@ impl Run {
         }
     }
 
+    /// Lets the time after the event pass. Returns whether the client was back in time.
+    async fn wait_until_back(&self, topics: usize, limit_seconds: u64) -> bool {
+        let is_back = || self.seen.lock().unwrap().joined.len() == topics;
+        let Some(Interruption { after, sleep_seconds }) = self.interruption else {
+            sleep(Duration::from_secs(limit_seconds)).await;
+            let was_back = is_back();
+            sleep(Duration::from_secs(600_u64.saturating_sub(limit_seconds))).await;
+            return was_back;
+        };
+        sleep(after).await;
+        self.seen.lock().unwrap().joined.clear();
+        self.logout.notify_waiters();
+        self.seen.lock().unwrap().slept_seconds = sleep_seconds;
+        advance(Duration::from_secs(sleep_seconds)).await;
+        sleep(Duration::from_secs(limit_seconds + EXTRA_SECONDS).saturating_sub(after)).await;
+        is_back()
+    }
+
     /// Returns the outcome, and the number of calls that have reached the backend.
     async fn play(self: Arc<Self>, topics: usize, limit_seconds: u64, seed: u64) -> (&'static str, usize) {
         let (server, options) = Server::start();
@@ -169,15 +210,15 @@ impl Run {
         };
         let mut channels = Vec::from_iter((0..topics).map(open));
         sleep(Duration::from_secs(EVENT_SECOND - START_SECOND)).await;
-        let limit = sleep(Duration::from_secs(limit_seconds));
         match self.event {
-            "promotion" => _ = socket.reauth().await,
+            "promotion" => {
+                let socket = socket.clone();
+                tokio::spawn(async move { socket.reauth().await });
+            }
             "role" | "demotion" => channels.extend((0..topics).map(open)),
             _ => self.logout.notify_one(),
         }
-        limit.await;
-        let is_back = self.seen.lock().unwrap().joined.len() == topics;
-        sleep(Duration::from_secs(600_u64.saturating_sub(limit_seconds))).await;
+        let is_back = self.wait_until_back(topics, limit_seconds).await;
         serving.abort();
         assert!(serving.await.unwrap_err().is_cancelled());
         drop(channels);
@@ -200,22 +241,43 @@ fn split_seconds(cell: &str, default: u64) -> (&str, u64) {
 
 #[tokio::test(start_paused = true)]
 async fn each_case_has_its_outcome_and_spares_the_backend() {
+    check_cases(&[(1, 0), (2, 2), (3, 2)], None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_case_has_its_outcome_if_the_connection_ends_or_the_machine_sleeps() {
+    for sleep_seconds in [0, 3600] {
+        for after in [500, 2500, 6000].map(Duration::from_millis) {
+            check_cases(&[(2, 2)], Some(Interruption { after, sleep_seconds })).await;
+        }
+    }
+}
+
+async fn check_cases(seeds_and_lags: &[(u64, u64)], interruption: Option<Interruption>) {
     let mut faults = Vec::new();
     for line in CASES.lines().filter(|line| !line.starts_with('#') && !line.contains("follow")) {
         let row: [&str; 7] = Vec::from_iter(line.split('\t')).try_into().unwrap();
         let [event, holder, behaviour, topics, expected, _, baseline] = row;
         let (behaviour, outage_seconds) = split_seconds(behaviour, u64::MAX);
         let (expected, limit_seconds) = split_seconds(expected, 10);
-        for (seed, lag_seconds) in [(1, 0), (2, 2), (3, 2)] {
+        let topics: usize = topics.parse().unwrap();
+        let baseline: usize = baseline.parse().unwrap();
+        let max_calls = match interruption {
+            None => baseline + 5,
+            // Without a cache, each attempt to reconnect reaches the backend too. The baseline has no such attempts.
+            Some(_) if behaviour == "throws" => usize::MAX,
+            Some(_) => baseline + 5 + topics,
+        };
+        for &(seed, lag_seconds) in seeds_and_lags {
             let start = Instant::now();
             let logout = Notify::new();
-            let run =
-                Run { event, holder, behaviour, outage_seconds, lag_seconds, start, logout, seen: Mutex::default() };
-            let (outcome, calls) = Arc::new(run).play(topics.parse().unwrap(), limit_seconds, seed).await;
-            if outcome != expected || calls > baseline.parse::<usize>().unwrap() + 5 {
+            let seen = Mutex::default();
+            let run = Run { event, holder, behaviour, outage_seconds, lag_seconds, interruption, start, logout, seen };
+            let (outcome, calls) = Arc::new(run).play(topics, limit_seconds, seed).await;
+            if outcome != expected || calls > max_calls {
                 faults.push(format!("{line}: {outcome} after {calls} calls, with the seed {seed}"));
             }
         }
     }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    assert!(faults.is_empty(), "{interruption:?}\n{}", faults.join("\n"));
 }

@@ -34,7 +34,7 @@ impl<A> ProtocolSession<A> {
     /// later.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
-        self.token.reset();
+        self.end_token(!self.is_open());
         Self::reset(&mut self.timers, &mut self.reconnect);
         self.pending_close.get_or_insert((code, reason));
         self.finish_disconnect(now);
@@ -137,7 +137,7 @@ impl<A> ProtocolSession<A> {
         if is_refused && self.token.handle_refusal(kind, now) {
             self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
         } else if has_opened && !is_refused {
-            self.token.reset();
+            self.end_token(false);
         }
         self.connection = ConnectionState::Down;
         self.stop_watching();
@@ -166,6 +166,14 @@ impl<A> ProtocolSession<A> {
         let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);
+    }
+
+    /// Tells the token that a connection or an attempt ends without a refusal.
+    fn end_token(&mut self, is_attempt: bool) {
+        if is_attempt || self.renewal.is_some() {
+            self.token.handle_interruption();
+        }
+        self.token.handle_end();
     }
 
     pub(super) fn handle_reconnect(&mut self, now: Instant) {

@@ -189,9 +189,11 @@ impl<A> ProtocolSession<A> {
     /// Call this for each channel when the connection is lost. A leaving channel closes; a joining or joined channel
     /// becomes errored.
     pub(super) fn handle_channel_down(&mut self, channel: ChannelId, reason: &ChannelError, now: Instant) {
-        match self.channels.get(&channel).map(|record| record.state) {
-            Some(ChannelState::Leaving) => self.close(channel),
-            Some(ChannelState::Joining | ChannelState::Joined) => self.fail(channel, reason.clone(), now),
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        record.rights.token.handle_interruption();
+        match record.state {
+            ChannelState::Leaving => self.close(channel),
+            ChannelState::Joining | ChannelState::Joined => self.fail(channel, reason.clone(), now),
             _ => {}
         }
     }

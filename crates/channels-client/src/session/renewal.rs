@@ -63,7 +63,9 @@ impl<A> ProtocolSession<A> {
 
     /// Sends fresh credentials, even if their renewal has timed out.
     pub(crate) fn reauth(&mut self, round: u64, payload: Payload, has_token: bool, now: Instant) {
-        self.token.handle_fetched();
+        if round == self.token.round {
+            self.token.handle_fetched();
+        }
         if self.is_open() && has_token && !self.login.has_token {
             // A connection cannot change its user, so a guest who now has a token needs a new one.
             self.token.expire();

@@ -13,6 +13,8 @@ const BASE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The cap for an invalid token, which a function may also give during an outage of its backend.
 const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);
+/// A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected.
+const RETRY_WITHIN: Duration = Duration::from_secs(16);
 
 #[derive(Default)]
 pub(crate) struct TokenState {
@@ -99,6 +101,8 @@ impl TokenState {
     /// The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end.
     pub(super) fn handle_failure(&mut self, now: Instant) {
         let backoff = self.series(now);
+        // Time in which the client could not try does not count as outage.
+        backoff.since += now.saturating_duration_since(backoff.until + RETRY_WITHIN);
         backoff.until = now + (now.saturating_duration_since(backoff.since) / 8).min(MAX_PAUSE);
     }
 
@@ -130,7 +134,25 @@ impl TokenState {
         }
     }
 
-    /// Ends a series of failures, but keeps a demand for a fresh token.
+    /// The end of a connection has cut off a call or its token. If that call has skipped the cache, the next one does.
+    pub(super) fn handle_interruption(&mut self) {
+        if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
+            self.phase = Phase::Stale;
+        }
+    }
+
+    /// A connection has ended without a refusal. That ends a series of failures, but no demand for a fresh token.
+    pub(super) fn handle_end(&mut self) {
+        self.backoff = None;
+        self.phase = match self.phase {
+            Phase::Cached | Phase::Fresh(_) => Phase::Cached,
+            // After a call that has failed or hangs, connect with the cached token, and renew the open connection.
+            Phase::Fetching(_) | Phase::Failed => Phase::Failed,
+            Phase::Stale | Phase::Waiting | Phase::Refused => Phase::Stale,
+        };
+    }
+
+    /// Ends a series of failures, but keeps a demand for which no call has begun.
     pub(super) fn reset(&mut self) {
         self.backoff = None;
         self.phase = if self.phase == Phase::Stale { Phase::Stale } else { Phase::Cached };

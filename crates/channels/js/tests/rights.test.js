@@ -278,3 +278,54 @@ test("the pauses of refused channels differ from page to page", async (t) => {
   }
   assert.deepEqual(pages, [68, 83]);
 });
+
+for (const { state, give = () => "t", reply, calls = ["true"] } of [
+  { state: "running", give: () => new Promise(() => {}) },
+  { state: "unanswered" },
+  { state: "refused", reply: "error" },
+  { state: "failed", give: () => assert.fail(), calls: ["", "true"] },
+  { state: "accepted", reply: "ok", calls: [""] },
+]) {
+  test(`a demand for a fresh token lasts beyond its connection until it is met: the renewal is ${state}`, () => {
+    for (const isByPage of [false, true]) {
+      const authToken = mock.fn(/** @returns {any} */ () => "t");
+      const socket = connected({ authToken });
+      authToken.mock.mockImplementationOnce(give);
+      socket.reauth();
+      if (reply) latest().reply(reply);
+      authToken.mock.resetCalls();
+      authToken.mock.mockImplementation(() => "t");
+      if (isByPage) socket.disconnect();
+      latest().drop();
+      if (isByPage) socket.connect();
+      mock.timers.tick(100);
+      latest().open();
+      assert.deepEqual(argumentsOf(authToken), calls);
+    }
+  });
+}
+
+test("a channel's demand for a fresh token lasts beyond its connection", () => {
+  const params = mock.fn(/** @returns {any} */ () => ({ token: "t" }));
+  connected().channel("doc:1", params).join();
+  latest().reply();
+  params.mock.mockImplementationOnce(() => new Promise(() => {}));
+  ask("doc:1", 1000);
+  latest().drop();
+  mock.timers.tick(100);
+  latest().open();
+  assert.deepEqual(argumentsOf(params), ["", "true", "true"]);
+});
+
+test("a sleep between two failures of a channel's function does not count as an outage", async (t) => {
+  t.mock.method(Math, "random", () => 0);
+  const params = mock.fn(() => Promise.reject(new Error("offline")));
+  connected({ heartbeatIntervalMs: 7_200_000 }).channel("a", params).join();
+  await settled();
+  mock.timers.setTime(Date.now() + 3_600_000);
+  mock.timers.tick(1000);
+  await settled();
+  // The second rejoin has a delay of 2 s, and the pause adds 2 s.
+  mock.timers.tick(4000);
+  assert.equal(params.mock.callCount(), 3);
+});

@@ -10,6 +10,8 @@ import { FakeTransport, latest } from "./fake.js";
 const read = (/** @type {string} */ name) => readFileSync(new URL(name, import.meta.url), "utf8");
 const REFUSALS = JSON.parse(read("refusals.json"));
 const EVENT_SECOND = 60;
+/** How much later a client may be back if its connection ends after the event. */
+const EXTRA_SECONDS = 30;
 
 class Run {
   hasHappened = false;
@@ -17,7 +19,10 @@ class Run {
   isFinal = false;
   joined = new Set();
   socketToken = "";
+  backendMs = 0;
+  sleptSeconds = 0;
   endStream = () => {};
+  cut = () => latest().readyState < 3 && latest().drop();
 
   /** @param {string[]} row @param {number} lag of the signer's clock, in seconds */
   constructor([event = "", holder = "", behaviour = "", topics = ""], lag) {
@@ -32,7 +37,8 @@ class Run {
     return async (skipCache = false) => {
       if (this.hasHappened && event === "guest") cached = "";
       if (cached && !skipCache && !["signs", "throws"].includes(behaviour)) return cached;
-      if (this.hasHappened && Date.now() / 1000 < EVENT_SECOND + outage) {
+      if (this.hasHappened && this.backendMs) await new Promise((resolve) => setTimeout(resolve, this.backendMs));
+      if (this.hasHappened && Date.now() / 1000 - this.sleptSeconds < EVENT_SECOND + outage) {
         this.calls += 1;
         const act = this.calls === 1 ? behaviour.replace("-once", "") : behaviour;
         if (act === "fails" || act === "throws") throw new Error("the backend is down");
@@ -110,12 +116,47 @@ class Run {
     return ["role", "demotion"].includes(this.case.event) ? open : () => latest().drop(1001);
   }
 
+  /** Runs until the event has happened. */
+  async begin() {
+    mock.timers.reset();
+    mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"], now: 10_000 });
+    FakeTransport.dialled = [];
+    const happen = this.case.holder === "follow" ? this.follow() : this.connect();
+    await this.pass(EVENT_SECOND - 10);
+    this.hasHappened = true;
+    this.joined.clear();
+    happen();
+  }
+
+  /** Ends the connection after a sleep of the machine, in which no timer runs. @param {number} sleptSeconds */
+  interrupt(sleptSeconds) {
+    this.sleptSeconds = sleptSeconds;
+    mock.timers.setTime(Date.now() + sleptSeconds * 1000);
+    this.joined.clear();
+    this.cut();
+  }
+
+  isBack() {
+    return this.joined.size === this.case.topics;
+  }
+
+  /** @param {boolean} isBack whether the client was back in time */
+  outcome(isBack) {
+    // A function that repeats a refused token for a while causes a final refusal, and the client still comes back.
+    if (this.isFinal && !(isBack && this.case.behaviour === "repeats")) return "final";
+    return isBack ? "back" : this.joined.size ? "late" : "out";
+  }
+
   follow() {
     globalThis.fetch = /** @type {any} */ (async (/** @type {string} */ url) => {
       if (!this.logIn(tokenIn(url)) || this.refuseJoin("")) return { status: 403, json: async () => ({}) };
       this.joined.add("team:0");
       const start = (/** @type {ReadableStreamDefaultController} */ stream) => {
         const timer = setInterval(() => stream.enqueue(Buffer.from(":\n\n")), 15_000);
+        this.cut = () => {
+          clearInterval(timer);
+          stream.error(new Error("the network is gone"));
+        };
         this.endStream = () => {
           clearInterval(timer);
           stream.enqueue(Buffer.from('retry: 1500\ndata: {"event":"phx_close","payload":{"reason":"kicked"}}\n\n'));
@@ -140,24 +181,32 @@ for (const line of read("tokens.tsv").split("\n").filter((line) => /^\w/.test(li
   test(row.slice(0, 5).join(" "), async (t) => {
     for (const [lag = 0, random] of [[0, 0], [2, 0.3], [2, 0.99]]) {
       t.mock.method(Math, "random", () => random);
-      mock.timers.reset();
-      mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"], now: 10_000 });
-      FakeTransport.dialled = [];
       const run = new Run(row, lag);
-      const happen = run.case.holder === "follow" ? run.follow() : run.connect();
-      await run.pass(EVENT_SECOND - 10);
-      run.hasHappened = true;
-      run.joined.clear();
-      happen();
+      await run.begin();
       await run.pass(10, 50);
       await run.pass(Number(seconds) - 10);
-      const isBack = run.joined.size === run.case.topics;
+      const isBack = run.isBack();
       await run.pass(600 - Number(seconds));
-      // A function that repeats a refused token for a while causes a final refusal, and the client still comes back.
-      const isFinal = run.isFinal && !(isBack && run.case.behaviour === "repeats");
-      const outcome = isFinal ? "final" : isBack ? "back" : run.joined.size ? "late" : "out";
-      assert.equal(outcome, expected, `lag ${lag}, random ${random}`);
+      assert.equal(run.outcome(isBack), expected, `lag ${lag}, random ${random}`);
       assert.ok(run.calls <= Number(row[5]) + 5, `${run.calls} calls`);
+    }
+  });
+
+  test(`${row.slice(0, 5).join(" ")}, if the connection ends or the machine sleeps`, async (t) => {
+    t.mock.method(Math, "random", () => 0.3);
+    for (const sleptSeconds of [0, 3600]) {
+      for (const after of [0.5, 2.5, 6]) {
+        const run = new Run(row, 2);
+        run.backendMs = 1000;
+        await run.begin();
+        await run.pass(after, 100);
+        run.interrupt(sleptSeconds);
+        await run.pass(Number(seconds) + EXTRA_SECONDS - after, 250);
+        assert.equal(run.outcome(run.isBack()), expected, `after ${after} s, with a sleep of ${sleptSeconds} s`);
+        // Without a cache, each attempt to reconnect reaches the backend too. The baseline has no such attempts.
+        if (run.case.behaviour === "throws") continue;
+        assert.ok(run.calls <= Number(row[5]) + 5 + run.case.topics, `${run.calls} calls`);
+      }
     }
   });
 }

@@ -374,7 +374,10 @@ export class Channel {
    * @param {{source: string, reason: string}} reason why the connection was lost, or why a push was refused
    */
   handleDown(reason) {
-    if (!this.socket.isConnected()) this._rejoinTimer.cancel();
+    if (!this.socket.isConnected()) {
+      this._rejoinTimer.cancel();
+      this._rights.token.handleInterruption();
+    }
     if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
   }
 

@@ -90,7 +90,7 @@ export class Connector {
    */
   stop(code, reason) {
     this._wanted = false;
-    this._socket._token.reset();
+    this._endToken(!this._socket.isConnected());
     this._unwatch?.();
     this._hangUp(code, reason);
   }
@@ -183,7 +183,7 @@ export class Connector {
     const withParams = (/** @type {Params} */ params) => {
       const withToken = (/** @type {string | null | undefined} */ token) => {
         if (attempt !== this._attempt) return;
-        this._socket._token.handleFetched();
+        if (round === this._socket._token.round) this._socket._token.handleFetched();
         then(sendable(params), token ?? undefined, round);
       };
       whenGiven(this._socket.authToken, withToken, fail, skipCache);
@@ -283,7 +283,7 @@ export class Connector {
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
     const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
     const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
-    if (this._hasOpened && !isRefusal) this._socket._token.reset();
+    if (this._hasOpened && !isRefusal) this._endToken(false);
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.
     const hasAnswered = retryAfterMs || (isRefusal && !this._fallback.isActive());
@@ -304,6 +304,13 @@ export class Connector {
     if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
     this._socket._callbacks.call("close", closed);
     if (fallsBack && attempt === this._attempt) this._open();
+  }
+
+  /** Tells the token that a connection or an attempt ends without a refusal. @param {boolean} isAttempt @internal */
+  _endToken(isAttempt) {
+    const { _renewal: renewal, _token: token } = this._socket;
+    if (isAttempt || renewal.waiters) token.handleInterruption();
+    token.handleEnd();
   }
 
   /**

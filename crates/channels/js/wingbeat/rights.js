@@ -32,10 +32,11 @@ export class Rights {
     const fail = (/** @type {unknown} */ cause) => isCurrent() && channel.socket._report("reauth_error", cause);
     if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
     whenGiven(channel.params, (payload) => {
+      if (!isCurrent()) return;
       this.token.handleFetched();
       const token = payload?.token;
       // The same JWT cannot extend the expiry, and would replace a later one that the application has pushed itself.
-      if (!isCurrent() || !(token || isAsked) || (token === this.sentToken && /^eyJ/.test(token))) return;
+      if (!(token || isAsked) || (token === this.sentToken && /^eyJ/.test(token))) return;
       new Push(channel, "reauth", payload ?? {}, channel.timeout)
         .receive("ok", () => this._handleAccepted(token))
         .receive("error", () => this.token.handleRefusal("invalid"))

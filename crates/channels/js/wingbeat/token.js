@@ -9,6 +9,8 @@ const BASE_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
 /** The cap for an invalid token, which a function may also give during an outage of its backend. */
 const MAX_INVALID_PAUSE_MS = 30_000;
+/** A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected. */
+const RETRY_WITHIN_MS = 16_000;
 
 /** @internal */
 export class TokenState {
@@ -61,6 +63,8 @@ export class TokenState {
   /** The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end. */
   handleFailure(now = Date.now()) {
     const backoff = this._series(now);
+    // Time in which the client could not try does not count as outage.
+    backoff.since += Math.max(now - backoff.until - RETRY_WITHIN_MS, 0);
     backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS);
   }
 
@@ -89,7 +93,21 @@ export class TokenState {
     backoff.until = now + backoff.pause;
   }
 
-  /** Ends a series of failures, but keeps a demand for a fresh token. */
+  /** The end of a connection has cut off a call or its token. If that call has skipped the cache, the next one does. */
+  handleInterruption() {
+    if (["fetching", "failed", "fresh"].includes(this.phase)) this.phase = "stale";
+  }
+
+  /** A connection has ended without a refusal. That ends a series of failures, but no demand for a fresh token. */
+  handleEnd() {
+    this.backoff = undefined;
+    // After a call that has failed or hangs, connect with the cached token, and renew the open connection.
+    if (this.phase === "fetching") this.phase = "failed";
+    else if (this.phase === "fresh") this.phase = "cached";
+    else if (this.phase === "waiting" || this.phase === "refused") this.phase = "stale";
+  }
+
+  /** Ends a series of failures, but keeps a demand for which no call has begun. */
   reset() {
     this.backoff = undefined;
     if (this.phase !== "stale") this.phase = "cached";
