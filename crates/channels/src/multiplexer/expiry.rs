@@ -2,11 +2,14 @@
 //! should renew its credentials. So the client needs no clock, and no timer, which a browser would delay in a hidden
 //! page.
 
+use std::num::NonZero;
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
+use tracing::Level;
+use wingbeat_base::LogThrottle;
 use wingbeat_base::bucket::Bucket;
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
@@ -145,20 +148,29 @@ impl OpenSocket<'_> {
                 ("ok", Payload::json(&response).ok())
             }
             Err(refusal) => {
-                if let Some(level) = enabled(self.client.mounted.options.log) {
-                    let _client = self.client.name_in_log();
-                    log_at!(
-                        level,
-                        socket = self.client.mounted.routes.socket_name(),
-                        reason = refusal.to_string(),
-                        "refused to renew a socket"
-                    );
-                }
+                self.log_refused_renewal(&refusal);
                 ("error", refusal.payload().cloned())
             }
         };
         let (message_ref, topic) = (checked.message_ref.as_ref(), &Name::from(events::PHOENIX));
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
+    }
+
+    /// The line explains why a connection closes at its expiry. So it has at least the level info, even if the mount
+    /// logs each connecting client only for debugging.
+    fn log_refused_renewal(&self, refusal: &Refusal) {
+        static THROTTLE: LogThrottle = LogThrottle::per_second();
+        let mounted = &self.client.mounted;
+        let Some(level) = enabled(mounted.options.log.map(|level| level.min(Level::INFO))) else { return };
+        let Some(suppressed) = THROTTLE.admit() else { return };
+        let _client = self.client.name_in_log();
+        log_at!(
+            level,
+            socket = mounted.routes.socket_name(),
+            reason = refusal.to_string(),
+            suppressed = NonZero::new(suppressed),
+            "refused to renew a socket"
+        );
     }
 }
 
