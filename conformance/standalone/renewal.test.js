@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
+import { LongPoll, Presence, Socket } from "../../crates/channels/js/wingbeat.js";
 import { answer, join } from "../kit/channel.js";
 import { eventually, limit, PATIENCE } from "../kit/wait.js";
 import { api, now, serve, sign } from "./server.js";
@@ -63,6 +63,15 @@ describe("tokens in the browser client", { concurrency: true }, () => {
       const { right, stale } = await (await User.connect(server, ofSocket)).join("team:1", { token });
       return JSON.parse(JSON.stringify({ right, stale }));
     };
+    const { socket } = open(t, server, { transport: WebSocket, authToken: bare });
+    await eventually("the socket is open", () => socket.isConnected());
+    /** @type {Promise<any>} */
+    const reply = new Promise((resolve) => {
+      socket.onMessage(({ payload }) => payload.status === "error" && resolve(payload));
+    });
+    socket.authToken = sign({ sub: "8" });
+    socket.reauth();
+    const { other_user } = (await reply).response;
     const file = new URL("../../crates/channels/js/tests/refusals.json", import.meta.url);
     assert.deepEqual(JSON.parse(readFileSync(file, "utf8")), {
       expired: await refusal(bare, token({ exp: 1 })),
@@ -70,6 +79,18 @@ describe("tokens in the browser client", { concurrency: true }, () => {
       "token revoked for the topic": await refusal(bare, old),
       "socket revoked for the topic": await refusal(old),
       "no right": await refusal(bare, bare),
+      "other user": { other_user },
+    });
+  });
+
+  test("the log says why a renewal is refused, but not for each one", limit, async (t) => {
+    const server = await serve(t, "");
+    const { socket } = open(t, server, { transport: WebSocket, authToken: sign({ sub: "7" }) });
+    await eventually("the socket is open", () => socket.isConnected());
+    socket.authToken = sign({ sub: "7", exp: 1 });
+    await eventually("a line counts the omitted ones", async () => {
+      assert.equal(await socket.reauth(), false);
+      return /INFO.*refused to renew a socket.*expired.*suppressed=/.test(server.output);
     });
   });
 
@@ -146,6 +167,25 @@ describe("tokens in the browser client", { concurrency: true }, () => {
       ticket = sign({ sub: "7", topics: { "doc:1": ["send"] } });
       assert.ok(await socket.reauth());
       await eventually("the right has come", () => doc.push("typing").answer());
+    });
+
+    test(`the page follows its user: ${name}`, limit, async (t) => {
+      let sub = "bob";
+      const server = await serve(t, "--allow inbox:{sub} --allow team:1=presence");
+      const { socket, seen } = open(t, server, login(cached(() => ({ sub }))));
+      const team = socket.channel("team:1");
+      const presence = new Presence(team);
+      await team.join().answer();
+      (await join(socket, "inbox:bob")).leave();
+      sub = "cleo";
+      const inbox = await join(socket, "inbox:cleo");
+      const note = new Promise((resolve) => inbox.on("note", resolve));
+      await api(server, "broadcast", { topic: "inbox:cleo", event: "note", payload: { n: 1 } });
+      assert.deepEqual(await note, { n: 1 });
+      // The server ends a long-poll session only when its polls have stayed away for a while.
+      const isGone = () => name === "long poll" || !presence.state.bob;
+      await eventually("only Cleo is online", () => presence.state.cleo && isGone());
+      assert.deepEqual(seen, ["open", 1006, "open"]);
     });
 
     test(`the page learns that it needs a token: ${name}`, limit, async (t) => {

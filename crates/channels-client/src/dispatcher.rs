@@ -243,7 +243,7 @@ impl Dispatcher {
             | SessionAction::HangUp(..)
             | SessionAction::Release
             | SessionAction::Send(_)
-            | SessionAction::RequestCredentials { .. }
+            | SessionAction::RequestCredentials(_)
             | SessionAction::RequestRenewal(_)
             | SessionAction::RequestPayload { .. } => {}
         }

@@ -29,6 +29,7 @@ use crate::questions::HandlerAnswer;
 use crate::retry_after;
 use crate::session::{
     ChannelId, ChannelRenewal, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy,
+    TokenCall,
 };
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
@@ -66,7 +67,7 @@ pub(crate) struct SocketDriver {
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<ResolvedJoinPayload>>>,
     /// The running calls that get fresh credentials from the application, to renew the current connection. They run
     /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
-    renewing: FuturesUnordered<BoxFuture<'static, (u64, Result<ConnectCredentials, SocketError>)>>,
+    renewing: FuturesUnordered<BoxFuture<'static, (TokenCall, Result<ConnectCredentials, SocketError>)>>,
     /// The same for the tokens of channels.
     renewing_channels: FuturesUnordered<BoxFuture<'static, (ChannelRenewal, Result<Payload, PushError>)>>,
     /// Connections that were closed and replaced but still send their remaining output.
@@ -178,7 +179,7 @@ impl SocketDriver {
                 Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
-                Some((round, credentials)) = self.renewing.next() => self.handle_renewal(round, credentials),
+                Some((call, credentials)) = self.renewing.next() => self.handle_renewal(call, credentials),
                 Some((renewal, payload)) = self.renewing_channels.next() => {
                     self.dispatcher.session.reauth_channel(renewal, payload, now());
                 }
@@ -311,16 +312,16 @@ impl SocketDriver {
 
     /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
     /// connection stays open, and the server asks for a renewal again.
-    fn handle_renewal(&mut self, round: u64, credentials: Result<ConnectCredentials, SocketError>) {
+    fn handle_renewal(&mut self, call: TokenCall, credentials: Result<ConnectCredentials, SocketError>) {
         match credentials {
             Ok(credentials) => {
                 let payload = credentials.to_payload(&self.address, &self.options);
-                self.dispatcher.session.reauth(round, payload, credentials.has_token(), now());
+                self.dispatcher.session.reauth(call, payload, credentials.has_token(), now());
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot renew the socket before it expires");
                 self.dispatcher.listeners.handle_error(&error);
-                self.dispatcher.session.finish_renewal(round, &Err(PushError::Params(Arc::new(error))), now());
+                self.dispatcher.session.finish_renewal(call.round, &Err(PushError::Params(Arc::new(error))), now());
             }
         }
     }
@@ -374,7 +375,7 @@ impl SocketDriver {
                     }
                 }
                 SessionAction::RequestPayload { channel, join } => self.request_payload(channel, join),
-                SessionAction::RequestCredentials { round, skip_cache } => self.request_credentials(round, skip_cache),
+                SessionAction::RequestCredentials(call) => self.request_credentials(call),
                 SessionAction::RequestRenewal(renewal) => self.request_renewal(renewal),
                 action => self.dispatcher.notify(action),
             }
@@ -427,10 +428,11 @@ impl SocketDriver {
         Ok(())
     }
 
-    fn request_credentials(&mut self, round: u64, skip_cache: bool) {
+    fn request_credentials(&mut self, call: TokenCall) {
         if self.renewing.len() < MAX_RENEWING {
             let options = self.options.clone();
-            self.renewing.push(Box::pin(async move { (round, ConnectCredentials::ask(&options, skip_cache).await) }));
+            self.renewing
+                .push(Box::pin(async move { (call, ConnectCredentials::ask(&options, call.skip_cache).await) }));
         }
     }
 

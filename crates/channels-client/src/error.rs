@@ -58,6 +58,10 @@ pub enum PushError {
     /// The reply is malformed JSON or does not fit the requested type.
     #[error("the answer cannot be read: {0}")]
     Unreadable(#[source] Arc<PayloadError>),
+    /// Your function has given the token of another user, so the socket reconnects as that user. The push was not sent,
+    /// because it may have been meant for the former user.
+    #[error("the user of the socket has changed")]
+    UserChanged,
 }
 
 impl PushError {

@@ -144,7 +144,8 @@ impl Socket {
     ///
     /// # Errors
     /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the
-    /// error is [`PushError::Disconnected`], and the next connection gets a fresh token.
+    /// error is [`PushError::Disconnected`], and the next connection gets a fresh token. If the token belongs to another
+    /// user, the error is [`PushError::UserChanged`], and the socket reconnects as that user.
     pub async fn reauth(&self) -> Result<(), PushError> {
         let (answer, reply) = oneshot::channel();
         self.0.inbox.send(DriverCommand::Reauth(Responder::Push(answer)));

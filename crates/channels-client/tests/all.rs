@@ -18,3 +18,4 @@ mod support;
 mod timeouts;
 mod tokens;
 mod transcripts;
+mod user;

@@ -168,6 +168,21 @@ async fn after_a_refusal_the_old_expiry_holds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_refusal_names_another_user_only_if_both_credentials_are_valid_and_have_an_id() {
+    for (first, then, other_user) in [
+        (ada(60), json!({ "name": "bob", "for": HOUR }), json!(true)),
+        (ada(60), json!({ "name": "bob", "for": 0 }), Value::Null),
+        (ada(60), json!({ "name": "bob", "do": "refuse" }), Value::Null),
+        (ada(60), json!({ "for": HOUR }), Value::Null),
+        (json!({ "for": 60 }), ada(HOUR), Value::Null),
+        (ada(60), json!({ "name": "ada", "for": HOUR, "role": "guest" }), Value::Null),
+    ] {
+        let socket = connect(first).await;
+        assert_eq!(refusal(&socket, then.clone()).await["other_user"], other_user, "{then}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_malformed_renewal_is_refused_and_not_quoted() {
     let (socket, expected) =
         (connect(ada(HOUR)).await, "expected an object with the strings auth_query and auth_token");

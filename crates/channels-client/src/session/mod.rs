@@ -47,6 +47,7 @@ use self::renewal::Renewal;
 pub(crate) use self::rights::ChannelRenewal;
 use self::rights::ChannelRights;
 use self::timers::{DeadlineKey, Timers};
+pub(crate) use self::token::TokenCall;
 use self::token::TokenState;
 use self::unconfirmed::UnconfirmedOutput;
 use crate::delays::Delays;
@@ -96,10 +97,7 @@ pub(crate) enum SessionAction<A> {
         join: u64,
     },
     /// Get fresh credentials from the application, and pass them to [`ProtocolSession::reauth`].
-    RequestCredentials {
-        round: u64,
-        skip_cache: bool,
-    },
+    RequestCredentials(TokenCall),
     /// Get a fresh payload from the application, and pass it to [`ProtocolSession::reauth_channel`].
     RequestRenewal(ChannelRenewal),
     Report(SocketError),
@@ -279,8 +277,8 @@ enum Purpose<A> {
     Ping(A),
     /// A heartbeat that tests a new WebSocket; see [`Fallback`].
     Trial,
-    /// The socket's `reauth`, with the round of its token.
-    Reauth(u64),
+    /// The socket's `reauth`, with the call that gave its credentials.
+    Reauth(TokenCall),
     ChannelReauth,
 }
 

@@ -65,6 +65,14 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Fails the pushes of all channels that wait for a join.
+    pub(super) fn fail_buffered(&mut self, error: &PushError, now: Instant) {
+        let buffered = Vec::from_iter(self.channels.values().flat_map(|record| record.buffer.iter().copied()));
+        for message_ref in buffered {
+            self.settle(message_ref, Err(error.clone()), now);
+        }
+    }
+
     /// Whether a push of `channel` waits for its reply or to be sent.
     pub(super) fn has_pushes(&self, channel: ChannelId) -> bool {
         self.messages.values().any(|pending| pending.is_push_of(channel))
@@ -147,7 +155,7 @@ impl<A> ProtocolSession<A> {
                 self.await_heartbeat(now);
             }
             (Purpose::Trial, _) => self.handle_trial_passed(),
-            (Purpose::Reauth(round), _) => self.finish_renewal(round, &answer, now),
+            (Purpose::Reauth(call), _) => self.handle_reauth_reply(call, &answer, now),
             (Purpose::ChannelReauth, Some(channel)) => self.finish_channel_reauth(channel, answer.err(), now),
             (Purpose::Join | Purpose::Leave | Purpose::ChannelReauth, None) => {}
         }

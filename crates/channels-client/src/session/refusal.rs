@@ -16,6 +16,8 @@ pub(super) enum RefusalKind {
     InvalidToken,
     /// The socket may not join a further topic.
     TooManyChannels,
+    /// The credentials of a renewal are valid, but not those of the connection's user.
+    OtherUser,
     /// No token would help, as far as the client knows.
     Other,
 }
@@ -30,6 +32,7 @@ impl RefusalKind {
         let reason = response["reason"].as_str().unwrap_or_default();
         let stale = response["stale"].as_str().filter(|stale| !stale.is_empty()).or_else(|| stale_in(reason));
         match (response["right"].as_str(), stale) {
+            _ if response["other_user"] == true => Self::OtherUser,
             (Some("join"), None) => Self::NoRight,
             (Some("join"), Some("socket")) => Self::RevokedSocket,
             (Some("join"), Some(_)) => Self::RevokedToken,

@@ -1,11 +1,13 @@
 //! Sends fresh credentials over the open connection: when the server asks, when a join lacks a right, and when the
 //! application wants it. Requests that come together share one renewal, because a server checks only one at a time.
+//! A connection cannot change its user, so the credentials of another user lead to a new connection.
 
 use wingbeat_phoenix::{Incoming, Payload, events};
 use wingbeat_websocket::CloseCode;
 
+use super::refusal::RefusalKind;
 use super::timers::DeadlineKey;
-use super::token::{Phase, TokenFault};
+use super::token::{Phase, TokenCall, TokenFault};
 use super::{Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
@@ -28,12 +30,19 @@ pub(super) struct Renewal<A> {
 impl<A> ProtocolSession<A> {
     /// Renews all tokens for `Socket::reauth`.
     pub(crate) fn renew(&mut self, caller: A, now: Instant) {
-        self.token.expire();
-        self.channels.values_mut().for_each(|record| record.rights.token.expire());
+        self.expire_tokens();
         self.begin_renewal(now);
         match &mut self.renewal {
             Some(renewal) => renewal.callers.push(caller),
             None => self.actions.push_back(SessionAction::Answer(caller, Err(PushError::Disconnected))),
+        }
+    }
+
+    /// Demands fresh tokens for the socket and for all channels.
+    fn expire_tokens(&mut self) {
+        self.token.expire();
+        for record in self.channels.values_mut() {
+            record.rights.token.expire();
         }
     }
 
@@ -62,18 +71,52 @@ impl<A> ProtocolSession<A> {
     }
 
     /// Sends fresh credentials, even if their renewal has timed out.
-    pub(crate) fn reauth(&mut self, round: u64, payload: Payload, has_token: bool, now: Instant) {
-        if round == self.token.round {
+    pub(crate) fn reauth(&mut self, call: TokenCall, payload: Payload, has_token: bool, now: Instant) {
+        if call.round == self.token.round {
             self.token.handle_fetched();
         }
         if self.is_open() && has_token && !self.login.has_token {
             // A connection cannot change its user, so a guest who now has a token needs a new one.
             self.token.expire();
             self.hang_up(CloseCode::NORMAL, "", now);
-        } else if self.is_open() {
+        } else if self.is_open() && !self.awaits_reply_to_newest_token() {
             // Stop waiting for earlier `reauth` messages. They would pile up if the server never replied.
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth(_)));
-            self.send_to_socket(events::REAUTH, payload, Some(Purpose::Reauth(round)));
+            self.send_to_socket(events::REAUTH, payload, Some(Purpose::Reauth(call)));
+        }
+    }
+
+    /// That reply says who the user is. A cached or late token must not take its place.
+    fn awaits_reply_to_newest_token(&self) -> bool {
+        self.messages.values().any(|sent| matches!(sent.purpose, Purpose::Reauth(call) if self.token.is_newest(call)))
+    }
+
+    pub(super) fn handle_reauth_reply(&mut self, call: TokenCall, answer: &Result<Payload, PushError>, now: Instant) {
+        let is_other_user = answer.as_ref().is_err_and(|error| RefusalKind::of(error) == RefusalKind::OtherUser);
+        if !is_other_user || !self.is_open() {
+            self.finish_renewal(call.round, answer, now);
+        } else if self.token.is_newest(call) {
+            self.change_user(now);
+        } else if call.round == self.token.round {
+            // A cache may still have an earlier user's token. After a late token, the later call decides.
+            self.token.expire();
+            self.request_credentials(now);
+        }
+    }
+
+    /// Reconnects with fresh tokens. The usual delays apply, in case the application keeps changing between users.
+    fn change_user(&mut self, now: Instant) {
+        self.answer_callers(&Err(PushError::UserChanged));
+        self.expire_tokens();
+        self.hang_up(CloseCode::NORMAL, "user changed", now);
+        self.fail_buffered(&PushError::UserChanged, now);
+    }
+
+    /// Ends the running renewal, if there is one.
+    fn answer_callers(&mut self, answer: &Result<Payload, PushError>) {
+        if let Some(Renewal { callers, mut overdue }) = self.renewal.take() {
+            self.timers.cancel(&mut overdue);
+            self.actions.extend(callers.into_iter().map(|caller| SessionAction::Answer(caller, answer.clone())));
         }
     }
 
@@ -95,10 +138,7 @@ impl<A> ProtocolSession<A> {
         } else if answer.is_ok() && self.token.is_fresh() {
             self.accepted_round = round;
         }
-        if let Some(Renewal { callers, mut overdue }) = self.renewal.take() {
-            self.timers.cancel(&mut overdue);
-            self.actions.extend(callers.into_iter().map(|caller| SessionAction::Answer(caller, answer.clone())));
-        }
+        self.answer_callers(answer);
         for channel in Vec::from_iter(self.channels.keys().copied()) {
             // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
             self.handle_renewal(channel, answer.is_ok(), !is_for_joins, now);
@@ -116,6 +156,6 @@ impl<A> ProtocolSession<A> {
         self.timers.cancel(&mut renewal.overdue);
         renewal.overdue = self.timers.set_timeout(now, self.policy.timeout, Deadline::RenewalOverdue);
         let skip_cache = self.token.take_skip_cache(now);
-        self.actions.push_back(SessionAction::RequestCredentials { round: self.token.round, skip_cache });
+        self.actions.push_back(SessionAction::RequestCredentials(TokenCall { round: self.token.round, skip_cache }));
     }
 }

@@ -44,7 +44,7 @@ impl ChannelRights {
                 self.token.handle_refusal(TokenFault::Invalid, now);
             }
             RefusalKind::TooManyChannels => self.token.handle_failure(now),
-            RefusalKind::Other => {}
+            RefusalKind::OtherUser | RefusalKind::Other => {}
         }
     }
 }

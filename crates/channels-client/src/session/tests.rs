@@ -105,7 +105,7 @@ impl TestClient {
                 SessionAction::Close(code, reason) => format!("close {code} {reason}"),
                 SessionAction::HangUp(code, reason) => format!("hang up {code} {reason}"),
                 SessionAction::Release => "release".to_owned(),
-                SessionAction::RequestCredentials { .. } | SessionAction::RequestRenewal(_) => "credentials".to_owned(),
+                SessionAction::RequestCredentials(_) | SessionAction::RequestRenewal(_) => "credentials".to_owned(),
                 SessionAction::Report(error) => error.to_string(),
                 SessionAction::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
                     format!("> {} {message_ref} {topic} {event} {}", join_ref.unwrap_or(0), payload.as_json().unwrap())

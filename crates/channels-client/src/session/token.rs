@@ -24,6 +24,13 @@ pub(crate) struct TokenState {
     pub(super) backoff: Option<TokenBackoff>,
 }
 
+/// A call of the application's function. One that may use the cache has the round of the latest that has not.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TokenCall {
+    pub(crate) round: u64,
+    pub(crate) skip_cache: bool,
+}
+
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Phase {
     /// Nothing speaks against the application's cache.
@@ -70,6 +77,11 @@ impl TokenState {
             self.phase = Phase::Failed;
         }
         is_due
+    }
+
+    /// Whether this is the newest call that has skipped the cache, and no later one is due.
+    pub(super) fn is_newest(&self, call: TokenCall) -> bool {
+        call.skip_cache && call.round == self.round && self.phase != Phase::Stale
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {

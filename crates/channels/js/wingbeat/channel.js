@@ -422,10 +422,11 @@ export class Channel {
 
   /**
    * @internal
-   * @param {Push<any>} push of the application; it fails if the channel has ended or its buffer is full
+   * @param {Push<any>} push of the application; it fails if the user has changed, the channel has ended or its buffer is full
    */
   sendOrBuffer(push) {
-    if (this.canPush()) push.send();
+    if (push._user !== this.socket._renewal.user) push.fail("user_changed");
+    else if (this.canPush()) push.send();
     else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
     else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
     else push.fail("buffer_full");

@@ -14,6 +14,7 @@ import { CONNECTING, OPEN } from "./transport.js";
 
 /** @import { Params } from "./params.js" */
 /** @import { Socket, SocketOptions } from "./socket.js" */
+/** @import { TokenCall } from "./token.js" */
 /** @import { Closed, Transport } from "./transport.js" */
 
 /** During a closing handshake, the connection counts as closed if no data is sent for this long. */
@@ -172,7 +173,7 @@ export class Connector {
 
   /**
    * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
-   * @param {(params: Params, token: string | undefined, round: number) => void} then
+   * @param {(params: Params, token: string | undefined, call: TokenCall) => void} then
    * @param {(cause: unknown, round: number) => void} handleFailure
    */
   withCredentials(then, handleFailure) {
@@ -184,7 +185,7 @@ export class Connector {
       const withToken = (/** @type {string | null | undefined} */ token) => {
         if (attempt !== this._attempt) return;
         if (round === this._socket._token.round) this._socket._token.handleFetched();
-        then(sendable(params), token ?? undefined, round);
+        then(sendable(params), token ?? undefined, { round, skipCache });
       };
       whenGiven(this._socket.authToken, withToken, fail, skipCache);
     };

@@ -9,7 +9,7 @@ import { Deadline } from "./deadline.js";
  * The response of an "error" that comes from the client, not from the server. The push was not sent.
  * @typedef {object} ClientError
  * @property {"client"} source
- * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error"} reason
+ * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error" | "user_changed"} reason
  * @property {unknown} [error] the thrown error, if there is one
  */
 
@@ -42,6 +42,8 @@ export class Push {
   /** @internal */ _deadline = new Deadline();
   /** @type {ReturnType<typeof setTimeout> | undefined} ends after half of the timeout @internal */
   _halfTime;
+  /** For which of the socket's users the push was made. @internal */
+  _user;
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead of this constructor.
@@ -52,6 +54,7 @@ export class Push {
    */
   constructor(channel, event, payload, timeout) {
     this.channel = channel;
+    this._user = channel.socket._renewal.user;
     this.event = event;
     this.payload = payload;
     /** How many milliseconds the push waits for its reply. */
@@ -90,6 +93,7 @@ export class Push {
 
   /**
    * Sends the message again, even if it has got a reply. Like a new push, it waits until the channel has joined.
+   * If the socket's user has changed since the push was made, it gets "error" with the reason `user_changed`.
    * @param {number} timeout milliseconds
    */
   resend(timeout) {

@@ -6,8 +6,10 @@
  * - `revoked socket`: the join lacks the right, because the socket's token is revoked for the topic.
  * - `invalid token`: the token of the request is missing, expired or invalid.
  * - `too many channels`: the socket may not join a further topic.
+ * - `other user`: the credentials of a renewal are valid, but not those of the connection's user.
  * - `other`: no token would help, as far as the client knows.
- * @typedef {"no right" | "revoked token" | "revoked socket" | "invalid token" | "too many channels" | "other"} RefusalKind
+ * @typedef {"no right" | "revoked token" | "revoked socket" | "invalid token" | "too many channels"
+ *   | "other user" | "other"} RefusalKind
  */
 
 /**
@@ -16,6 +18,7 @@
  * @returns {RefusalKind}
  */
 export function refusalKind(response) {
+  if (response?.other_user === true) return "other user";
   const stale = response?.stale || staleIn(response?.reason);
   if (response?.right === "join") {
     if (!stale) return "no right";

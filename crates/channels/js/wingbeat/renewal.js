@@ -1,8 +1,12 @@
 // Sends fresh credentials over the open connection: when the server asks, when a join lacks a right, and when the
 // application wants it. Requests that come together share one renewal, because a server checks only one at a time.
+// A connection cannot change its user, so the credentials of another user lead to a new connection.
 
 import { Deadline } from "./deadline.js";
 import { queryOf } from "./params.js";
+import { refusalKind } from "./refusal.js";
+
+/** @import { TokenCall } from "./token.js" */
 
 /** This close to an expiry, the application must skip its cache, which may otherwise keep the token to its end. */
 const URGENT_MS = 20_000;
@@ -15,7 +19,9 @@ export class Renewal {
   acceptedRound = 0;
   /** Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token. */
   renewsChannels = false;
-  /** @type {{ref: string, round: number} | undefined} the latest `reauth` */
+  /** Counts the changes of the user. A push is sent only for the user for whom it was made. */
+  user = 0;
+  /** @type {{ref: string, call: TokenCall} | undefined} the latest `reauth`, until its reply */
   _sent;
   _deadline = new Deadline();
 
@@ -40,7 +46,9 @@ export class Renewal {
       if (isForSocket) this.begin();
       else channel?._rights.renew(true);
     } else if (this._sent && ref === this._sent.ref) {
-      this.finish(this._sent.round, payload);
+      const { call } = this._sent;
+      this._sent = undefined;
+      this._handleReply(call, payload);
     }
   }
 
@@ -54,6 +62,7 @@ export class Renewal {
   finish(round, reply) {
     const { _socket: socket, waiters = [] } = this;
     const { _connector: connector, _token: token } = socket;
+    if (!socket.isConnected()) this._sent = undefined;
     const isRenewed = reply?.status === "ok";
     const isRefused = reply?.status === "error";
     const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
@@ -70,6 +79,30 @@ export class Renewal {
     for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
   }
 
+  /** @param {TokenCall} call that gave the credentials @param {any} reply */
+  _handleReply(call, reply) {
+    const socket = this._socket;
+    const isOtherUser = reply?.status === "error" && refusalKind(reply.response) === "other user";
+    if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
+    else if (socket._token.isNewest(call)) this._changeUser();
+    else if (call.round === socket._token.round) {
+      // A cache may still have an earlier user's token. After a late token, the later call decides.
+      socket._token.expire();
+      this._fetch();
+    }
+  }
+
+  /** Reconnects with fresh tokens. The usual delays apply, in case the application keeps changing between users. */
+  _changeUser() {
+    const socket = this._socket;
+    const buffered = socket.channels.flatMap((channel) => channel._buffer);
+    this.user += 1;
+    socket._expireTokens();
+    socket._connector.abandon("user changed");
+    // Only now, because a callback may push, and that must not reach the former user's connection.
+    for (const push of buffered) push.fail("user_changed");
+  }
+
   _fetch(waiters = this.waiters ?? []) {
     const socket = this._socket;
     const { _connector: connector, _token: token } = socket;
@@ -77,15 +110,17 @@ export class Renewal {
     if (!socket.isConnected()) return this.finish();
     this._deadline.start(socket.timeout, () => this.finish());
     connector.withCredentials(
-      (params, auth_token, round) => {
+      (params, auth_token, call) => {
         if (!socket.isConnected()) return;
         if (!connector.login.hasToken && (auth_token || params?.token)) {
           // A connection cannot change its user, so a guest who now has a token needs a new one.
           token.expire();
           return connector.abandon();
         }
+        // The reply to the newest token says who the user is. A cached or late token must not take its place.
+        if (this._sent && token.isNewest(this._sent.call)) return;
         const payload = { auth_query: queryOf({ ...params, vsn: socket.vsn }), auth_token };
-        this._sent = { ref: socket.makeRef(), round };
+        this._sent = { ref: socket.makeRef(), call };
         socket.push({ join_ref: null, ref: this._sent.ref, topic: "phoenix", event: "reauth", payload });
       },
       (cause, round) => {

@@ -162,12 +162,18 @@ export class Socket {
   /**
    * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
    * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
+   * If the token belongs to another user, the socket reconnects as that user.
    * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
    */
   reauth() {
+    this._expireTokens();
+    return new Promise((resolve) => this._renewal.begin(resolve));
+  }
+
+  /** Demands fresh tokens for the socket and for all channels. @internal */
+  _expireTokens() {
     this._token.expire();
     for (const channel of this.channels) channel._rights.token.expire();
-    return new Promise((resolve) => this._renewal.begin(resolve));
   }
 
   /** Whether a function provides the credentials, so that a renewal can bring new rights. @internal */

@@ -12,6 +12,11 @@ const MAX_INVALID_PAUSE_MS = 30_000;
 /** A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected. */
 const RETRY_WITHIN_MS = 16_000;
 
+/**
+ * A call of the application's function. One that may use the cache has the round of the latest that has not.
+ * @typedef {{round: number, skipCache: boolean}} TokenCall
+ */
+
 /** @internal */
 export class TokenState {
   /**
@@ -38,6 +43,11 @@ export class TokenState {
     this.round += 1;
     this._calledAt = now;
     return true;
+  }
+
+  /** Whether this is the newest call that has skipped the cache, and no later one is due. @param {TokenCall} call */
+  isNewest({ round, skipCache }) {
+    return skipCache && round === this.round && this.phase !== "stale";
   }
 
   isDue(now = Date.now()) {

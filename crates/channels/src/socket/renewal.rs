@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use http::Uri;
 use http::uri::Scheme;
 use serde::Deserialize;
+use serde_json::json;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{PathParams, timeout};
 
@@ -116,12 +117,10 @@ impl<S: Socket> Renewal<S> {
     pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Option<SystemTime>, Refusal> {
         let checked = pin!(Some(async {
             let renewed = S::connect(&self.params, &self.info).await?;
-            if client.id.is_none() || renewed.id().as_deref() != client.id.as_deref() {
-                return Err(Refusal::reason("reauth needs credentials with the id of this socket"));
-            }
             let expires_at = expiry_of(&renewed)?;
+            check_same_user(client.id.as_deref(), renewed.id().as_deref())?;
             client.socket.reauth(renewed)?;
-            Ok(expires_at)
+            Ok::<_, Refusal>(expires_at)
         }));
         match timeout(TIME_LIMIT, catch(checked)).await {
             Ok(Some(checked)) => checked.inspect_err(|refusal| {
@@ -131,6 +130,17 @@ impl<S: Socket> Renewal<S> {
             Ok(None) => Err(Refusal::reason("reauth crashed")),
             Err(_) => Err(Refusal::reason("reauth timeout")),
         }
+    }
+}
+
+/// Compares the id of the open socket with that of its new credentials. Clients reconnect at `other_user`, so the
+/// refusal has that field only if there are two users.
+fn check_same_user(open_id: Option<&str>, new_id: Option<&str>) -> Result<(), Refusal> {
+    const REASON: &str = "reauth needs credentials with the id of this socket";
+    match (open_id, new_id) {
+        (Some(open_id), Some(new_id)) if open_id == new_id => Ok(()),
+        (Some(_), Some(_)) => Err(Refusal::with(json!({ "reason": REASON, "other_user": true }))),
+        _ => Err(Refusal::reason(REASON)),
     }
 }
 
