@@ -22,6 +22,7 @@
     ("wingbeat/params.d.ts", include_str!("wingbeat/params.d.ts")),
     ("wingbeat/presence.d.ts", include_str!("wingbeat/presence.d.ts")),
     ("wingbeat/push.d.ts", include_str!("wingbeat/push.d.ts")),
+    ("wingbeat/refusal.d.ts", include_str!("wingbeat/refusal.d.ts")),
     ("wingbeat/renewal.d.ts", include_str!("wingbeat/renewal.d.ts")),
     ("wingbeat/request.d.ts", include_str!("wingbeat/request.d.ts")),
     ("wingbeat/rights.d.ts", include_str!("wingbeat/rights.d.ts")),

@@ -237,8 +237,10 @@ var Push = class {
 	_handlesTimeout = false;
 	_deadline = new Deadline();
 	_halfTime;
+	_user;
 	constructor(channel, event, payload, timeout) {
 		this.channel = channel;
+		this._user = channel.socket._renewal.user;
 		this.event = event;
 		this.payload = payload;
 		this.timeout = timeout;
@@ -745,12 +747,28 @@ function endPointURL(endPoint, params) {
 	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
+// crates/channels/js/wingbeat/refusal.js
+function refusalKind(response) {
+	if (response?.other_user === true) return "other user";
+	const stale = response?.stale || staleIn(response?.reason);
+	if (response?.right === "join") {
+		if (!stale) return "no right";
+		return stale === "socket" ? "revoked socket" : "revoked token";
+	}
+	if (stale) return "invalid token";
+	return response?.reason === "too many channels joined" ? "too many channels" : "other";
+}
+function staleIn(reason) {
+	if (/revoked for this topic$/.test(reason)) return "socket";
+	return /^token (is|has) /.test(reason) ? "token" : void 0;
+}
 // crates/channels/js/wingbeat/token.js
 const DOUBT_MS = 4e3;
 const FRESH_FOR_MS = 3e4;
 const BASE_PAUSE_MS = 1e3;
 const MAX_PAUSE_MS$1 = 3e5;
 const MAX_INVALID_PAUSE_MS = 3e4;
+const RETRY_WITHIN_MS = 16e3;
 var TokenState = class {
 	phase = "cached";
 	round = 0;
@@ -763,6 +781,9 @@ var TokenState = class {
 		this.round += 1;
 		this._calledAt = now;
 		return true;
+	}
+	isNewest({ round, skipCache }) {
+		return skipCache && round === this.round && this.phase !== "stale";
 	}
 	isDue(now = Date.now()) {
 		return this.phase === "stale" || ["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now);
@@ -781,6 +802,7 @@ var TokenState = class {
 	}
 	handleFailure(now = Date.now()) {
 		const backoff = this._series(now);
+		backoff.since += Math.max(now - backoff.until - RETRY_WITHIN_MS, 0);
 		backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS$1);
 	}
 	handleRefusal(kind, now = Date.now()) {
@@ -804,6 +826,19 @@ var TokenState = class {
 		const cap = kind === "invalid" ? MAX_INVALID_PAUSE_MS : MAX_PAUSE_MS$1;
 		backoff.pause = Math.min(backoff.pause * (this.phase === "fresh" ? 4 : 2), cap);
 		backoff.until = now + backoff.pause;
+	}
+	handleInterruption() {
+		if ([
+			"fetching",
+			"failed",
+			"fresh"
+		].includes(this.phase)) this.phase = "stale";
+	}
+	handleEnd() {
+		this.backoff = void 0;
+		if (this.phase === "fetching") this.phase = "failed";
+		else if (this.phase === "fresh") this.phase = "cached";
+		else if (this.phase === "waiting" || this.phase === "refused") this.phase = "stale";
 	}
 	reset() {
 		this.backoff = void 0;
@@ -839,34 +874,25 @@ var Rights = class {
 		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
 		if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
 		whenGiven(channel.params, (payload) => {
+			if (!isCurrent()) return;
 			this.token.handleFetched();
 			const token = payload?.token;
-			if (!isCurrent() || !(token || isAsked) || token === this.sentToken && /^eyJ/.test(token)) return;
+			if (!(token || isAsked) || token === this.sentToken && /^eyJ/.test(token)) return;
 			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal("invalid")).receive("error", fail).send();
 		}, fail, this.token.takeSkipCache());
 	}
 	handleJoinReply({ status, response }) {
 		const channel = this._channel;
-		const { _renewal: renewal, _token: socketToken } = channel.socket;
-		const isRenewed = renewal.acceptedRound > (this.round ?? 0);
-		const lacksRight = status === "error" && response?.right === "join";
-		const stale = status === "error" && staleTokenOf(response);
+		const isRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
+		const kind = status === "error" ? refusalKind(response) : "other";
 		if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
-		else if (lacksRight && !stale && this.token.phase === "fresh") this.token.backOff("no right");
-		else if (lacksRight || stale) this.token.handleRefusal(lacksRight ? "no right" : "invalid");
-		else if (response?.reason === "too many channels joined") this.token.handleFailure();
-		const isUntried = socketToken.round === this.round;
-		const mayHelp = isUntried || stale === "socket" || !isRenewed && (!stale || renewal.waiters);
-		if (lacksRight && mayHelp && channel.socket._canRenew()) {
-			if (isUntried) socketToken.expire();
-			else if (!renewal.waiters) socketToken.handleRefusal("no right");
-			if (renewal.waiters || socketToken.isDue()) {
-				this.held = {
-					joinRef: channel.joinRef(),
-					response
-				};
-				return renewal.begin();
-			}
+		else this._handleRefused(kind);
+		if (this._mayRenewalHelp(kind, isRenewed) && this._demandRenewal()) {
+			this.held = {
+				joinRef: channel.joinRef(),
+				response
+			};
+			return channel.socket._renewal.begin();
 		}
 		channel._joinPush.settle(status, response);
 		if (isRenewed && this.token.phase === "stale") this.renew();
@@ -887,11 +913,33 @@ var Rights = class {
 		this.sentToken = token;
 		this.round = void 0;
 	}
+	_handleRefused(kind) {
+		const { token } = this;
+		switch (kind) {
+			case "no right": return token.phase === "fresh" ? token.backOff("no right") : token.handleRefusal("no right");
+			case "revoked token":
+			case "revoked socket": return token.handleRefusal("no right");
+			case "invalid token": return token.handleRefusal("invalid");
+			case "too many channels": return token.handleFailure();
+		}
+	}
+	_mayRenewalHelp(kind, isRenewed) {
+		const { socket } = this._channel;
+		if (!socket._canRenew()) return false;
+		const isUntried = socket._token.round === this.round;
+		switch (kind) {
+			case "no right": return isUntried || !isRenewed;
+			case "revoked token": return isUntried || !isRenewed && Boolean(socket._renewal.waiters);
+			default: return kind === "revoked socket";
+		}
+	}
+	_demandRenewal() {
+		const { _renewal: renewal, _token: token } = this._channel.socket;
+		if (token.round === this.round) token.expire();
+		else if (!renewal.waiters) token.handleRefusal("no right");
+		return Boolean(renewal.waiters) || token.isDue();
+	}
 };
-function staleTokenOf(response) {
-	if (response?.stale) return response.stale;
-	return /revoked for this topic$/.test(response?.reason) ? "socket" : /^token (is|has) /.test(response?.reason);
-}
 // crates/channels/js/wingbeat/channel.js
 var Channel = class {
 	state = "closed";
@@ -1028,7 +1076,10 @@ var Channel = class {
 		else this._rejoin();
 	}
 	handleDown(reason) {
-		if (!this.socket.isConnected()) this._rejoinTimer.cancel();
+		if (!this.socket.isConnected()) {
+			this._rejoinTimer.cancel();
+			this._rights.token.handleInterruption();
+		}
 		if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
 	}
 	handleReply() {
@@ -1056,7 +1107,8 @@ var Channel = class {
 		}, 0);
 	}
 	sendOrBuffer(push) {
-		if (this.canPush()) push.send();
+		if (push._user !== this.socket._renewal.user) push.fail("user_changed");
+		else if (this.canPush()) push.send();
 		else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
 		else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
 		else push.fail("buffer_full");
@@ -1415,7 +1467,7 @@ var Connector = class {
 	}
 	stop(code, reason) {
 		this._wanted = false;
-		this._socket._token.reset();
+		this._endToken(!this._socket.isConnected());
 		this._unwatch?.();
 		this._hangUp(code, reason);
 	}
@@ -1484,8 +1536,11 @@ var Connector = class {
 		const withParams = (params) => {
 			const withToken = (token) => {
 				if (attempt !== this._attempt) return;
-				this._socket._token.handleFetched();
-				then(sendable(params), token ?? void 0, round);
+				if (round === this._socket._token.round) this._socket._token.handleFetched();
+				then(sendable(params), token ?? void 0, {
+					round,
+					skipCache
+				});
 			};
 			whenGiven(this._socket.authToken, withToken, fail, skipCache);
 		};
@@ -1557,7 +1612,7 @@ var Connector = class {
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
 		const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
 		const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
-		if (this._hasOpened && !isRefusal) this._socket._token.reset();
+		if (this._hasOpened && !isRefusal) this._endToken(false);
 		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
 		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
@@ -1583,6 +1638,11 @@ var Connector = class {
 		if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
 		this._socket._callbacks.call("close", closed);
 		if (fallsBack && attempt === this._attempt) this._open();
+	}
+	_endToken(isAttempt) {
+		const { _renewal: renewal, _token: token } = this._socket;
+		if (isAttempt || renewal.waiters) token.handleInterruption();
+		token.handleEnd();
 	}
 	_down(reason) {
 		const attempt = this._attempt;
@@ -1766,6 +1826,7 @@ var Renewal = class {
 	waiters;
 	acceptedRound = 0;
 	renewsChannels = false;
+	user = 0;
 	_sent;
 	_deadline = new Deadline();
 	constructor(socket) {
@@ -1783,7 +1844,11 @@ var Renewal = class {
 			if (isUrgent) (isForSocket ? socket._token : channel?._rights.token)?.expire();
 			if (isForSocket) this.begin();
 			else channel?._rights.renew(true);
-		} else if (this._sent && ref === this._sent.ref) this.finish(this._sent.round, payload);
+		} else if (this._sent && ref === this._sent.ref) {
+			const { call } = this._sent;
+			this._sent = void 0;
+			this._handleReply(call, payload);
+		}
 	}
 	begin(...waiters) {
 		if (this.waiters) this.waiters.push(...waiters);
@@ -1792,6 +1857,7 @@ var Renewal = class {
 	finish(round, reply) {
 		const { _socket: socket, waiters = [] } = this;
 		const { _connector: connector, _token: token } = socket;
+		if (!socket.isConnected()) this._sent = void 0;
 		const isRenewed = reply?.status === "ok";
 		const isRefused = reply?.status === "error";
 		const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
@@ -1806,18 +1872,36 @@ var Renewal = class {
 		for (const waiter of waiters) waiter(isRenewed);
 		for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
 	}
+	_handleReply(call, reply) {
+		const socket = this._socket;
+		if (!(reply?.status === "error" && refusalKind(reply.response) === "other user") || !socket.isConnected()) this.finish(call.round, reply);
+		else if (socket._token.isNewest(call)) this._changeUser();
+		else if (call.round === socket._token.round) {
+			socket._token.expire();
+			this._fetch();
+		}
+	}
+	_changeUser() {
+		const socket = this._socket;
+		const buffered = socket.channels.flatMap((channel) => channel._buffer);
+		this.user += 1;
+		socket._expireTokens();
+		socket._connector.abandon("user changed");
+		for (const push of buffered) push.fail("user_changed");
+	}
 	_fetch(waiters = this.waiters ?? []) {
 		const socket = this._socket;
 		const { _connector: connector, _token: token } = socket;
 		this.waiters = waiters;
 		if (!socket.isConnected()) return this.finish();
 		this._deadline.start(socket.timeout, () => this.finish());
-		connector.withCredentials((params, auth_token, round) => {
+		connector.withCredentials((params, auth_token, call) => {
 			if (!socket.isConnected()) return;
 			if (!connector.login.hasToken && (auth_token || params?.token)) {
 				token.expire();
 				return connector.abandon();
 			}
+			if (this._sent && token.isNewest(this._sent.call)) return;
 			const payload = {
 				auth_query: queryOf({
 					...params,
@@ -1827,7 +1911,7 @@ var Renewal = class {
 			};
 			this._sent = {
 				ref: socket.makeRef(),
-				round
+				call
 			};
 			socket.push({
 				join_ref: null,
@@ -1908,9 +1992,12 @@ var Socket = class {
 		this._disconnect();
 	}
 	reauth() {
+		this._expireTokens();
+		return new Promise((resolve) => this._renewal.begin(resolve));
+	}
+	_expireTokens() {
 		this._token.expire();
 		for (const channel of this.channels) channel._rights.token.expire();
-		return new Promise((resolve) => this._renewal.begin(resolve));
 	}
 	_canRenew() {
 		return isFunction(this.authToken) || isFunction(this.params);

@@ -1,5 +1,6 @@
 import type { Params } from "./params.js";
 import type { Socket, SocketOptions } from "./socket.js";
+import type { TokenCall } from "./token.js";
 import type { Transport } from "./transport.js";
 export declare class Connector {
     /** Whether the current attempt waits for its params. */
@@ -25,10 +26,10 @@ export declare class Connector {
     isLive(): boolean;
     /**
      * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
-     * @param {(params: Params, token: string | undefined, round: number) => void} then
+     * @param {(params: Params, token: string | undefined, call: TokenCall) => void} then
      * @param {(cause: unknown, round: number) => void} handleFailure
      */
-    withCredentials(then: (params: Params, token: string | undefined, round: number) => void, handleFailure: (cause: unknown, round: number) => void): void;
+    withCredentials(then: (params: Params, token: string | undefined, call: TokenCall) => void, handleFailure: (cause: unknown, round: number) => void): void;
     /**
      * Ends the connection at once, if there is one, and treats it as lost.
      * @param {string} [closeReason] of the close frame

@@ -1,7 +1,7 @@
 export type Channel = import("./channel.js").Channel;
 export type ClientError = {
     source: "client";
-    reason: "buffer_full" | "cannot_encode" | "channel_closed" | "params_error";
+    reason: "buffer_full" | "cannot_encode" | "channel_closed" | "params_error" | "user_changed";
     /**
      * the thrown error, if there is one
      */
@@ -47,6 +47,7 @@ export declare class Push<E = any> {
     answer(): Promise<"ok" extends keyof E ? E["ok"] : any>;
     /**
      * Sends the message again, even if it has got a reply. Like a new push, it waits until the channel has joined.
+     * If the socket's user has changed since the push was made, it gets "error" with the reason `user_changed`.
      * @param {number} timeout milliseconds
      */
     resend(timeout: number): void;

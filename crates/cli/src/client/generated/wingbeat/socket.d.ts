@@ -170,6 +170,7 @@ export declare class Socket<R extends Route[] = any> {
     /**
      * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
      * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
+     * If the token belongs to another user, the socket reconnects as that user.
      * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
      */
     reauth(): Promise<boolean>;

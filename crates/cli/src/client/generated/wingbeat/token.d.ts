@@ -1,1 +1,4 @@
-export {};
+export type TokenCall = {
+    round: number;
+    skipCache: boolean;
+};
