@@ -156,6 +156,7 @@ pub struct MountOptions {
     /// neither the status nor the body of a failed upgrade. Default: no.
     pub tells_refusals: bool,
     /// The level at which connecting and refused clients are logged. Default: info. `None`: not at all.
+    /// A refused renewal is logged at info, unless this level is more severe or `None`.
     pub log: Option<Level>,
     /// The level at which requests to this mount are logged, with masked secrets. Default: `None`, not at all.
     pub transport_log: Option<Level>,
