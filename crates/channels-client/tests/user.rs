@@ -116,6 +116,24 @@ async fn the_pushes_of_the_former_user_fail_and_are_never_sent_for_the_next_user
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_logout_that_leaves_and_disconnects_the_next_user_connects_without_the_pushes_of_the_former_user() {
+    let (application, mut server, mut bob) = Application::log_in(&["bob", "cleo"]).await;
+    let socket = &application.socket;
+    let channel = socket.channel("room:1", json!({}));
+    tokio::join!(channel.join(), bob.accept_join()).0.unwrap();
+    drop(bob);
+    socket.disconnect().await;
+    let buffered = channel.push("buffered", json!({}));
+    channel.leave().await.unwrap();
+    socket.reauth().await.unwrap_err();
+    socket.reconnect();
+    server.accept().await.expect("heartbeat").await;
+    let buffered = buffered.await;
+    assert!(matches!(buffered, Err(PushError::Closed)), "{buffered:?}");
+    assert_eq!(application.calls(), [false, true]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_channel_joins_again_with_a_fresh_token_at_its_position_in_the_history() {
     let (application, mut server, mut bob) = Application::log_in(&["bob", "cleo", "cleo"]).await;
     let payload = |skip_cache: bool| ready(Ok::<_, Infallible>(json!({ "skip_cache": skip_cache })));

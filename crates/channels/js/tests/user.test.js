@@ -77,6 +77,22 @@ test("the former user's pushes fail, and are never sent for the next user", asyn
   assert.equal(await isRenewed, false);
 });
 
+test("after a logout that leaves and disconnects, the next user connects without the former user's pushes", () => {
+  const { socket, calls } = logIn(["bob", "cleo"]);
+  const channel = joined(socket);
+  latest().drop();
+  const buffered = channel.push("buffered");
+  channel.leave();
+  socket.disconnect();
+  socket.reauth();
+  socket.connect();
+  latest().open();
+  assert.equal(buffered.received?.response.reason, "channel_closed");
+  assert.deepEqual(users(), ["bob", "cleo"]);
+  assert.deepEqual(calls, [false, true]);
+  assert.deepEqual(latest().events, []);
+});
+
 test("a channel joins again with a fresh token, at its position in the history", () => {
   const { socket } = logIn(["bob", "cleo", "cleo"]);
   socket.channel("doc:1", (skipCache = false) => ({ skipCache }), { history: true }).join();
