@@ -13,6 +13,8 @@ const BASE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The cap for an invalid token, which a function may also give during an outage of its backend.
 const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);
+/// A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected.
+const RETRY_WITHIN: Duration = Duration::from_secs(16);
 
 #[derive(Default)]
 pub(crate) struct TokenState {
@@ -20,6 +22,13 @@ pub(crate) struct TokenState {
     /// Counts the calls that have skipped the cache.
     pub(super) round: u64,
     pub(super) backoff: Option<TokenBackoff>,
+}
+
+/// A call of the application's function. One that may use the cache has the round of the latest that has not.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TokenCall {
+    pub(crate) round: u64,
+    pub(crate) skip_cache: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -70,6 +79,11 @@ impl TokenState {
         is_due
     }
 
+    /// Whether this is the newest call that has skipped the cache, and no later one is due.
+    pub(super) fn is_newest(&self, call: TokenCall) -> bool {
+        call.skip_cache && call.round == self.round && self.phase != Phase::Stale
+    }
+
     pub(super) fn is_due(&self, now: Instant) -> bool {
         let has_waited = matches!(self.phase, Phase::Waiting | Phase::Refused) && self.pause_left(now).is_zero();
         self.phase == Phase::Stale || has_waited
@@ -99,6 +113,8 @@ impl TokenState {
     /// The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end.
     pub(super) fn handle_failure(&mut self, now: Instant) {
         let backoff = self.series(now);
+        // Time in which the client could not try does not count as outage.
+        backoff.since += now.saturating_duration_since(backoff.until + RETRY_WITHIN);
         backoff.until = now + (now.saturating_duration_since(backoff.since) / 8).min(MAX_PAUSE);
     }
 
@@ -130,7 +146,25 @@ impl TokenState {
         }
     }
 
-    /// Ends a series of failures, but keeps a demand for a fresh token.
+    /// The end of a connection has cut off a call or its token. If that call has skipped the cache, the next one does.
+    pub(super) fn handle_interruption(&mut self) {
+        if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
+            self.phase = Phase::Stale;
+        }
+    }
+
+    /// A connection has ended without a refusal. That ends a series of failures, but no demand for a fresh token.
+    pub(super) fn handle_end(&mut self) {
+        self.backoff = None;
+        self.phase = match self.phase {
+            Phase::Cached | Phase::Fresh(_) => Phase::Cached,
+            // After a call that has failed or hangs, connect with the cached token, and renew the open connection.
+            Phase::Fetching(_) | Phase::Failed => Phase::Failed,
+            Phase::Stale | Phase::Waiting | Phase::Refused => Phase::Stale,
+        };
+    }
+
+    /// Ends a series of failures, but keeps a demand for which no call has begun.
     pub(super) fn reset(&mut self) {
         self.backoff = None;
         self.phase = if self.phase == Phase::Stale { Phase::Stale } else { Phase::Cached };
