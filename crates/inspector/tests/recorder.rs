@@ -158,10 +158,10 @@ fn cl_in9_what_is_kept_is_bounded_and_what_is_gone_is_counted() {
 fn cl_in5_ends_say_who_and_how() {
     for (said, expected) in [
         (
-            &[(Side::Client, &b"\x88\x02\x03\xe8"[..]), (Side::Server, b"\x88\x02\x03\xe8")][..],
+            &[(Side::Client, &b"\x88\x82\0\0\0\0\x03\xe8"[..]), (Side::Server, b"\x88\x02\x03\xe8")][..],
             (1000, Some(Side::Client), true),
         ),
-        (&[(Side::Server, b"\x88\x00"), (Side::Client, b"\x88\x00")], (1005, Some(Side::Server), true)),
+        (&[(Side::Server, b"\x88\x00"), (Side::Client, b"\x88\x80\0\0\0\0")], (1005, Some(Side::Server), true)),
         (&[(Side::Server, b"\x88\x05\x0f\xa0bye")], (4000, Some(Side::Server), false)),
         (&[], (1006, None, false)),
     ] {
@@ -318,5 +318,21 @@ fn a_missing_subprotocol_is_named_if_the_client_leaves_without_a_frame() {
         let cause = recorder.connections().remove(0).end.unwrap().cause.unwrap();
         assert_eq!(cause.contains("the server selected no subprotocol"), is_named, "{cause}");
         assert!(cause.ends_with("the client hung up"), "{cause}");
+    }
+}
+
+#[test]
+fn a_close_with_an_invalid_header_is_not_the_end_of_the_connection() {
+    // The letter `h` is the first byte of a Close with reserved bits.
+    for stray in [&b"h\"}"[..], b"h\x02ab"] {
+        let recorder = Recorder::new(RecorderOptions::default());
+        let tape = open(&recorder, true);
+        let mut finder = FrameFinder::default();
+        finder.find_all(stray, |frame| tape.frame(Side::Server, Timestamp::now(), &frame));
+        finder.finish(|frame| tape.frame(Side::Server, Timestamp::now(), &frame));
+        say(&tape, Side::Client, b"\x88\x82\0\0\0\0\x03\xea");
+        tape.end(Timestamp::now(), None);
+        let end = recorder.connections().remove(0).end.unwrap();
+        assert_eq!((end.by, end.code, end.is_clean), (Some(Side::Client), 1002, false));
     }
 }

@@ -164,7 +164,10 @@ impl Tape {
     }
 
     fn join(&self, content: &mut TapeContent, from: Side, frame: &RawFrame<'_>) {
-        if frame.known_opcode() == Some(Opcode::Close) {
+        // Stray bytes can look like a Close. The receiver fails at such a header, and reads no code.
+        if frame.known_opcode() == Some(Opcode::Close)
+            && !content.readers[from as usize].rejects_header(frame, &mut self.0.resources.pool.lock())
+        {
             content.record_close(from, frame.payload);
         }
         let number = content.ring.last();
