@@ -196,3 +196,9 @@ fn a_summary_shows_json_as_it_came() {
     let binary = message(MessageKind::Binary, format!("\x02\x01\x01te{JSON}"));
     assert_eq!(decode(Some(Protocol::Phoenix), Side::Server, &binary).summary, format!("t e {JSON}"));
 }
+
+#[test]
+fn a_summary_leaves_out_the_indentation_of_json() {
+    let indented = "{\r\n    \"z\": [\n\t\t1.10\n    ],\n    \"a\": \"  two  \"\n}\n";
+    assert_eq!(decode(None, Side::Server, &text(indented)).summary, r#"{ "z": [ 1.10 ], "a": "  two  " }"#);
+}

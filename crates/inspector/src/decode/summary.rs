@@ -85,7 +85,8 @@ impl SummaryLine {
             Value::Object(members) if members.is_empty() => {}
             Value::String(text) => self.word(text),
             _ => match as_written(value, source) {
-                Some(text) => self.word(&text),
+                // Indentation would fill the line. A string of JSON has no line break, so no value changes.
+                Some(text) => text.lines().for_each(|line| self.word(line.trim())),
                 None => {
                     let _ = self.gap().and_then(|()| Ok(serde_json::to_writer(&mut *self, value)?));
                 }
