@@ -276,3 +276,11 @@ fn a_har_without_its_folder_says_where_its_messages_are() {
     assert_eq!(wingbeat_inspector::format::read(cut.as_bytes()).unwrap_err().to_string(), error);
     assert_eq!(read(entry(403)).unwrap().0.handshake.status, 403, "the file of a refusal has its body");
 }
+
+#[test]
+fn an_empty_attached_file_is_an_error() {
+    let entry = json!({ "request": { "url": "ws://h/" }, "response": { "content": { "_file": "a.jsonl" } } });
+    let har = json!({ "log": { "entries": [entry] } }).to_string();
+    let error = wingbeat_inspector::hooks::read_with_attached(har.as_bytes(), &mut |_| Ok(Vec::new())).unwrap_err();
+    assert!(error.to_string().ends_with(r#""a.jsonl": expected at least one message, found none"#), "{error}");
+}

@@ -19,7 +19,12 @@ pub(super) fn messages(file: &str, load: &mut LoadFile<'_>) -> Result<Vec<HarMes
     let bytes = load(file).map_err(failed)?;
     let text =
         text::decode(&bytes).map_err(|_| failed("expected text in UTF-8 or UTF-16, found other bytes".to_owned()))?;
-    of_whole_objects(&text, message).map_err(|error| failed(error.to_string()))
+    let messages = of_whole_objects(&text, message).map_err(|error| failed(error.to_string()))?;
+    // Playwright names a file only with its first message, so an empty file has lost its content.
+    if messages.is_empty() {
+        return Err(failed("expected at least one message, found none".to_owned()));
+    }
+    Ok(messages)
 }
 
 fn message(json: &str) -> Result<HarMessage<'static>, String> {
