@@ -134,6 +134,10 @@ fn cl_in10_formats_are_told_apart_by_what_is_in_them() {
             "expected a recording (a HAR, or lines of JSON), found a file compressed by gzip, which has to be unpacked first",
         ),
         (
+            b"PK\x03\x04\xFF",
+            "expected a recording (a HAR, or lines of JSON), found a zip archive, which has to be unpacked first",
+        ),
+        (
             b"\xD4\xC3\xB2\xA1",
             "expected a recording (a HAR, or lines of JSON), found bytes that are no text in UTF-8 or UTF-16",
         ),

@@ -105,6 +105,9 @@ pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> 
     if bytes.starts_with(b"\x1F\x8B") {
         return unknown("a file compressed by gzip, which has to be unpacked first");
     }
+    if bytes.starts_with(b"PK\x03\x04") {
+        return unknown("a zip archive, which has to be unpacked first");
+    }
     let Ok(text) = text::decode(bytes) else { return unknown("bytes that are no text in UTF-8 or UTF-16") };
     let first = match Objects::new(&text).next() {
         None => return Ok(Recording::default()),
