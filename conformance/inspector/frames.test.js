@@ -240,3 +240,15 @@ test("at 1,280 pixels, the list shows 80 characters of a message", async () => {
     });
   assert.ok(characters >= 80, `${characters} characters`);
 });
+
+test("on a phone, more than a space separates the length from the message", async () => {
+  const { onlooker } = await Onlooker.arrive(browser, "", { viewport: NARROW });
+  await onlooker.counts("25 lines");
+  const line = onlooker.page.locator(".lines .line").last();
+  const length = await line.locator(".length").boundingBox();
+  const message = await line.locator(".preview").boundingBox();
+  assert.ok(length);
+  assert.ok(message);
+  const gap = message.x - length.x - length.width;
+  assert.ok(gap >= 10, `${gap} pixels`);
+});
