@@ -1,8 +1,12 @@
 # The image of `wingbeat serve`; see docs/guide/deploy.md.
 
 FROM rust:1-trixie AS build
-# With these tools, `cargo xtask dist` optimises the program for the load of a training run.
-RUN rustup component add llvm-tools
+# With these tools, `cargo xtask dist` optimises the program for the load of a training run, which includes brokers.
+# hadolint ignore=DL3008
+RUN rustup component add llvm-tools \
+    && apt-get update \
+    && apt-get install --yes --no-install-recommends nats-server redis-server \
+    && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \

@@ -44,7 +44,13 @@ jobs:
           python3 -m venv "$RUNNER_TEMP/zig"
           "$RUNNER_TEMP/zig/bin/pip" install cargo-zigbuild==0.24.0 ziglang==0.17.1
           echo "$RUNNER_TEMP/zig/bin" >>"$GITHUB_PATH"
+      - name: Install the brokers for the training
+        if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends nats-server redis-server
       - run: cargo xtask dist --target "$TARGET" ${GLIBC:+--glibc "$GLIBC"}
+      - name: Check that the program was built with a profile
+        if: runner.os != 'Windows'
+        run: test -s target/training/wingbeat.profdata
       - name: Run the program from the archive, and compare its version with the tag
         run: |
           mkdir unpacked

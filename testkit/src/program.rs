@@ -71,8 +71,9 @@ impl Drop for Program {
 /// Sends a signal, such as `TERM`, to a process. This needs Unix.
 #[track_caller]
 pub fn signal(child: &Child, name: &str) {
-    let status = Command::new("kill").args([format!("-{name}"), child.id().to_string()]).status();
-    assert!(status.expect("the program `kill`").success(), "cannot send {name}");
+    // Every shell has the command `kill`, but a small container has no such program.
+    let status = Command::new("sh").args(["-c", &format!("kill -{name} {}", child.id())]).status();
+    assert!(status.expect("the program `sh`").success(), "cannot send {name}");
 }
 
 /// The lines of a pipe. A thread reads them at once, so the program never blocks on a full pipe.

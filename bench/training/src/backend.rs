@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols};
 use wingbeat_client::http::Request;
 use wingbeat_client::http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
+use wingbeat_testkit::eventually_async;
 
 use crate::Error;
 use crate::server::{API_KEY, JWT_SECRET, Server};
@@ -39,6 +40,12 @@ impl Caller {
         let options = ConnectionOptions::default().with_dial(server.dial_options()).with_protocols(protocols);
         let (connection, _events) = Connection::open(server.origin(), options)?;
         Ok(Self { connection })
+    }
+
+    pub(crate) async fn wait_until_ready(&self) {
+        let is_ready =
+            async || self.connection.get("/ready").await.is_ok_and(|response| response.status().is_success());
+        eventually_async("the server is ready", is_ready).await;
     }
 
     pub(crate) async fn broadcast(&self, message: String) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use crate::Error;
 use crate::backend::{Caller, message};
 use crate::payloads::Payloads;
 use crate::server::Server;
-use crate::user::{Deliveries, NEWS, User, inbox_of};
+use crate::user::{Deliveries, NEWS, User, inbox_of, status_of};
 
 /// The users who stay connected. They have the lowest numbers.
 const RESIDENTS: usize = 90;
@@ -35,23 +35,26 @@ pub(crate) struct Load<'a> {
 
 impl<'a> Load<'a> {
     pub(crate) async fn start(server: &'a Server) -> Result<Self, Error> {
-        let deliveries = Deliveries::new();
-        let mut residents = Vec::new();
-        let mut members = Vec::new();
-        for number in 0..RESIDENTS {
-            let mut user = User::log_in(server, number, HistoryOptions::default(), &deliveries).await?;
-            user.join(NEWS).await?;
-            if number % 2 == 1 {
-                members.push(user.join(&format!("team:{}", members.len() / TEAM_SIZE)).await?);
-            }
-            residents.push(user);
-        }
         // With TLS, the last caller uses HTTP/2.
         let mut callers = Vec::new();
         for _ in 1..PARALLEL_CALLERS {
             callers.push(Caller::open(server, Protocols::Http1)?);
         }
         callers.push(Caller::open(server, Protocols::default())?);
+        callers[0].wait_until_ready().await;
+
+        let deliveries = Deliveries::new();
+        let mut residents = Vec::new();
+        let mut members = Vec::new();
+        for number in 0..RESIDENTS {
+            let mut user = User::log_in(server, number, HistoryOptions::default(), &deliveries).await?;
+            user.join(NEWS).await?;
+            user.join(&status_of(number)).await?;
+            if number % 2 == 1 {
+                members.push(user.join(&format!("team:{}", members.len() / TEAM_SIZE)).await?);
+            }
+            residents.push(user);
+        }
         let payloads = Payloads::new();
         Ok(Self {
             server,
@@ -73,6 +76,7 @@ impl<'a> Load<'a> {
         self.broadcast(25).await?;
         self.push_in_teams().await?;
         try_join_all(self.residents.iter().map(User::send_heartbeat)).await?;
+        try_join_all(self.residents.iter().step_by(5).map(User::renew)).await?;
         for _ in 0..4 {
             self.visit().await?;
         }
@@ -87,7 +91,9 @@ impl<'a> Load<'a> {
     /// Returns a message for the next resident.
     fn next_notification(&mut self) -> String {
         self.notifications += 1;
-        message(&inbox_of(self.notifications % RESIDENTS), self.payloads.take())
+        let user = self.notifications % RESIDENTS;
+        let topic = if self.notifications.is_multiple_of(7) { status_of(user) } else { inbox_of(user) };
+        message(&topic, self.payloads.take())
     }
 
     async fn notify_singly(&mut self, times: usize) -> Result<(), Error> {
@@ -168,6 +174,8 @@ impl<'a> Load<'a> {
         for (number, visitor) in numbers.zip(&mut visitors) {
             if number % 6 == 1 {
                 visitor.join("team:lobby").await?;
+            } else if number % 6 == 2 {
+                visitor.join("news:archive").await?.leave().await?;
             }
             self.callers[0].broadcast(message(&inbox_of(number), self.payloads.take())).await?;
         }

@@ -16,11 +16,13 @@ const HIGH_RATE: &str = "500000/s";
 
 /// How the server is deployed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Setup {
+pub(crate) enum Setup<'a> {
     /// Without TLS, and with one worker.
     BehindProxy,
     /// With TLS, compression, metrics and two workers.
     Tls,
+    /// With two workers and a broker, whose URL begins with `redis:` or `nats:`.
+    Node { broker_url: &'a str },
 }
 
 /// A running server. Dropping it kills the process.
@@ -29,7 +31,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) fn start(path: &Path, setup: Setup) -> Self {
+    pub(crate) fn start(path: &Path, setup: Setup<'_>) -> Self {
         let mut command = Command::new(path);
         // The settings of whoever builds must not change the server, or connect it to a broker.
         command.env_clear();
@@ -38,11 +40,15 @@ impl Server {
         }
         command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
         command.env("WINGBEAT_API_RATE", HIGH_RATE).env("WINGBEAT_CONNECT_RATE", HIGH_RATE);
-        command.args(["serve", "--listen", "127.0.0.1:0", "--public", "news:*", "--allow", "inbox:{sub}"]);
-        command.args(["--history", "inbox:*"]);
+        command.args(["serve", "--listen", "127.0.0.1:0", "--public", "news:*"]);
+        command.args(["--allow", "inbox:{sub}", "--allow", "status:{sub}", "--history", "inbox:*"]);
         match setup {
             Setup::BehindProxy => command.env("WINGBEAT_THREADS", "1"),
             Setup::Tls => command.env("WINGBEAT_THREADS", "2").args(["--dev-cert", "--compress", "--metrics", "0"]),
+            Setup::Node { broker_url } => {
+                let option = if broker_url.starts_with("nats:") { "--nats" } else { "--redis" };
+                command.env("WINGBEAT_THREADS", "2").args([option, broker_url])
+            }
         };
         Self { program: Program::listening(&mut command) }
     }

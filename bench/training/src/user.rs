@@ -43,6 +43,11 @@ pub(crate) fn inbox_of(user: usize) -> String {
     format!("inbox:user-{user}")
 }
 
+/// A user's topic without a history.
+pub(crate) fn status_of(user: usize) -> String {
+    format!("status:user-{user}")
+}
+
 pub(crate) struct User {
     socket: Socket,
     deliveries: Deliveries,
@@ -80,6 +85,11 @@ impl User {
 
     pub(crate) async fn send_heartbeat(&self) -> Result<(), Error> {
         self.socket.ping().await?;
+        Ok(())
+    }
+
+    pub(crate) async fn renew(&self) -> Result<(), Error> {
+        self.socket.reauth().await?;
         Ok(())
     }
 

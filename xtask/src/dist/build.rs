@@ -25,17 +25,29 @@ pub(super) struct Build<'a> {
 impl Build<'_> {
     /// Returns the path of the program.
     pub(super) fn run(&self) -> Result<PathBuf, Failure> {
-        let profdata = check_target(self.host, self.target).and_then(|()| find_profdata(self.workspace));
-        match profdata {
+        match self.find_tools() {
             Ok(profdata) => {
                 let profile = self.record_profile(&profdata)?;
                 self.compile(Some(&format!("-Cprofile-use={}", profile.display())), &["-Clto=fat"])
             }
             Err(reason) => {
-                eprintln!("Building without a profile, so the program will need more CPU time: {reason}");
-                self.compile(None, &[])
+                eprintln!("Building without a profile: {reason}");
+                let program = self.compile(None, &[])?;
+                eprintln!("The program is built without a profile, so it needs more CPU time: {reason}");
+                Ok(program)
             }
         }
+    }
+
+    /// Returns the path of `llvm-profdata`, or says why this machine cannot record a profile.
+    fn find_tools(&self) -> Result<PathBuf, Failure> {
+        check_target(self.host, self.target)?;
+        let is_profiler = |file: &fs::DirEntry| file.file_name().to_string_lossy().starts_with("libprofiler_builtins");
+        let mut libraries = fs::read_dir(library_folder(self.workspace, self.target)?)?.flatten();
+        if !libraries.any(|file| is_profiler(&file)) {
+            return Err(Failure(format!("this installation of Rust has no profiler for {}", self.target)));
+        }
+        find_profdata(self.workspace, self.host)
     }
 
     /// Builds a program that counts, runs the training on it, and returns the path of the profile.
@@ -55,10 +67,18 @@ impl Build<'_> {
         fs::create_dir_all(&counts)?;
         eprintln!("Training the program");
         let mut training = workspace.cargo(["run", "--quiet", "--locked", "--package", TRAINING, "--"]);
-        workspace.run(training.arg(program).env("LLVM_PROFILE_FILE", counts.join("%p.profraw")))?;
+        training.arg(program).env("LLVM_PROFILE_FILE", counts.join("%p.profraw"));
+        // With this variable, a broker that is not installed would be an error.
+        training.env_remove("CI");
+        run_visibly(&mut training, "cannot train the program")?;
 
         let profile = folder.join("wingbeat.profdata");
         workspace.run(workspace.command(profdata).args(["merge", "-o"]).arg(&profile).arg(counts))?;
+        // The compiler would only warn of an empty profile.
+        let summary = workspace.run(workspace.command(profdata).arg("show").arg(&profile))?;
+        if summary.lines().any(|line| line == "Maximum function count: 0") {
+            return Err(Failure(format!("expected counts in {}, found none", profile.display())));
+        }
         Ok(profile)
     }
 
@@ -101,14 +121,13 @@ fn check_target(host: &str, target: &str) -> Result<(), Failure> {
 
 /// Returns the `llvm-profdata` of rustup or of the `PATH`. It must belong to the compiler's LLVM, because the format of
 /// profiles changes.
-fn find_profdata(workspace: &Workspace) -> Result<PathBuf, Failure> {
+fn find_profdata(workspace: &Workspace, host: &str) -> Result<PathBuf, Failure> {
     let version_of = |program: &OsStr, flag: &str| {
         let output = workspace.run(workspace.command(program).arg(flag)).ok()?;
         llvm_version(&output)
     };
     let expected = version_of("rustc".as_ref(), "-vV").ok_or_else(|| Failure("rustc names no LLVM version".into()))?;
-    let libraries = workspace.output(workspace.command("rustc").args(["--print", "target-libdir"]))?;
-    let of_rustup = Path::new(String::from_utf8_lossy(&libraries).trim()).with_file_name("bin").join("llvm-profdata");
+    let of_rustup = library_folder(workspace, host)?.with_file_name("bin").join("llvm-profdata");
 
     let mut found = "none".to_owned();
     for program in [of_rustup, "llvm-profdata".into()] {
@@ -122,13 +141,20 @@ fn find_profdata(workspace: &Workspace) -> Result<PathBuf, Failure> {
     Err(Failure(format!("expected the llvm-profdata of LLVM {expected}, found {found}; {advice}")))
 }
 
+/// The folder of the standard library for `target`.
+fn library_folder(workspace: &Workspace, target: &str) -> Result<PathBuf, Failure> {
+    let folder = workspace.output(workspace.command("rustc").args(["--print", "target-libdir", "--target", target]))?;
+    Ok(String::from_utf8_lossy(&folder).trim().into())
+}
+
 /// Returns the major version of LLVM in the output of `rustc -vV` or `llvm-profdata --version`.
 fn llvm_version(output: &str) -> Option<u32> {
     let (_, rest) = output.split_once("LLVM version")?;
     rest.trim_start_matches([':', ' ']).split('.').next()?.parse().ok()
 }
 
-/// Adds a flag for the compiler to those of the user. Cargo reads only the first of these three sources that exists.
+/// Adds a flag for the compiler to those of the user. Cargo reads only the first of these three sources that exists, and
+/// then ignores its fourth, `build.rustflags`.
 fn add_flag(cargo: &mut Command, flag: &str, variable: impl Fn(&str) -> Option<String>) {
     let (flags, separator) = if let Some(flags) = variable("CARGO_ENCODED_RUSTFLAGS") {
         (flags, '\x1f')
