@@ -83,6 +83,7 @@ test("each secret and broker can come from a file, and no stand-in becomes a key
   for (const [name, value, others] of [
     ...["SECRET", "JWT_SECRET", "API_KEY", "INSPECT"].map((name) => [`WINGBEAT_${name}`, SECRET]),
     ...["JWT_SECRET", "ANON_KEY", "SECRET_KEY"].map((name) => [`SUPABASE_${name}`, SECRET, { WINGBEAT_SUPABASE: "1" }]),
+    ["WINGBEAT_JWT_SECRET_BASE64", btoa(SECRET)],
     ["WINGBEAT_WEBHOOK_SECRET", WEBHOOK_SECRET, { ...KEYS, ...HOOK }],
     ["WINGBEAT_WEBHOOK", `http://127.0.0.1:1/${SECRET}?${SECRET}`, { ...KEYS, ...HOOK }],
     ["WINGBEAT_NATS", `nats://${SECRET}@127.0.0.1:1`, { WINGBEAT_NATS_REPLICAS: "3" }],

@@ -9,10 +9,11 @@ use wingbeat_base::setting::{self, Leak, secret};
 use crate::secret::Secret;
 
 /// Each of these names a file with the value of the variable without `_FILE`, whose option must be a [`Secret`].
-const FILE_VARIABLES: [&str; 11] = [
+const FILE_VARIABLES: [&str; 12] = [
     "WINGBEAT_API_KEY_FILE",
     "WINGBEAT_INSPECT_FILE",
     "WINGBEAT_JWT_SECRET_FILE",
+    "WINGBEAT_JWT_SECRET_BASE64_FILE",
     "WINGBEAT_WEBHOOK_FILE",
     "WINGBEAT_WEBHOOK_SECRET_FILE",
     "WINGBEAT_NATS_FILE",

@@ -2,6 +2,7 @@
 //! the terminals of Unix; `conformance/windows` tests the program for Windows.
 #![cfg(unix)]
 
+mod base64_secret;
 mod bench;
 mod client;
 mod completions;

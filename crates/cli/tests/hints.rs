@@ -121,7 +121,13 @@ fn an_empty_key_beside_public_topics_is_a_warning() {
         assert_eq!(ended.status, Some(0), "{ended:?}");
         ended.stderr
     };
-    for name in ["WINGBEAT_JWT_SECRET", "WINGBEAT_JWT_SECRET_FILE", "WINGBEAT_JWT_KEY", "WINGBEAT_JWKS"] {
+    for name in [
+        "WINGBEAT_JWT_SECRET",
+        "WINGBEAT_JWT_SECRET_FILE",
+        "WINGBEAT_JWT_SECRET_BASE64",
+        "WINGBEAT_JWT_KEY",
+        "WINGBEAT_JWKS",
+    ] {
         let log = check(&[(name, "")]);
         assert!(log.contains(&format!("{name} is empty, so the server refuses every token")), "{log}");
     }

@@ -21,6 +21,12 @@ use serde_json::json;
 pub use options::CheckedOptions;
 pub use options::Options;
 
+/// Items for Wingbeat's other crates. They may change in any release.
+#[doc(hidden)]
+pub mod hooks {
+    pub use crate::options::base64_secrets::base64_secrets;
+}
+
 /// Answers the requests that the endpoint does not serve, with a 404 that names the right paths.
 pub fn router() -> Router {
     let message = "path: expected /socket/websocket, /socket/longpoll, /socket/sse, /wingbeat.js, /ready, /live, \

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use serde_json::Value;
 use wingbeat_base::setting::secret;
+use wingbeat_standalone::hooks::base64_secrets;
 
 use super::{BoxError, parse, read};
 use crate::output;
@@ -17,6 +18,9 @@ pub(super) struct Jwt {
     /// The secret of the server; of OLD,NEW the command takes the new one
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
     jwt_secret: Option<Secret>,
+    /// A secret in base64, as the server takes it; --jwt-secret is used if both are given
+    #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET_BASE64", hide_env_values = true)]
+    jwt_secret_base64: Option<Secret>,
     /// How long the token is valid, unless the claims have an `exp`
     #[arg(long, value_name = "TIME", default_value = "3600", value_parser = timeout_seconds)]
     max_age: Duration,
@@ -29,9 +33,8 @@ pub(super) struct Jwt {
 
 impl Jwt {
     pub(super) fn run(self) -> Result<ExitCode, BoxError> {
-        let secrets = secret::list(self.jwt_secret.as_deref().unwrap_or_default());
-        let secret = secrets.map_err(|why| format!("--jwt-secret or WINGBEAT_JWT_SECRET: {why}"))?.pop();
-        let secret = secret.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
+        let secret =
+            self.newest_secret()?.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
         let text = if self.claims == "-" { read("-".as_ref())? } else { self.claims };
         let user = self.user_claim;
         // A dot leads into a nested object.
@@ -49,5 +52,20 @@ impl Jwt {
         claims.entry("exp").or_insert((now + self.max_age).as_secs().into());
         output::print(wingbeat::supabase::sign(secret, &claims)?)?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn newest_secret(&self) -> Result<Option<Vec<u8>>, String> {
+        match (&self.jwt_secret, &self.jwt_secret_base64) {
+            (Some(text), _) => {
+                let mut secrets =
+                    secret::list(text).map_err(|why| format!("--jwt-secret or WINGBEAT_JWT_SECRET: {why}"))?;
+                Ok(secrets.pop().map(Vec::from))
+            }
+            (None, Some(text)) => {
+                let named = |why| format!("--jwt-secret-base64 or WINGBEAT_JWT_SECRET_BASE64: {why}");
+                Ok(base64_secrets(text).map_err(named)?.pop())
+            }
+            (None, None) => Ok(None),
+        }
     }
 }

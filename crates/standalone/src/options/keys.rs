@@ -7,6 +7,7 @@ use wingbeat::jwt::{Jwks, Verifier};
 use wingbeat_base::setting::files;
 use wingbeat_base::setting::secret::Secret;
 
+use super::base64_secrets::base64_secrets;
 use super::{named, values};
 use crate::outgoing::JwksTlsArgs;
 
@@ -14,8 +15,14 @@ use crate::outgoing::JwksTlsArgs;
 const MAX_FILE_BYTES: usize = 1 << 20;
 
 /// The environment variables that give a key.
-pub(super) const KEY_VARIABLES: &[&str] =
-    &["WINGBEAT_JWT_SECRET", "WINGBEAT_JWT_SECRET_FILE", "WINGBEAT_JWT_KEY", "WINGBEAT_JWKS"];
+pub(super) const KEY_VARIABLES: &[&str] = &[
+    "WINGBEAT_JWT_SECRET",
+    "WINGBEAT_JWT_SECRET_FILE",
+    "WINGBEAT_JWT_SECRET_BASE64",
+    "WINGBEAT_JWT_SECRET_BASE64_FILE",
+    "WINGBEAT_JWT_KEY",
+    "WINGBEAT_JWKS",
+];
 
 const NO_KEY: &str = "expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give \
                       --jwt-key FILE or --jwks URL. A server needs no key if --public is its only rule";
@@ -25,6 +32,9 @@ pub(super) struct VerifierOptions {
     /// Accepts tokens that are signed with this secret of at least 32 bytes; OLD,NEW accepts two secrets
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
     jwt_secret: Option<Secret>,
+    /// As --jwt-secret, for a secret that your backend decodes from base64 before it signs
+    #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET_BASE64", hide_env_values = true)]
+    jwt_secret_base64: Option<Secret>,
     /// Accepts tokens that match a public key in this PEM file
     #[arg(long, value_name = "FILE", env = "WINGBEAT_JWT_KEY", hide_env_values = true)]
     jwt_key: Option<String>,
@@ -49,7 +59,7 @@ pub(super) struct VerifierOptions {
 
 /// The parts of a verifier. Unlike a verifier with a provider, they fetch nothing.
 pub(super) struct VerifierParts {
-    /// The verifiers of `--jwt-key` and `--jwt-secret`.
+    /// The verifiers of `--jwt-key`, `--jwt-secret` and `--jwt-secret-base64`.
     own: Vec<Verifier>,
     provider: Option<Jwks>,
     issuers: Vec<String>,
@@ -96,6 +106,11 @@ impl VerifierOptions {
         if let Some(text) = &self.jwt_secret {
             own.push(from_secrets(text).map_err(named("jwt-secret"))?);
             rules.push(format!("shared keys for tokens: {}", values::secrets(text)?.len()));
+        }
+        if let Some(text) = &self.jwt_secret_base64 {
+            let secrets = base64_secrets(text).map_err(named("jwt-secret-base64"))?;
+            rules.push(format!("shared keys for tokens, in base64: {}", secrets.len()));
+            own.push(from_decoded(secrets).map_err(named("jwt-secret-base64"))?);
         }
         let url = self.jwks.as_deref();
         let provider = url.map(|url| self.jwks_tls.jwks(url)).transpose()?;
@@ -152,6 +167,11 @@ fn from_secrets(text: &str) -> Result<Verifier, String> {
     }
     let hint = "`openssl rand -hex 32` makes one, and a comma separates two";
     Verifier::from_secrets(values::secrets(text)?).map_err(|error| format!("{error}; {hint}"))
+}
+
+fn from_decoded(secrets: Vec<Vec<u8>>) -> Result<Verifier, String> {
+    let hint = "`openssl rand -base64 32` makes one, and a comma separates two";
+    Verifier::from_secrets(secrets).map_err(|error| format!("after decoding, {error}; {hint}"))
 }
 
 fn from_file(path: &str) -> Result<Verifier, String> {

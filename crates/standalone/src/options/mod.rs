@@ -1,6 +1,7 @@
 //! The command line of the server, and the endpoint that follows from it. clap takes each value as text, because its
 //! own errors would not name the variable that the value may come from.
 
+pub(crate) mod base64_secrets;
 mod keys;
 mod limits;
 mod values;

@@ -1,0 +1,48 @@
+//! `--jwt-secret-base64`, for backends that decode their secret before they sign.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use serde_json::json;
+use wingbeat_testkit::{Identity, Program, ask, upgrade};
+
+use crate::support::{run, serve};
+
+/// Neither is UTF-8, and the two alphabets of base64 write them differently.
+const OLD: [u8; 32] = [0xfb; 32];
+const NEW: [u8; 64] = [0xfe; 64];
+
+fn sign(secret: &[u8]) -> String {
+    wingbeat::supabase::sign(secret, &json!({ "sub": "7", "exp": 4_000_000_000_u64 })).unwrap()
+}
+
+fn accepts(server: &Program, token: &str) -> bool {
+    let path = format!("/socket/websocket?vsn=2.0.0&token={}", token.trim());
+    ask(server.address(), &upgrade(&path, "h", "")).starts_with("HTTP/1.1 101")
+}
+
+#[test]
+fn the_decoded_bytes_are_the_secret() {
+    let new = STANDARD.encode(NEW);
+    let option = format!("--jwt-secret-base64={},{new}", URL_SAFE_NO_PAD.encode(OLD));
+    let server = serve(&["--listen", "127.0.0.1:0", &option]);
+    assert!(accepts(&server, &sign(&OLD)));
+    assert!(accepts(&server, &sign(&NEW)));
+    assert!(!accepts(&server, &sign(new.as_bytes())));
+    assert!(accepts(&server, &run(&["token", "jwt", &option, r#"{"sub":"7"}"#], b"").stdout));
+}
+
+#[test]
+fn an_unusable_secret_stops_the_start_and_is_not_shown() {
+    let certificate = Identity::localhost().certificate;
+    for (secret, expected) in [
+        ("0f3c9a1d7b5e4826!".repeat(4), "expected base64"),
+        (STANDARD.encode(&OLD[..31]), "at least 32 bytes, found 31"),
+        (certificate.lines().filter(|line| !line.starts_with('-')).collect(), "found a public key"),
+        (STANDARD.encode(&certificate), "found PEM"),
+    ] {
+        let ended = run(&["--check", "--jwt-secret-base64", &secret], b"");
+        assert_eq!(ended.status, Some(1), "{ended:?}");
+        assert!(ended.stderr.contains(expected), "{ended:?}");
+        assert!(!ended.stderr.contains(&secret[..8]), "{ended:?}");
+    }
+}
