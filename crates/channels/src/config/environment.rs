@@ -123,7 +123,7 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
     let value = text(&variable, name)?;
     let mut limits = match value.as_deref().map(str::trim) {
         None | Some("on") => RateLimits::default(),
-        Some("off") => RateLimits::none(),
+        Some("off") => RateLimits::none().with_refusals(None),
         Some("dry_run") => RateLimits::default().with_dry_run(true),
         Some(_) => return Err(ConfigError::Value { name, value: value.unwrap_or_default() }),
     };
@@ -233,7 +233,9 @@ mod tests {
         };
         let limits = |variables| read(variables).map(|config| config.rate_limits);
         assert_eq!(limits(&[]), Ok(RateLimits::default()));
-        assert_eq!(limits(&[("WINGBEAT_RATE_LIMITS", "off")]), Ok(RateLimits::none()));
+        assert_eq!(limits(&[("WINGBEAT_RATE_LIMITS", "off")]), Ok(RateLimits::none().with_refusals(None)));
+        let only_refusals = &[("WINGBEAT_RATE_LIMITS", "off"), ("WINGBEAT_REFUSAL_RATE", "5/s")];
+        assert_eq!(limits(only_refusals), Ok(RateLimits::none().with_refusals(Rate::per_second(5))));
         let dry = &[("WINGBEAT_RATE_LIMITS", "dry_run"), ("WINGBEAT_JOIN_RATE", "5/min")];
         assert_eq!(limits(dry), Ok(RateLimits::default().with_dry_run(true).with_joins(Rate::per_minute(5))));
         let all = &[

@@ -64,7 +64,7 @@ impl RateLimits {
         Self::default()
     }
 
-    /// No limits, except those of routes.
+    /// No limits, except those of routes and the default for [`refusals`](Self::refusals).
     #[must_use]
     pub fn none() -> Self {
         Self { connects: None, joins: None, messages: None, api_calls: None, ..Self::default() }
