@@ -32,6 +32,8 @@ use crate::{output, rules, variables};
   WINGBEAT_MEMORY   memory that the process may use, such as 512MiB
   WINGBEAT_SHARED_LOG_SIZE
                     space for histories in the broker, such as 25MiB
+  WINGBEAT_SEND_BUFFER_SIZE
+                    the kernel's send buffer for a connection, such as 128KiB
   WINGBEAT_LOG_FORMAT
                     text or json
   WINGBEAT_MAX_CONNECTIONS

@@ -20,6 +20,7 @@ impl Config {
     /// | `WINGBEAT_THREADS` | the number of workers |
     /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::memory_bytes) that the process may use, such as `512MiB` |
     /// | `WINGBEAT_SHARED_LOG_SIZE` | the [space](Self::with_shared_log_bytes) for histories in the broker, such as `25MiB` |
+    /// | `WINGBEAT_SEND_BUFFER_SIZE` | the kernel's [send buffer](wingbeat_transport::Config::send_buffer_bytes) for each connection, such as `128KiB` |
     /// | `WINGBEAT_SECRET`, `WINGBEAT_SECRET_FILE` | the secret that signs tokens, or the path of a file that has it |
     /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
     /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`] such as `20/s:100`, or `off` |
@@ -68,6 +69,9 @@ impl Config {
         }
         if let Some(MemorySize::<MIN_SHARED_LOG_BYTES>(bytes)) = read(&variable, "WINGBEAT_SHARED_LOG_SIZE")? {
             config = config.with_shared_log_bytes(bytes);
+        }
+        if let Some(MemorySize::<{ 4 << 10 }, { 1 << 30 }>(bytes)) = read(&variable, "WINGBEAT_SEND_BUFFER_SIZE")? {
+            config.transport.send_buffer_bytes = Some(bytes);
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
             config.transport.max_connections = most.get();
@@ -141,15 +145,15 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
     Ok(limits)
 }
 
-/// A size of at least `MIN_BYTES`.
-struct MemorySize<const MIN_BYTES: usize>(usize);
+/// A size from `MIN_BYTES` to `MAX_BYTES`.
+struct MemorySize<const MIN_BYTES: usize, const MAX_BYTES: usize = { usize::MAX }>(usize);
 
-impl<const MIN_BYTES: usize> FromStr for MemorySize<MIN_BYTES> {
+impl<const MIN_BYTES: usize, const MAX_BYTES: usize> FromStr for MemorySize<MIN_BYTES, MAX_BYTES> {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
         // A small size is refused, because it is most likely a number that lacks its unit.
-        setting::size::<usize>(text).filter(|bytes| *bytes >= MIN_BYTES).map(Self).ok_or(())
+        setting::size::<usize>(text).filter(|bytes| (MIN_BYTES..=MAX_BYTES).contains(bytes)).map(Self).ok_or(())
     }
 }
 
@@ -224,6 +228,19 @@ mod tests {
             |value: &str| Config::from_variables(|name| (name == "WINGBEAT_SHARED_LOG_SIZE").then(|| value.into()));
         assert_eq!(read("4MiB").unwrap().shared_log_bytes, Some(4 << 20));
         assert!(read("25").unwrap_err().to_string().contains("expected a size of at least 4MiB"));
+    }
+
+    #[test]
+    fn the_send_buffer_is_a_size() {
+        let read = |value: &str| {
+            let config = Config::from_variables(|name| (name == "WINGBEAT_SEND_BUFFER_SIZE").then(|| value.into()));
+            config.map(|config| config.transport.send_buffer_bytes)
+        };
+        assert_eq!(read(""), Ok(None));
+        assert_eq!(read("128KiB"), Ok(Some(128 << 10)));
+        for value in ["128", "4GiB"] {
+            assert!(read(value).unwrap_err().to_string().contains("expected a size from 4KiB to 1GiB"), "{value}");
+        }
     }
 
     #[test]

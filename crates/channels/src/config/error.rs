@@ -54,6 +54,7 @@ fn expected(name: &str) -> &'static str {
         "WINGBEAT_LISTEN" => "an address such as 127.0.0.1:4000",
         "WINGBEAT_MEMORY" => "a size of at least 16MiB, such as 512MiB, 2GiB or a number of bytes",
         "WINGBEAT_SHARED_LOG_SIZE" => "a size of at least 4MiB, such as 25MiB, 2GiB or a number of bytes",
+        "WINGBEAT_SEND_BUFFER_SIZE" => "a size from 4KiB to 1GiB, such as 128KiB or a number of bytes",
         "WINGBEAT_RATE_LIMITS" => "on, off or dry_run",
         name if name.ends_with("_RATE") => "a rate such as 20/s, 20/s:100 or 30/min, or off",
         _ => "a number above 0",

@@ -3,11 +3,12 @@
 use super::error::ConfigError;
 
 /// The variables that `Config::from_env` reads, except `PORT`.
-pub(super) const NAMES: [&str; 14] = [
+pub(super) const NAMES: [&str; 15] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_MEMORY",
     "WINGBEAT_SHARED_LOG_SIZE",
+    "WINGBEAT_SEND_BUFFER_SIZE",
     "WINGBEAT_SECRET",
     "WINGBEAT_SECRET_FILE",
     "WINGBEAT_MAX_CONNECTIONS",
