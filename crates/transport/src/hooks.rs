@@ -8,6 +8,7 @@ pub use crate::http::endless::note_endless_wait;
 pub use crate::http::intake::simulation::simulate_http2_input;
 pub use crate::mount::refusal::refuse_for_now;
 pub use crate::observer::limits::{count_limit, note_limit};
+pub use crate::observer::redaction::has_url_credentials;
 use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
 use crate::worker::held_output::Holds;

@@ -4,6 +4,7 @@
 use serde_json::Value;
 use wingbeat_phoenix::Payload;
 use wingbeat_transport::Redaction;
+use wingbeat_transport::hooks::has_url_credentials;
 
 use crate::params::Params;
 use crate::telemetry::observer::Verdict;
@@ -113,8 +114,11 @@ fn filter(value: &mut Value, redaction: &Redaction) {
     }
 }
 
-/// Whether a text contains a secret in the form of a query: `password=..`.
+/// Whether a text contains a secret in the form of a query, `password=..`, or as the credentials of a URL.
 fn has_secret(text: &str, redaction: &Redaction) -> bool {
+    if has_url_credentials(text) {
+        return true;
+    }
     text.match_indices('=').any(|(at, _)| {
         let before = &text[..at];
         let is_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-' | '.' | '[' | ']');
@@ -126,6 +130,27 @@ fn has_secret(text: &str, redaction: &Redaction) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn urls_with_credentials_are_filtered() {
+        let redaction = Redaction::default();
+        let as_reason = |text| reason(text, &Value::Null, &redaction);
+        for text in [
+            "postgres://app:hunter@host",
+            "cannot reach redis://:hunter@host:6379/0 now",
+            "nats://hunter@host",
+            "postgres://app:hun/t#er@host",
+            "https://host/login?next=ftp://app:hunter@host",
+        ] {
+            assert_eq!(as_reason(text), FILTERED, "{text}");
+            assert_eq!(shown(text.into(), &redaction), format!("{FILTERED:?}"), "{text}");
+        }
+        for text in ["ann@host", "https://host:8443/@ann", "http://[::1]/@ann", "see http://host or ask ann@host"] {
+            assert_eq!(as_reason(text), text);
+        }
+        let target = "/a?db=postgres%3A%2F%2Fapp%3Ahunter%40host&mail=ann%40host".parse().unwrap();
+        assert_eq!(redaction.target(&target, &[]), "/a?db=***&mail=ann%40host");
+    }
 
     #[test]
     fn ch_a27_secrets_are_filtered() {

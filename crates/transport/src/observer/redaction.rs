@@ -73,7 +73,8 @@ const LONG_BYTES: usize = 32;
 /// `Default` masks the values of `Authorization`, `Cookie` and `Set-Cookie`. It also masks the values of all header
 /// fields, query variables and path variables with names such as `token`, `secret`, `password`, `key` or `session`. In
 /// `Sec-WebSocket-Protocol`, where browsers have to send their tokens, it masks everything except well-known
-/// subprotocols and the one that was agreed on. The payloads of frames are not masked, and are never logged.
+/// subprotocols and the one that was agreed on. It masks a query variable of any name if it has a URL with a password.
+/// The payloads of frames are not masked, and are never logged.
 #[derive(Clone, Debug, Default)]
 pub struct Redaction {
     pub(crate) names: Vec<String>,
@@ -120,7 +121,7 @@ impl Redaction {
             let end = piece.len() - usize::from(piece.ends_with(['&', ';']));
             let (variable, delimiter) = piece.split_at(end);
             match variable.split_once('=') {
-                Some((name, _)) if self.is_secret(&decoded(name)) => {
+                Some((name, value)) if self.is_secret(&decoded(name)) || has_url_credentials(&decoded(value)) => {
                     target.push_str(name);
                     target.push('=');
                     target.push_str(MASK);
@@ -196,13 +197,26 @@ impl Redaction {
     }
 }
 
-/// Decodes a percent-encoded name from a query.
-fn decoded(name: &str) -> Cow<'_, str> {
-    if !name.contains(['%', '+']) {
-        return Cow::Borrowed(name);
+/// Whether `text` contains a URL with credentials, such as `postgres://app:PASSWORD@host` or `nats://TOKEN@host`.
+#[must_use]
+pub fn has_url_credentials(text: &str) -> bool {
+    let mut after_schemes = text.split_whitespace().flat_map(|word| word.split("://").skip(1));
+    after_schemes.any(|rest| {
+        let Some((before, _)) = rest.split_once('@') else { return false };
+        let Some((authority, _)) = before.split_once(['/', '?', '#']) else { return true };
+        // The `@` belongs to the path or the query, unless somebody has not encoded a `/`, `?` or `#` in a password.
+        let after_colon = authority.split_once(':').map(|(_, after)| after);
+        !authority.starts_with('[') && after_colon.is_some_and(|port| port.parse::<u16>().is_err())
+    })
+}
+
+/// Decodes a percent-encoded name or value from a query.
+fn decoded(text: &str) -> Cow<'_, str> {
+    if !text.contains(['%', '+']) {
+        return Cow::Borrowed(text);
     }
-    let mut bytes = Vec::with_capacity(name.len());
-    let mut rest = name.as_bytes();
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
     while let Some((&first, behind)) = rest.split_first() {
         let hex = |at: usize| behind.get(at).and_then(|byte| char::from(*byte).to_digit(16));
         rest = behind;
