@@ -2,11 +2,14 @@
 //! (`conformance/transcripts/http_*`). Each row of `conformance/rows/channels.tsv` needs a test with its id in the
 //! name, such as `ch_c8`.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::time::Duration;
 
+use flate2::read::GzDecoder;
 use wingbeat_channels::token::Tokens;
 use wingbeat_channels::{CheckOrigin, DeflateConfig, MountOptions};
-use wingbeat_testkit::ask;
+use wingbeat_testkit::{ask, block_on};
 
 use crate::support::client::upgrade;
 use crate::support::{Client, SECRET, TestServer, serve, serve_with};
@@ -190,6 +193,52 @@ fn the_browser_client_is_one_file_with_an_etag() {
         assert_eq!(answer_of(&server, &request(tags)), (304, String::new()), "{tags}");
     }
     assert_eq!(answer_of(&server, &request(etag).replace(".js", "/socket.js")).0, 200);
+}
+
+#[test]
+fn the_browser_client_is_compressed_on_request() {
+    let server = serve();
+    let fetch = |method: &str, fields: &str| {
+        let mut stream = TcpStream::connect(server.running.local_addr()).expect("it listens");
+        write!(stream, "{method} /wingbeat.js HTTP/1.1\r\nhost: h\r\n{fields}\r\n").expect("it reads");
+        let mut answer = Vec::new();
+        stream.read_to_end(&mut answer).expect("an answer");
+        let body = answer.split_off(answer.windows(4).position(|bytes| bytes == b"\r\n\r\n").expect("a head") + 4);
+        let head = String::from_utf8(answer).expect("text").to_lowercase();
+        assert!(head.contains("\nvary: accept-encoding\r"), "{head}");
+        (head, body)
+    };
+    let (plain_head, plain) = fetch("GET", "");
+    assert!(!plain_head.contains("content-encoding"), "{plain_head}");
+    let (head, gzipped) = fetch("GET", "accept-encoding: gzip\r\n");
+    assert!(head.contains("\ncontent-encoding: gzip\r"), "{head}");
+    assert!(gzipped.len() < plain.len() / 2);
+    let mut inflated = Vec::new();
+    GzDecoder::new(&gzipped[..]).read_to_end(&mut inflated).expect("gzip");
+    assert!(inflated == plain);
+
+    let etag = head.lines().find_map(|line| line.strip_prefix("etag: ")).expect("a tag");
+    assert!(fetch("GET", &format!("accept-encoding: gzip\r\nif-none-match: {etag}\r\n")).0.starts_with("http/1.1 304"));
+    assert!(fetch("GET", &format!("if-none-match: {etag}\r\n")).1 == plain);
+
+    let (head, body) = fetch("HEAD", "accept-encoding: gzip\r\n");
+    assert!(head.contains(&format!("\ncontent-length: {}\r", gzipped.len())), "{head}");
+    assert_eq!(body, b"");
+}
+
+#[test]
+fn over_http2_the_answer_to_head_has_no_body() {
+    let server = serve();
+    block_on(async {
+        let stream = tokio::net::TcpStream::connect(server.running.local_addr()).await.expect("it listens");
+        let (mut sender, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
+        tokio::spawn(connection);
+        let request = http::Request::head("http://h/wingbeat.js").body(()).expect("a request");
+        let response = sender.send_request(request, true).expect("a stream").0.await.expect("an answer");
+        assert_eq!(response.status(), 200);
+        assert_ne!(response.headers()["content-length"], "0");
+        assert!(response.into_body().data().await.is_none());
+    });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::header::{CONNECTION, COOKIE};
+use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE};
 use http::{HeaderValue, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
@@ -174,13 +174,21 @@ async fn answer_socket(
     place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
 ) -> MountResponse {
     let handshake = PendingHandshake::new(&server, &request);
+    let asks_for_head = request.head.method == http::Method::HEAD;
     let within = server.config.handshake_timeout;
     let decision = crate::clock::timeout(within, decide(ask(&mount, request, &server.config.redaction)));
     match decision.await {
         Err(_) => {
             handshake.refuse(&server, refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time"))
         }
-        Ok(Err(response)) => handshake.refuse(&server, response),
+        Ok(Err(mut response)) => {
+            // Over HTTP/2, hyper would send the body.
+            if asks_for_head && !response.body().is_empty() {
+                let body = std::mem::take(response.body_mut());
+                response.headers_mut().insert(CONTENT_LENGTH, body.len().into());
+            }
+            handshake.refuse(&server, response)
+        }
         Ok(Ok(upgrade)) => {
             let response = upgrade.response.clone().map(|()| ResponseBody::default());
             handshake.open(&server, upgrade, upgrading, place).unwrap_or(response)
