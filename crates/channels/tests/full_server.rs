@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::mpsc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use wingbeat_channels::pubsub::Hub;
@@ -9,13 +10,14 @@ use wingbeat_channels::{
     ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, LongPollOptions,
     MountOptions, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
-use wingbeat_testkit::{Peer, eventually};
-use wingbeat_transport::Listener;
+use wingbeat_testkit::{Peer, eventually, upgrade};
+use wingbeat_transport::{Listener, Network};
 
 use crate::support::Started;
 
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 const KEY: &str = "0123456789abcdef0123456789abcdef";
+const TOO_MANY: &str = "too many connections from this address";
 
 struct Anyone;
 struct Quiet;
@@ -183,6 +185,54 @@ fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
             running.stats().turned_away == 2 * running.local_addrs().len() as u64
         });
     }
+}
+
+#[test]
+fn an_address_at_its_limit_still_reaches_the_api_and_the_routes() {
+    for preamble in ["", "PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n"] {
+        let (running, _) = start(|config| {
+            config.max_connections_per_address = Some(1);
+            config.exempts_private_addresses = false;
+            if !preamble.is_empty() {
+                config.listeners = vec![listener().with_proxy_protocol(Network::loopback())];
+            }
+        });
+        let connect = || {
+            let mut peer = Peer::connect(running.local_addr());
+            peer.write(preamble.as_bytes());
+            peer
+        };
+        let get = |path: &str| connect().ask(&format!("GET {path} HTTP/1.1\r\nHost: h\r\n\r\n"));
+        let mut member = connect();
+        assert_eq!(member.ask(&upgrade(PATH, "h", "")).status, 101);
+
+        let body = r#"{"topic":"news","event":"goal","payload":{}}"#;
+        let fields = format!("Host: h\r\nAuthorization: Bearer {KEY}\r\nContent-Length: {}", body.len());
+        assert_eq!(connect().ask(&format!("POST /api/broadcast HTTP/1.1\r\n{fields}\r\n\r\n{body}")).status, 200);
+        let page = get("/page");
+        assert_eq!((page.status, page.all("connection")), (404, vec!["close"]));
+        assert_eq!(get("/socket/longpoll?vsn=2.0.0").status, 429);
+        let refusal = connect().ask(&upgrade(PATH, "h", ""));
+        assert_eq!((refusal.status, refusal.body.as_str()), (429, TOO_MANY));
+    }
+}
+
+#[test]
+fn an_address_beyond_its_limit_holds_only_the_reserve_and_only_briefly() {
+    let (running, _) = start(|config| {
+        config.max_connections_per_address = Some(1);
+        config.exempts_private_addresses = false;
+    });
+    let address = running.local_addr();
+    let _member = Peer::open(address, PATH);
+    let silent = [(); 128].map(|()| Peer::connect(address));
+    let refusal = Peer::connect(address).response();
+    assert_eq!((refusal.status, refusal.body.as_str()), (429, TOO_MANY));
+    running.clock().advance(Duration::from_secs(2));
+    for mut peer in silent {
+        peer.expect_fin();
+    }
+    assert_eq!(Peer::connect(address).ask("GET /page HTTP/1.1\r\nHost: h\r\n\r\n").status, 404);
 }
 
 #[test]

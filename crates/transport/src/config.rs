@@ -44,6 +44,9 @@ pub struct Config {
     /// if they use TLS, they are usually closed without a response. If a trusted proxy names the client's address, that
     /// address counts. Default: `None`, no limit, because behind a proxy that is not configured as trusted all clients
     /// have the same address. For a public server without a proxy, some hundreds are a good value.
+    ///
+    /// A server with an HTTP API for its backend keeps a reserve of connections beyond this limit, too. They serve that
+    /// API and the application's own routes, and all addresses share them.
     pub max_connections_per_address: Option<usize>,
     /// Whether connections from loopback, private and link-local addresses are exempt from
     /// [`max_connections_per_address`](Self::max_connections_per_address). They usually come from proxies. Default: no.

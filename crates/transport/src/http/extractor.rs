@@ -171,7 +171,7 @@ impl WebSocketUpgrade {
             } else if upgrade::admits_socket(server, source) {
                 Ok(handshake)
             } else {
-                Err(upgrade::count_as_turned_away(server, &request))
+                Err(upgrade::count_as_turned_away(server, source, &request))
             }
         });
         let handshake = admitted.inspect_err(|refusal| *routed.decision.lock() = Some(Err(refusal.clone())))?;

@@ -49,7 +49,7 @@ impl HttpContext {
     pub(super) fn spawn_http1(self, io: RewoundStream, source: RequestSource, permit: HttpPermit) {
         let config = &self.server.config;
         let mut builder = Builder::new();
-        builder.half_close(config.half_close).keep_alive(!source.is_in_reserve);
+        builder.half_close(config.half_close).keep_alive(source.reserve_cause.is_none());
         builder.timer(IdleTimer::default());
         builder.header_read_timeout(config.http_idle_timeout.min(self.max_idle_timeout(&permit)));
         // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest

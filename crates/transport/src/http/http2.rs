@@ -58,7 +58,8 @@ impl HttpContext {
         let idle_timeout = self.server.config.http2.idle_timeout.min(max_idle_timeout);
         let Self { application, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
-        let (counts, is_in_reserve) = (Arc::new(StreamCounts::default()), source.is_in_reserve);
+        let counts = Arc::new(StreamCounts::default());
+        let is_in_reserve = source.reserve_cause.is_some();
         let stream_counts = counts.clone();
         let timer = HyperTimer::waiting_for(io.watch_progress());
         let io = Intake::new(io, config.intake_limits());

@@ -70,7 +70,7 @@ impl Server {
             Box::new(|_, _, _, _| {})
         })?;
         let source =
-            RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
+            RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, reserve_cause: None, worker: None };
         let server = running.server.clone();
         running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(ServiceHold(Arc::downgrade(&server))))));
         let workers = running.workers.clone();

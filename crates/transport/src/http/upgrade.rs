@@ -24,7 +24,7 @@ use crate::id::WorkerId;
 use crate::mount::decision::{ask, ask_http, decide};
 use crate::mount::handshake::protocol;
 use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
-use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
+use crate::mount::refusal::refuse;
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::observer::RequestHead;
@@ -122,7 +122,7 @@ where
     P: FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
 {
     match route {
-        AnyMount::Http(mount) if !source.is_in_reserve || mount.serves_backend() => {
+        AnyMount::Http(mount) if source.reserve_cause.is_none() || mount.serves_backend() => {
             let (head, body) = request.into_parts();
             let body = RequestBody::new(body, &head, budget_of(server, Some(route)));
             answer_http(server.clone(), &**mount, mount_request(server, head, path_params, source), body).left_future()
@@ -136,7 +136,7 @@ where
         }
         _ => {
             let request = mount_request(server, request.into_parts().0, path_params, source);
-            Box::pin(ready(refuse_as_full(server, route, &request))).right_future().right_future()
+            Box::pin(ready(refuse_as_full(server, source, route, &request))).right_future().right_future()
         }
     }
 }
@@ -151,17 +151,21 @@ pub(super) fn budget_of(server: &ServerState, route: Option<&AnyMount>) -> Arc<I
 
 /// Whether the server has space for another WebSocket, so that the application may be asked.
 pub(super) fn admits_socket(server: &ServerState, source: &RequestSource) -> bool {
-    !source.is_in_reserve && server.quota.admits(Newcomer::Client)
+    source.reserve_cause.is_none() && server.quota.admits(Newcomer::Client)
 }
 
-/// Counts a request that a full server refuses, and returns the response.
-pub(super) fn count_as_turned_away(server: &ServerState, request: &Request) -> http::Response<Bytes> {
+/// Counts a request that a limit on connections or memory refuses, and returns the response.
+pub(super) fn count_as_turned_away(
+    server: &ServerState,
+    source: &RequestSource,
+    request: &Request,
+) -> http::Response<Bytes> {
     let _ = server.workers.run(request.worker.unwrap_or(WorkerId(0)), |turn| turn.state.stats.turned_away += 1);
-    refuse_for_now(FULL)
+    source.reserve_cause.unwrap_or(QuotaExceeded::Server).refusal()
 }
 
-fn refuse_as_full(server: &ServerState, route: &AnyMount, request: &Request) -> MountResponse {
-    let refusal = count_as_turned_away(server, request);
+fn refuse_as_full(server: &ServerState, source: &RequestSource, route: &AnyMount, request: &Request) -> MountResponse {
+    let refusal = count_as_turned_away(server, source, request);
     server.note_refusal(server.note_request(request).as_deref(), &refusal);
     turn_away(route, request, refusal)
 }
@@ -232,8 +236,7 @@ impl PendingHandshake {
                 tokio::spawn(pass_to_worker(upgrading, upgrade, server.clone(), placement, self.peer_addr));
                 None
             }
-            Err(QuotaExceeded::Server) => Some(self.refuse(server, refuse_for_now(FULL))),
-            Err(QuotaExceeded::Address) => Some(self.refuse(server, refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY))),
+            Err(exceeded) => Some(self.refuse(server, exceeded.refusal())),
         }
     }
 }

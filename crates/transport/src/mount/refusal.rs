@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::{StatusCode, header};
 
 use crate::budget::ServerMemory;
+use crate::connection::quota::QuotaExceeded;
 
 /// The response body for a client that the server has no space for.
 pub(crate) const FULL: &str = "the server cannot take another connection";
@@ -28,4 +29,14 @@ pub fn refuse_for_now(why: &str) -> http::Response<Bytes> {
     let mut response = refuse(StatusCode::SERVICE_UNAVAILABLE, why);
     response.headers_mut().insert(header::RETRY_AFTER, ServerMemory::RETRY_AFTER.as_secs().into());
     response
+}
+
+impl QuotaExceeded {
+    /// The response that refuses a request because of this limit.
+    pub(crate) fn refusal(self) -> http::Response<Bytes> {
+        match self {
+            Self::Server => refuse_for_now(FULL),
+            Self::Address => refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY),
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use http::uri::Scheme;
 use wingbeat_websocket::handshake::{Extension, offered_extensions, offered_subprotocols};
 
+use crate::connection::quota::QuotaExceeded;
 use crate::id::WorkerId;
 use crate::mount::Request;
 
@@ -15,8 +16,8 @@ pub(crate) struct RequestSource {
     pub(crate) scheme: Scheme,
     /// The index of the server's listener; `None` if another server has received the request.
     pub(crate) listener: Option<u8>,
-    /// The connection is one of those that a full server still accepts, so it ends after one short request.
-    pub(crate) is_in_reserve: bool,
+    /// The limit beyond which the server has still accepted the connection. It then ends after one short request.
+    pub(crate) reserve_cause: Option<QuotaExceeded>,
     /// The worker on whose thread hyper serves the connection; `None` if another server has received the request.
     pub(crate) worker: Option<WorkerId>,
 }

@@ -16,7 +16,7 @@ use crate::error::MAX_LISTENERS;
 use crate::mount::network::any_contains;
 use crate::options::SocketOptions;
 use crate::server::descriptors::{Descriptors, RESERVE_TIME};
-use crate::server::handshake::TOO_MANY_HEAD;
+use crate::server::handshake::too_many_response;
 use crate::server::state::ServerState;
 use crate::stream::{Stream, TlsStream};
 use crate::system::{Acceptor, Socket};
@@ -150,7 +150,8 @@ impl Arrival {
         // The client's address is not known yet if it comes with a PROXY header or with the request.
         let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
         let permit = server.take_permit(index, counted_for.map(|peer| peer.ip()));
-        let is_in_reserve = permit.as_ref().is_ok_and(|permit| server.is_in_reserve(permit, socket.descriptor()));
+        let is_in_reserve =
+            permit.as_ref().is_ok_and(|permit| server.reserve_cause(index, permit, socket.descriptor()).is_some());
         let (stream, step) = match permit {
             Ok(permit) => {
                 let step = if listener.proxies.is_some() { OpeningStep::Preamble } else { OpeningStep::Head };
@@ -158,7 +159,7 @@ impl Arrival {
             }
             Err(_) if listener.tls.is_some() => (None, None),
             Err(QuotaExceeded::Server) => (turn_away(server, socket, FULL_HEAD), None),
-            Err(QuotaExceeded::Address) => (turn_away(server, socket, TOO_MANY_HEAD), None),
+            Err(QuotaExceeded::Address) => (turn_away(server, socket, too_many_response().as_bytes()), None),
         };
         let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
         let handshake_timeout = if is_in_reserve { RESERVE_TIME.min(handshake_timeout) } else { handshake_timeout };
@@ -210,11 +211,11 @@ fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAdd
     Some(Stream::Tls(session))
 }
 
-/// Writes the refusal `head`, and returns the stream. The worker then ignores its input until the client closes it,
+/// Writes the `refusal`, and returns the stream. The worker then ignores its input until the client closes it,
 /// because a reset would keep a client that still sends from reading the refusal. If too many refused clients are still
 /// connected, the socket is closed after the write instead.
-fn turn_away(server: &ServerState, mut socket: Socket, head: &[u8]) -> Option<(Stream, ConnectionPermit)> {
+fn turn_away(server: &ServerState, mut socket: Socket, refusal: &[u8]) -> Option<(Stream, ConnectionPermit)> {
     // One small write to an empty socket buffer: it succeeds, or the client is gone.
-    let _ = socket.send(head);
+    let _ = socket.send(refusal);
     server.turned_away.try_take().map(|permit| (Stream::Plain(socket), permit))
 }

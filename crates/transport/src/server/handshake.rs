@@ -14,21 +14,25 @@ use wingbeat_websocket::hooks::parse_head_lazily;
 use crate::budget::Newcomer;
 use crate::connection::Connection;
 use crate::connection::life::{EndAction, OpeningStep};
+use crate::connection::quota::QuotaExceeded;
 use crate::context::Context;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::mount::decision::ask;
-use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
+use crate::mount::refusal::{TOO_MANY, refuse};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Request, proxy_protocol};
+use crate::server::descriptors::RESERVE_TIME;
 use crate::server::opening::{handle_answer, respond};
 use crate::server::state::ServerState;
 use crate::stream::Stream;
 use crate::worker::watchdog::WorkerActivity;
 
 /// The response to a client with too many connections, before its request is read.
-pub(crate) const TOO_MANY_HEAD: &[u8] =
-    b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+pub(crate) fn too_many_response() -> String {
+    let length = TOO_MANY.len();
+    format!("HTTP/1.1 429 Too Many Requests\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{TOO_MANY}")
+}
 
 /// How long a client may stay connected after a full server has refused it.
 const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
@@ -63,9 +67,16 @@ impl Handshakes {
             let trust = &self.server.listener(connection.listener).trust;
             let names_others = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
             if !names_others && !self.server.quota.assign(&mut connection.permit, client.ip()) {
-                let is_told = !connection.stream.is_encrypted() && connection.stream.write(TOO_MANY_HEAD).is_ok();
-                cx.end(if is_told { EndAction::Finish } else { EndAction::Lose });
-                return Some(input.len());
+                let reserve = &self.server.reserves[usize::from(connection.listener)];
+                let Ok(permit) = reserve.take(QuotaExceeded::Address) else {
+                    let is_told = !connection.stream.is_encrypted()
+                        && connection.stream.write(too_many_response().as_bytes()).is_ok();
+                    cx.end(if is_told { EndAction::Finish } else { EndAction::Lose });
+                    return Some(input.len());
+                };
+                connection.permit = permit;
+                let timeout = RESERVE_TIME.min(self.server.config.handshake_timeout);
+                connection.change_life(|life| life.begin_handshake(OpeningStep::Head, timeout));
             }
         }
         // With TLS, the session begins with the bytes after the header.
@@ -128,14 +139,15 @@ impl Handshakes {
         if let Some(client) = request.peer_addr.filter(|_| request.peer_addr != peer_addr) {
             connection.rare_mut().peer_addr = Some(client);
             if !self.server.quota.assign(&mut connection.permit, client.ip()) {
-                respond(&mut cx, refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY));
+                respond(&mut cx, QuotaExceeded::Address.refusal());
                 return Some(used);
             }
         }
         connection.note_request(&request);
-        if self.is_in_reserve(&connection) || !self.server.quota.admits(Newcomer::Client) {
+        let reserve_cause = self.reserve_cause(&connection);
+        if reserve_cause.is_some() || !self.server.quota.admits(Newcomer::Client) {
             cx.turn.state.stats.turned_away += 1;
-            respond(&mut cx, refuse_for_now(FULL));
+            respond(&mut cx, reserve_cause.unwrap_or(QuotaExceeded::Server).refusal());
             cx.connection().change_life(|life| life.check_close_after(REFUSED_IN_RESERVE));
             return Some(used);
         }
@@ -144,8 +156,8 @@ impl Handshakes {
         Some(used)
     }
 
-    fn is_in_reserve(&self, connection: &Connection) -> bool {
-        self.server.is_in_reserve(&connection.permit, connection.stream.descriptor())
+    fn reserve_cause(&self, connection: &Connection) -> Option<QuotaExceeded> {
+        self.server.reserve_cause(connection.listener, &connection.permit, connection.stream.descriptor())
     }
 
     /// Passes the connection to hyper, with the bytes read so far.
@@ -161,7 +173,7 @@ impl Handshakes {
             peer_addr: connection.peer_addr(),
             scheme: scheme(connection.stream.is_encrypted()),
             listener: Some(connection.listener),
-            is_in_reserve: self.is_in_reserve(&connection),
+            reserve_cause: self.reserve_cause(&connection),
             worker: Some(cx.turn.worker()),
         };
         cx.turn.state.stats.http_connections_opened += 1;

@@ -1,6 +1,7 @@
 //! The connections that a server still accepts when its clients have used up the limit on connections, the memory or
-//! the file descriptors. Each may make one short request: a call of the backend, or one for the application's own
-//! routes, such as a readiness check. A request for any other mount is refused.
+//! the file descriptors, or when an address has reached its limit. Each may make one short request: a call of the
+//! backend, or one for the application's own routes, such as a readiness check. A request for any other mount is
+//! refused.
 
 use std::net::IpAddr;
 
@@ -10,13 +11,15 @@ use crate::mount::AnyMount;
 use crate::server::listener::Listener;
 use crate::server::state::ServerState;
 
-/// The size of each listener's reserve.
+/// The size of each of a listener's two reserves.
 const RESERVED_CONNECTIONS: usize = 128;
 
 /// Each listener has its own reserve, so that clients at a public port cannot use up that of a private one.
 #[derive(Debug)]
 pub(crate) struct ListenerReserve {
-    quota: ConnectionQuota,
+    for_full_server: ConnectionQuota,
+    /// All addresses that have reached their limit share this one, so they cannot use up the other.
+    for_full_addresses: ConnectionQuota,
     serves_backend: bool,
     /// The mounts for the backend are the listener's exclusive path.
     pub(crate) is_private: bool,
@@ -29,10 +32,23 @@ impl ListenerReserve {
         let is_everywhere = paths().any(|path| !listeners.iter().any(|listener| listener.owns(path)));
         let reserve = |listener: &Listener| {
             let is_private = paths().any(|path| listener.owns(path));
-            let quota = ConnectionQuota::new(RESERVED_CONNECTIONS, None, false);
-            Self { quota, serves_backend: is_everywhere || is_private, is_private }
+            let quota = || ConnectionQuota::new(RESERVED_CONNECTIONS, None, false);
+            let serves_backend = is_everywhere || is_private;
+            Self { for_full_server: quota(), for_full_addresses: quota(), serves_backend, is_private }
         };
         listeners.iter().map(reserve).collect()
+    }
+
+    /// Returns the permit for a connection that a limit has refused, because the connection may be the backend's.
+    pub(crate) fn take(&self, exceeded: QuotaExceeded) -> Result<ConnectionPermit, QuotaExceeded> {
+        if !self.serves_backend {
+            return Err(exceeded);
+        }
+        let quota = match exceeded {
+            QuotaExceeded::Server => &self.for_full_server,
+            QuotaExceeded::Address => &self.for_full_addresses,
+        };
+        quota.try_take().ok_or(exceeded)
     }
 }
 
@@ -46,18 +62,26 @@ impl ServerState {
     /// Returns the permit for a new TCP connection, from the listener's reserve if need be.
     pub(crate) fn take_permit(&self, listener: u8, address: Option<IpAddr>) -> Result<ConnectionPermit, QuotaExceeded> {
         let reserve = &self.reserves[usize::from(listener)];
-        let exceeded = match self.quota.take_for(address) {
-            Ok(permit) if self.quota.admits(Newcomer::Connection) => return Ok(permit),
-            Ok(_) => QuotaExceeded::Server,
-            Err(QuotaExceeded::Server) if reserve.serves_backend => QuotaExceeded::Server,
-            Err(QuotaExceeded::Address) if reserve.is_private => QuotaExceeded::Address,
-            Err(exceeded) => return Err(exceeded),
-        };
-        reserve.quota.try_take().ok_or(exceeded)
+        match self.quota.take_for(address) {
+            Ok(permit) if self.quota.admits(Newcomer::Connection) => Ok(permit),
+            Ok(_) => reserve.for_full_server.try_take().ok_or(QuotaExceeded::Server),
+            Err(exceeded) => reserve.take(exceeded),
+        }
     }
 
-    /// Whether a connection has a reserved permit or a reserved file descriptor.
-    pub(crate) fn is_in_reserve(&self, permit: &ConnectionPermit, descriptor: Option<u64>) -> bool {
-        !self.quota.has_issued(permit) || self.descriptors.is_in_reserve(descriptor)
+    /// Why a connection has a reserved permit or a reserved file descriptor; `None` if it has neither.
+    pub(crate) fn reserve_cause(
+        &self,
+        listener: u8,
+        permit: &ConnectionPermit,
+        descriptor: Option<u64>,
+    ) -> Option<QuotaExceeded> {
+        if self.quota.has_issued(permit) {
+            self.descriptors.is_in_reserve(descriptor).then_some(QuotaExceeded::Server)
+        } else if self.reserves[usize::from(listener)].for_full_addresses.has_issued(permit) {
+            Some(QuotaExceeded::Address)
+        } else {
+            Some(QuotaExceeded::Server)
+        }
     }
 }
