@@ -138,11 +138,14 @@ impl PollMountState {
             status: if is_empty { PollStatus::Nothing } else { PollStatus::Ok },
             token: &token,
         };
+        // A client that counts its messages can repeat a poll.
+        let retry_time = counted.map(|_| self.options.retry_time());
         if is_empty {
+            session.handle_response(0, retry_time);
             return polled.respond();
         }
         let response = polled.respond_with(session.clone(), batch.numbers.clone());
-        session.handle_response(response.body().size_hint().lower());
+        session.handle_response(response.body().size_hint().lower(), retry_time);
         if counted.is_some() {
             return response;
         }

@@ -38,6 +38,9 @@ pub struct LongPollOptions {
     /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same time again to
     /// poll the session's last messages. After a large response, the server first waits as long as the response takes
     /// at 2,000 bytes per second, but at most 5 min.
+    ///
+    /// Wingbeat's clients repeat a poll whose response was lost, by default after 20 s. So after each response, their
+    /// session lasts at least 2.5 times `window`, unless their next poll arrives.
     pub window: Duration,
     /// The largest body of a POST, in bytes. Default: 8,000,000. The server answers a larger POST with 400.
     pub max_body_bytes: usize,
@@ -129,6 +132,12 @@ impl LongPollOptions {
     /// How long a whole body may take to arrive.
     pub(super) fn max_body_time(&self) -> Duration {
         self.body_timeout.max(MAX_TRANSFER_TIME)
+    }
+
+    /// How long after a response the session waits for a client that repeats a lost poll. With the default `window`,
+    /// this is 5 s longer than such a client waits for the response.
+    pub(super) fn retry_time(&self) -> Duration {
+        self.window * 5 / 2
     }
 
     /// How long a client may send no request before its session ends.

@@ -151,8 +151,11 @@ impl PollSession {
 
     /// Keeps the session open while the client receives a response of this size, because the client polls again only
     /// after that. The server cannot see the progress: the kernel or a proxy takes the whole response at once.
-    pub(super) fn handle_response(&self, bytes: u64) {
-        if let Some(time) = transfer_time(bytes) {
+    ///
+    /// A client that repeats a lost poll gets at least `retry_time`. Its next poll ends that time, so a page that is
+    /// closed during a poll does not keep its session longer.
+    pub(super) fn handle_response(&self, bytes: u64, retry_time: Option<Duration>) {
+        if let Some(time) = transfer_time(bytes).max(retry_time) {
             self.client.set_transfer(Some(time));
         }
     }

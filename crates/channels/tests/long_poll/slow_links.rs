@@ -35,6 +35,47 @@ fn after_the_next_poll_silence_ends_the_session_as_usual() {
     assert_eq!(server.logged(), "room:a inactive");
 }
 
+/// A session of a client that counts messages. The client has polled the reply to its join.
+fn counting() -> (TestServer, Clock, Poller) {
+    let (server, clock) = serve_paused(LongPollOptions::new().window);
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    assert_eq!(poller.post(r#"["1","1","room:a","phx_join",{}]"#), 200);
+    assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages().len(), 1);
+    (server, clock, poller)
+}
+
+fn hold_counted(server: &TestServer, poller: &Poller) -> TcpStream {
+    let mut stream = TcpStream::connect(server.running.local_addr()).expect("it listens");
+    let request = get(&format!("{}&_wingbeat_cursor=1", poller.target()), "connection: close\r\n");
+    stream.write_all(request.as_bytes()).expect("the server reads");
+    stream
+}
+
+#[test]
+fn a_session_waits_for_the_repeat_of_a_lost_poll() {
+    let (server, clock, poller) = counting();
+    // The response was lost.
+    clock.advance(24 * SECOND);
+    assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages().len(), 1);
+    assert_eq!(finish_after(10 * SECOND, &clock, hold_counted(&server, &poller)).status(), 204);
+    // The next poll was lost.
+    clock.advance(24 * SECOND);
+    assert_eq!(server.handle.stats().disconnects, 0);
+    clock.advance(7 * SECOND);
+    assert_eq!(server.logged(), "room:a inactive");
+}
+
+#[test]
+fn a_session_does_not_wait_longer_for_a_client_that_has_aborted_its_poll() {
+    let (server, clock, poller) = counting();
+    let poll = hold_counted(&server, &poller);
+    clock.advance(SECOND);
+    drop(poll);
+    wait_for_connections(&server, 1);
+    clock.advance(15 * SECOND);
+    assert_eq!(server.logged(), "room:a inactive");
+}
+
 #[test]
 fn a_client_on_a_slow_link_gets_a_whole_burst() {
     let (_server, clock, poller, mut received) = receiving(15);
