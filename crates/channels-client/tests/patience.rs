@@ -222,6 +222,32 @@ async fn a_long_poll_survives_a_pause_and_a_slow_response() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_poll_without_a_response_is_repeated_on_a_new_connection() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_transport(Transport::LongPoll));
+    let mut first = server.next_stream().await;
+    let channel = socket.channel("room:1", json!({}));
+    let _joining = channel.join();
+    respond(&mut first, "200 OK", NEW_SESSION).await;
+    // The poll and the POST with the join have a connection each. After their responses, both connections go silent.
+    let mut streams = [first, server.next_stream().await];
+    for stream in &mut streams {
+        let body = if read_request(stream).await.0.method() == "GET" {
+            let joined = r#"["1","1","room:1","phx_reply",{"status":"ok","response":{}}]"#;
+            json!({ "status": 200, "cursor": 1, "messages": [joined] }).to_string()
+        } else {
+            json!({ "status": 200 }).to_string()
+        };
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        stream.write_all(response.as_bytes()).await.unwrap();
+    }
+    let begun = Instant::now();
+    let (repeat, _) = read_request(&mut server.next_stream().await).await;
+    assert!(repeat.uri().to_string().contains("&token=t&_wingbeat_cursor=1"), "{repeat:?}");
+    assert_eq!(begun.elapsed().as_secs(), 20);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_post_has_a_number_and_the_time_that_its_body_needs_on_a_slow_link() {
     let (mut server, options) = Server::start();
     let socket = connect(options.with_transport(Transport::LongPoll));

@@ -65,9 +65,10 @@ impl HttpClient {
             *request.body_mut() = body.into();
             head_limit = limit.saturating_add(upload_time);
         }
-        let (sender, response) = timeout(head_limit, self.send(request)).await??;
+        let sent = timeout(head_limit, self.send(request)).await.map_err(BoxError::from);
+        let (sender, response) = sent.and_then(|sent| sent).inspect_err(|_| self.close_idle())?;
         let (head, body) = response.into_parts();
-        let body = self.read_body(body, limit, note_progress).await;
+        let body = self.read_body(body, limit, note_progress).await.inspect_err(|_| self.close_idle());
         let status = head.status.as_u16();
         let retry_after = ConnectError::Refused(Box::new(Response::from_parts(head, Bytes::new()))).retry_after();
         let body = match body {
@@ -80,6 +81,12 @@ impl HttpClient {
             idle.push(sender);
         }
         Ok(HttpResponse { status, retry_after, body })
+    }
+
+    /// Makes the next request open a new connection. What has broken one connection has probably broken the others,
+    /// too, such as a NAT that has forgotten them, and each would cost another timeout.
+    fn close_idle(&self) {
+        lock(&self.idle).clear();
     }
 
     async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<(RequestSender, Response<Incoming>), BoxError> {
