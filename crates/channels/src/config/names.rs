@@ -3,11 +3,12 @@
 use super::error::ConfigError;
 
 /// The variables that `Config::from_env` reads, except `PORT`.
-pub(super) const NAMES: [&str; 14] = [
+pub(super) const NAMES: [&str; 15] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_MEMORY",
     "WINGBEAT_SHARED_LOG_SIZE",
+    "WINGBEAT_SEND_BUFFER_SIZE",
     "WINGBEAT_SECRET",
     "WINGBEAT_SECRET_FILE",
     "WINGBEAT_MAX_CONNECTIONS",
@@ -45,6 +46,7 @@ const PROGRAM_NAMES: &[&str] = &[
     "WINGBEAT_NATS_REPLICAS",
     "WINGBEAT_STANDALONE",
     "WINGBEAT_JWT_SECRET",
+    "WINGBEAT_JWT_SECRET_BASE64",
     "WINGBEAT_JWKS",
     "WINGBEAT_JWKS_INSECURE",
     "WINGBEAT_JWKS_ALLOW_HTTP",
@@ -80,6 +82,7 @@ const PROGRAM_FILE_NAMES: &[&str] = &[
     "WINGBEAT_NATS_CREDENTIALS",
     "WINGBEAT_SUPABASE_JWKS",
     "WINGBEAT_JWT_SECRET_FILE",
+    "WINGBEAT_JWT_SECRET_BASE64_FILE",
     "WINGBEAT_JWT_KEY",
     "WINGBEAT_JWKS_CA",
     "WINGBEAT_WEBHOOK_FILE",
