@@ -6,6 +6,7 @@ mod cells;
 mod channels;
 mod client;
 mod comparison;
+mod costs;
 mod loops;
 mod markdown;
 pub(crate) mod measurements;

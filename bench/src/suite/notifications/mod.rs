@@ -2,16 +2,15 @@
 //! through the HTTP API. Each cell starts new servers. They stay up and take short turns, so that a change of the
 //! machine's speed affects all alike.
 
-mod results;
 mod servers;
 
 use std::io;
 use std::time::Duration;
 
 use super::Suite;
+use super::costs::{Results, Series};
 use super::server::Placement;
 use crate::load::notifications::{Calls, Protocol, Users};
-use results::{Results, Series};
 use servers::{Contender, Running};
 
 /// The users of each server. The load generator has the connections of all servers open at the same time.
