@@ -4,9 +4,11 @@
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 
+use super::timer::Instant;
 use crate::dial::Io;
 
 /// The initial size of the input buffer.
@@ -17,8 +19,11 @@ const MAX_READ_BYTES: usize = 128 << 10;
 /// start 16 bytes after the start of a page, and the kernel copies from page-aligned memory to such an address at a
 /// third of its speed.
 const ALIGNMENT: usize = 64;
-/// The output buffer keeps at most this capacity after everything is written.
+/// The output buffer of an idle client keeps at most this capacity. A flush of more bytes is a large one.
 const KEPT_OUTPUT_BYTES: usize = 64 << 10;
+/// Large flushes that follow each other within this time share one buffer. Otherwise the kernel would provide new pages
+/// for each message, which doubles the client's CPU time.
+const REUSE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Received bytes.
 pub(crate) struct InputBuffer {
@@ -74,6 +79,8 @@ pub(super) struct OutputBuffer {
     /// The position up to which the output has reached the operating system. It can be behind the bytes that the stream
     /// has accepted, because TLS and HTTP/2 have buffers of their own.
     flushed_until: u64,
+    /// [`REUSE_WITHIN`] after the latest large flush.
+    reuse_until: Option<Instant>,
     /// The error that ended writing.
     write_error: Option<ErrorKind>,
 }
@@ -136,7 +143,6 @@ impl OutputBuffer {
         if self.written > 0 {
             self.written_before += self.written as u64;
             self.bytes.clear();
-            self.bytes.shrink_to(KEPT_OUTPUT_BYTES);
             (self.written, self.answer_bytes) = (0, 0);
         }
         if self.flushed_until < self.written_before {
@@ -150,8 +156,31 @@ impl OutputBuffer {
     }
 
     /// Call this when the stream has flushed, and no output waits.
-    pub(super) const fn handle_flushed(&mut self) {
+    pub(super) fn handle_flushed(&mut self) {
+        let is_large = self.written_before - self.flushed_until > KEPT_OUTPUT_BYTES as u64;
         self.flushed_until = self.written_before;
+        if self.bytes.capacity() <= KEPT_OUTPUT_BYTES {
+            return;
+        }
+        // A single large message keeps no buffer, because the application may not call the WebSocket again for a long
+        // time.
+        let now = Instant::now();
+        if self.reuse_until.is_none_or(|until| until <= now) {
+            self.shrink();
+        }
+        if is_large {
+            self.reuse_until = Some(now + REUSE_WITHIN);
+        }
+    }
+
+    /// When to call [`shrink`](Self::shrink). `None` if the buffer is small, or in use.
+    pub(super) fn shrink_at(&self) -> Option<Instant> {
+        if self.bytes.capacity() > KEPT_OUTPUT_BYTES && self.bytes.is_empty() { self.reuse_until } else { None }
+    }
+
+    /// Frees the memory that large messages have left unused.
+    pub(super) fn shrink(&mut self) {
+        self.bytes.shrink_to(KEPT_OUTPUT_BYTES);
     }
 
     /// Frees the memory of written bytes if they are more than half of the buffer.
@@ -163,5 +192,133 @@ impl OutputBuffer {
         }
         // `answer_bytes` counts a part of the waiting bytes, so it cannot exceed their number.
         self.answer_bytes = self.answer_bytes.min(self.waiting_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{SinkExt as _, StreamExt as _};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter, copy, duplex, sink};
+    use tokio::sync::oneshot;
+    use tokio::time::{sleep, timeout};
+    use wingbeat_websocket::handshake::{HeadLimits, UpgradeRequest, parse_head, write_response_head};
+
+    use super::*;
+    use crate::{CloseCode, Message, OwnedMessage, WebSocket, WebSocketOptions};
+
+    const LARGE_BYTES: usize = 4 * KEPT_OUTPUT_BYTES;
+    const MOMENT: Duration = Duration::from_millis(10);
+
+    /// A WebSocket without Pings, whose server discards all input. Like TLS and HTTP/2, its stream accepts a large message in
+    /// pieces, and has a buffer of its own.
+    async fn open() -> WebSocket {
+        let (ours, mut theirs) = duplex(2 * KEPT_OUTPUT_BYTES);
+        tokio::spawn(async move {
+            let mut head = Vec::with_capacity(1 << 10);
+            theirs.read_buf(&mut head).await?;
+            let request = parse_head(&head, HeadLimits::DEFAULT).unwrap().unwrap().0.into_parts().0;
+            let mut answer = Vec::new();
+            write_response_head(&UpgradeRequest::parse(&request).unwrap().accept(None).unwrap(), &mut answer);
+            theirs.write_all(&answer).await?;
+            copy(&mut theirs, &mut sink()).await
+        });
+        let options = WebSocketOptions::default().with_keep_alive(None);
+        WebSocket::open(BufWriter::new(ours), "ws://test", &options).await.unwrap()
+    }
+
+    async fn send(socket: &mut WebSocket, sizes: &[usize]) {
+        for &size in sizes {
+            socket.send(Message::Binary(&vec![7; size])).await.unwrap();
+        }
+    }
+
+    fn has_large_buffer(socket: &WebSocket) -> bool {
+        socket.state.output.bytes.capacity() > KEPT_OUTPUT_BYTES
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_single_large_message_keeps_no_buffer() {
+        let mut socket = open().await;
+        for _ in 0..3 {
+            send(&mut socket, &[LARGE_BYTES]).await;
+            assert!(!has_large_buffer(&socket));
+            sleep(REUSE_WITHIN).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_messages_share_a_buffer_also_with_small_ones_between_them() {
+        let mut socket = open().await;
+        send(&mut socket, &[LARGE_BYTES]).await;
+        for size in [LARGE_BYTES, 10].repeat(5) {
+            send(&mut socket, &[size]).await;
+            assert!(timeout(REUSE_WITHIN / 3, socket.recv()).await.is_err());
+            assert!(has_large_buffer(&socket));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_messages_do_not_keep_a_large_buffer() {
+        let mut socket = open().await;
+        send(&mut socket, &[LARGE_BYTES; 2]).await;
+        for _ in 0..2 {
+            assert!(has_large_buffer(&socket));
+            sleep(REUSE_WITHIN / 2).await;
+            send(&mut socket, &[10]).await;
+        }
+        assert!(!has_large_buffer(&socket));
+    }
+
+    /// Waits for input in a task of its own, which only the WebSocket wakes. Runs `meanwhile`, and returns the stream
+    /// without polling it again.
+    async fn receive_during<S>(mut stream: S, meanwhile: impl Future<Output = ()>) -> S
+    where
+        S: futures_util::Stream + Unpin + Send + 'static,
+    {
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                _ = stream.next() => panic!("the server sends nothing"),
+            }
+            stream
+        });
+        meanwhile.await;
+        stop.send(()).unwrap();
+        task.await.unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_waits_for_input_returns_the_buffer() {
+        let mut socket = open().await;
+        send(&mut socket, &[LARGE_BYTES; 2]).await;
+        let socket = receive_during(socket, sleep(REUSE_WITHIN - MOMENT)).await;
+        assert!(has_large_buffer(&socket));
+        let socket = receive_during(socket, sleep(2 * MOMENT)).await;
+        assert!(!has_large_buffer(&socket));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_receiving_half_returns_the_buffer_of_the_sending_half() {
+        let (mut sending, receiving) = open().await.split();
+        let receiving = receive_during(receiving, async {
+            // The stream takes the second message without waiting, so its write does not wake the receiving half.
+            for _ in 0..2 {
+                sleep(MOMENT).await;
+                sending.send(OwnedMessage::Binary(vec![7; KEPT_OUTPUT_BYTES + 1])).await.unwrap();
+            }
+            sleep(REUSE_WITHIN + MOMENT).await;
+        });
+        let receiving = receiving.await;
+        assert!(!has_large_buffer(&sending.reunite(receiving).unwrap()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_the_connection_returns_the_buffer() {
+        let mut socket = open().await;
+        send(&mut socket, &[LARGE_BYTES; 2]).await;
+        socket.abandon(CloseCode::GOING_AWAY, "");
+        assert!(!has_large_buffer(&socket));
     }
 }

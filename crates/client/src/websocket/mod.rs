@@ -43,6 +43,10 @@ use crate::random::random;
 /// No task runs in the background: the client answers Pings, sends its own, and checks that the server is alive, while
 /// you await one of the async methods. That is enough for a program that only sends or only receives.
 ///
+/// Messages of more than 64 KiB that you send within a second of each other share one buffer. The client frees it a
+/// second after the last of them. If you await none of its methods at that time, it frees the buffer when it next sends
+/// or waits for input.
+///
 /// Receive messages in a loop:
 ///
 /// ```no_run

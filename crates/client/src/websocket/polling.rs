@@ -56,6 +56,7 @@ impl WebSocket {
                 return Poll::Ready(if self.input.needs_more { Progress::Closed } else { Progress::Received });
             }
             self.write(cx);
+            self.shrink_unused_output(cx);
             if until.is_some_and(|until| self.state.output.has_written(until)) && !self.must_check_server() {
                 self.leave_flush();
                 return Poll::Ready(Progress::Written);
@@ -301,6 +302,16 @@ impl WebSocket {
         }
     }
 
+    /// Shrinks the output buffer if large messages no longer need it, or sets the timer for that. A flush also sets the
+    /// timer, although it does not wait for it: after `split`, the timer then wakes the receiving half.
+    fn shrink_unused_output(&mut self, cx: &mut Context<'_>) {
+        if let Some(at) = self.state.output.shrink_at()
+            && self.timer.poll_until(at, cx).is_ready()
+        {
+            self.state.output.shrink();
+        }
+    }
+
     /// Tries once to write a Close frame, and ends the connection without waiting for the server. Discards the messages
     /// that the application has not received yet.
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
@@ -328,6 +339,7 @@ impl WebSocket {
             let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }
         let ProtocolState { output, phase, .. } = &mut self.state;
+        output.shrink();
         let output =
             OutputState { has_written_messages: output.has_written_messages(), write_error: output.write_error() };
         phase.end(ending, output);

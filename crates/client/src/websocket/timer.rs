@@ -20,17 +20,28 @@ impl DeadlineTimer {
     /// Waits until `deadline` has passed.
     pub(super) fn poll(&mut self, deadline: Deadline, cx: &mut Context<'_>) -> Poll<()> {
         loop {
-            let at = self.grace.end(deadline.at);
-            let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(at)));
-            if at < sleep.deadline() || sleep.is_elapsed() {
-                sleep.as_mut().reset(at);
-            }
-            ready!(sleep.as_mut().poll(cx));
-            // The timer may have fired for an old deadline, because it is not reset when a deadline is postponed.
+            ready!(self.poll_sleep(self.grace.end(deadline.at), cx));
             if self.has_passed(deadline, Instant::now()) {
                 return Poll::Ready(());
             }
         }
+    }
+
+    /// Waits until `at`. The caller may also wait for a deadline: the timer fires for the earlier of the two.
+    pub(super) fn poll_until(&mut self, at: Instant, cx: &mut Context<'_>) -> Poll<()> {
+        while Instant::now() < at {
+            ready!(self.poll_sleep(at, cx));
+        }
+        Poll::Ready(())
+    }
+
+    /// Waits until `at`, or until an earlier time for which the timer is still set.
+    fn poll_sleep(&mut self, at: Instant, cx: &mut Context<'_>) -> Poll<()> {
+        let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(at)));
+        if at < sleep.deadline() || sleep.is_elapsed() {
+            sleep.as_mut().reset(at);
+        }
+        sleep.as_mut().poll(cx)
     }
 
     /// Whether `deadline` has passed. A timeout first gets a grace period, in which the client reads waiting input.
