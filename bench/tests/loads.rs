@@ -3,7 +3,7 @@
 //! topics run against the reference app.
 
 use std::io::{Read, Write};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_TOPIC, SOCKET_PATH};
@@ -124,6 +124,30 @@ fn echoes_broadcasts_and_handshakes_run_over_tls() {
     assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
     HandshakeLoad { path: "/".into(), duration: DURATION }.run(&target).expect("handshakes");
     assert!(HandshakeLoad { path: "/nowhere".into(), duration: DURATION }.run(&target).is_err());
+}
+
+#[test]
+fn a_compressed_echo_must_come_back_compressed() {
+    let (_server, target) = start(SERVERS[1], 1);
+    let pace = Pace { window: 1, duration: DURATION, rate: None };
+    let load = |size| EchoLoad { path: "/deflate".into(), size, payload: Payload::Json, connections: 5, pace };
+    let (report, frame_bytes) = load(4096).run_compressed(&target).expect("the load runs");
+    assert!(report.messages > 0, "{report}");
+    assert!(frame_bytes < 2048, "{frame_bytes} bytes");
+    let error = load(64).run_compressed(&target).expect_err("small messages are not compressed");
+    assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
+}
+
+#[test]
+fn both_clients_get_their_echoes() {
+    let (server, _) = start(SERVERS[1], 1);
+    for client in ["wingbeat", "tungstenite"] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_client"));
+        command.args([client, &server.address().to_string(), "json", "300000"]);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(b"0\n0\n").unwrap();
+        assert_eq!(child.wait_with_output().unwrap().stdout, b"1\n1\n", "{client}");
+    }
 }
 
 #[test]

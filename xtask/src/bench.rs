@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::steps::{BROKERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
+use crate::steps::{BROKERS, COMPRESSION_PEERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
 
@@ -20,6 +20,8 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         install::tools(workspace, &[install::program("redis-server")])?;
     } else if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") {
         install::tools(workspace, NOTIFICATION_PEERS)?;
+    } else if name == "compression" && !has("--no-peers") {
+        install::tools(workspace, COMPRESSION_PEERS)?;
     }
     match name.as_str() {
         CODEC => codec(workspace, options),

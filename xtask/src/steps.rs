@@ -78,11 +78,14 @@ const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
 /// The packages of the page of the example `editor`.
 const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
 const SOCKET_IO: Tool = Tool::Npm("bench/socket-io");
+const BUN: Tool = Tool::Npm("bench/bun");
+/// The servers that the benchmark of compression compares with. ws is installed with Socket.IO.
+pub(crate) const COMPRESSION_PEERS: &[Tool] = &[BUN, SOCKET_IO];
 /// The servers that the benchmark of notifications compares with. Debian loads Nchan only from the system's
 /// configuration of nginx, which no test uses.
 pub(crate) const NOTIFICATION_PEERS: &[Tool] = &[
     SOCKET_IO,
-    Tool::Npm("bench/bun"),
+    BUN,
     NGINX,
     Tool::System { package: "libnginx-mod-nchan", file: "/usr/lib/nginx/modules/ngx_nchan_module.so" },
 ];

@@ -21,11 +21,14 @@ struct Arguments {
     /// Print one Markdown table at the end.
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
-    /// Rounds per cell. Each round runs every server once. `notifications` has 21 by default.
-    #[arg(default_value_if("name", "notifications", "21"))]
+    /// Rounds per cell. Each round runs every server once. `notifications` and `client` have 21 by default, and
+    /// `compression` has 11.
+    #[arg(default_value_if("name", "notifications", "21"), default_value_if("name", "client", "21"))]
+    #[arg(default_value_if("name", "compression", "11"))]
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Seconds of each measurement. `notifications` has 0.1 by default.
+    /// Seconds of each measurement. `notifications` has 0.1 by default, and `client` and `compression` have 0.2.
+    #[arg(default_value_if("name", "client", "0.2"), default_value_if("name", "compression", "0.2"))]
     #[arg(long, default_value_t = 1.0, default_value_if("name", "notifications", "0.1"))]
     seconds: f64,
     /// Measure only cells whose name contains this text. Repeat it to select more cells.

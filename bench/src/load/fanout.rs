@@ -1,14 +1,12 @@
 //! Fan-out: one connection publishes messages to all subscribers, and continues when each has received them.
 
-use std::io::{self, Error, ErrorKind, Read};
+use std::io::{self};
 use std::time::Duration;
 
-use flate2::{Decompress, FlushDecompress};
-
 use super::bursts::{Bursts, RunLength};
+use super::deflate::read_compressed;
 use super::echo;
 use super::flow::expect;
-use super::frame::{read_server_frame, server_header_len};
 use super::link::Link;
 use super::payload::Payload;
 use super::report::Report;
@@ -96,21 +94,4 @@ pub(super) fn check(streams: &mut [impl Link], frame: &[u8], delivery: &[u8]) ->
     let mut received = Vec::new();
     publisher.write_all(frame)?;
     subscribers.iter_mut().try_for_each(|subscriber| expect(subscriber, delivery, &mut received))
-}
-
-/// Receives a frame, and fails unless it is a compressed message that inflates to `payload` (RFC 7692 §7.2.2).
-fn read_compressed(stream: &mut impl Read, payload: &[u8]) -> io::Result<Vec<u8>> {
-    const RSV1: u8 = 0x40;
-    let frame = read_server_frame(stream)?;
-    if frame[0] & RSV1 == 0 {
-        return Err(Error::new(ErrorKind::InvalidData, "expected a compressed message, got an uncompressed one"));
-    }
-    let deflated = [&frame[server_header_len(frame[1])..], &[0, 0, 0xff, 0xff]].concat();
-    let mut inflated = Vec::with_capacity(payload.len() + 1);
-    Decompress::new(false).decompress_vec(&deflated, &mut inflated, FlushDecompress::Sync)?;
-    if inflated == payload {
-        Ok(frame)
-    } else {
-        Err(Error::new(ErrorKind::InvalidData, "a compressed message does not inflate to what was published"))
-    }
 }

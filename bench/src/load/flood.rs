@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use flate2::{Compress, Compression, FlushCompress};
 
+use super::deflate::RSV1;
 use super::flow::{RepeatedFrame, expect};
 use super::frame::{Opcode, client_frame, server_frame};
 use super::target::Target;
@@ -24,7 +25,6 @@ const UNREAD_BATCH: usize = 1000;
 /// If the sockets accept no data for this time, the server has stopped reading.
 const STUCK_AFTER: Duration = Duration::from_millis(200);
 const FIN: u8 = 0x80;
-const RSV1: u8 = 0x40;
 
 /// A kind of flood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

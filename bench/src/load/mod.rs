@@ -13,7 +13,6 @@ pub mod overload;
 mod paced;
 pub mod payload;
 pub mod presence;
-pub mod receive;
 pub mod report;
 pub mod slow;
 pub mod storm;
@@ -24,6 +23,7 @@ pub mod typed;
 pub mod windows;
 
 mod bursts;
+mod deflate;
 mod flow;
 mod http2;
 mod link;

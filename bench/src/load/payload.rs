@@ -41,7 +41,7 @@ impl Payload {
         }
     }
 
-    fn opcode(self) -> Opcode {
+    pub(super) fn opcode(self) -> Opcode {
         match self {
             Self::Ascii | Self::Nonascii | Self::Json => Opcode::Text,
             Self::Binary => Opcode::Binary,

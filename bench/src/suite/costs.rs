@@ -1,4 +1,4 @@
-//! Prints the cost of each server, and our cost relative to it. Ratios are computed within each round.
+//! Prints the cost of each server or client, and our cost relative to it. Ratios are computed within each round.
 
 use std::fmt;
 
@@ -53,12 +53,15 @@ impl fmt::Display for Spread {
 }
 
 /// Prints each cell as soon as it is measured.
-pub(super) struct Results(Format);
+pub(super) struct Results {
+    bench: &'static str,
+    format: Format,
+}
 
 impl Results {
-    pub(super) fn begin(format: Format) -> Self {
-        let results = Self(format);
-        results.print(["notifications", "server", "median (quartiles)", "wingbeat / server"]);
+    pub(super) fn begin(bench: &'static str, format: Format) -> Self {
+        let results = Self { bench, format };
+        results.print([bench, "program", "median (quartiles)", "wingbeat / program"]);
         if format == Format::Markdown {
             results.print(["---"; 4]);
         }
@@ -70,9 +73,9 @@ impl Results {
         for (index, series) in servers.iter().enumerate() {
             let Some(cost) = Spread::of(series.rounds.clone()) else { continue };
             let ratio = servers[0].relative_to(series).filter(|_| index > 0);
-            if self.0 == Format::Json {
+            if self.format == Format::Json {
                 let row = json!({ "cell": cell, "server": series.server, "unit": unit, "cost": cost, "ratio": ratio });
-                Table::without_header("notifications", self.0).print_json(&row);
+                Table::without_header(self.bench, self.format).print_json(&row);
             } else {
                 let ratio = ratio.map(|ratio| ratio.to_string()).unwrap_or_default();
                 self.print([if index == 0 { cell } else { "" }, &series.server, &format!("{cost} {unit}"), &ratio]);
@@ -82,7 +85,7 @@ impl Results {
 
     fn print(&self, columns: [&str; 4]) {
         let [cell, server, cost, ratio] = columns;
-        match self.0 {
+        match self.format {
             Format::Table => println!("{cell:<33} {server:<12} {cost:<30} {ratio}"),
             Format::Markdown => print_line(columns.map(String::from)),
             Format::Json => {}

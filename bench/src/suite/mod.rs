@@ -6,6 +6,7 @@ mod cells;
 mod channels;
 mod client;
 mod comparison;
+mod compression;
 mod costs;
 mod loops;
 mod markdown;
@@ -57,8 +58,10 @@ pub enum Name {
     Presence,
     /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
     Topics,
-    /// Clients that receive as fast as they can, compared with another crate.
+    /// The Rust client: CPU time to send a message and receive its echo, compared with tokio-tungstenite.
     Client,
+    /// Echoed JSON with compression in both directions, compared with Bun and ws.
+    Compression,
     /// All benchmarks.
     All,
 }
@@ -148,7 +151,8 @@ impl Suite {
             Name::Notifications => notifications::run(self, placement.with_one_thread()).map(|()| true),
             Name::Presence => presence::run(self, placement).map(|()| true),
             Name::Topics => topics::run(self, placement.with_one_thread()).map(|()| true),
-            Name::Client => client::run(self, placement.with_one_thread()),
+            Name::Client => client::run(self, placement.with_one_thread()).map(|()| true),
+            Name::Compression => compression::run(self, placement.with_one_thread()).map(|()| true),
             Name::All => {
                 let mut has_succeeded = true;
                 for &name in Name::value_variants().iter().filter(|name| **name != Name::All) {

@@ -137,6 +137,12 @@ pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
     Ok(Program::new(Kind::Peer, bin, target.join("release").join(bin)))
 }
 
+/// Bun's binary in the package for this platform. npm's `bun` would need its install script to link to it.
+pub(super) fn bun() -> PathBuf {
+    let architecture = std::env::consts::ARCH.replace("x86_64", "x64");
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("bun/node_modules/@oven/bun-linux-{architecture}/bin/bun"))
+}
+
 /// Prints what is being built, because cargo runs with `--quiet` and a build can take minutes.
 fn announce(what: &str) {
     eprintln!("building {what}");

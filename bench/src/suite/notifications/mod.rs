@@ -55,7 +55,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
         return Ok(());
     }
     let contenders = servers::contenders(suite)?;
-    let results = Results::begin(suite.format);
+    let results = Results::begin("notifications", suite.format);
     for (name, cell) in cells {
         let contenders = Vec::from_iter(contenders.iter().filter(|contender| cell.applies_to(contender.protocol)));
         if cell == Cell::Memory {

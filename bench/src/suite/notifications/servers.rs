@@ -1,10 +1,9 @@
 //! The servers of the benchmark of notifications: how each one starts, and how much CPU time it takes.
 
+use std::fs;
 use std::io::{self, Error};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fs};
 
 use crate::load::notifications::{API_KEY, JWT_SECRET, Protocol};
 use crate::load::target::Target;
@@ -47,7 +46,7 @@ pub(super) fn contenders(suite: &Suite) -> io::Result<Vec<Contender>> {
         is_named && !suite.has_redis
     };
     for (name, path, arguments, protocol) in [
-        ("Bun", bun(), &[BUN][..], Protocol::Bun),
+        ("Bun", programs::bun(), &[BUN][..], Protocol::Bun),
         ("Nchan", NGINX.into(), &[], Protocol::Nchan),
         ("Socket.IO", "node".into(), &[SOCKET_IO], Protocol::SocketIo),
     ] {
@@ -60,12 +59,6 @@ pub(super) fn contenders(suite: &Suite) -> io::Result<Vec<Contender>> {
         all.push(contender(floor, &["--notifications"], Protocol::Floor));
     }
     Ok(all)
-}
-
-/// Bun's binary in the package for this platform. npm's `bun` would need its install script to link to it.
-fn bun() -> PathBuf {
-    let architecture = env::consts::ARCH.replace("x86_64", "x64");
-    Path::new(BUN).with_file_name(format!("node_modules/@oven/bun-linux-{architecture}/bin/bun"))
 }
 
 impl Contender {
