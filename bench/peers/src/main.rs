@@ -1,6 +1,6 @@
 //! Servers that use other crates, each as its documentation recommends for speed. Messages to `/pub` go to all clients
-//! on `/sub`; every other path echoes. The benchmark suite starts this program, and reads the lines
-//! `listening on ADDRESS` and `N messages`.
+//! on `/sub`; every other path echoes. The benchmark suite starts this program, and reads the line
+//! `listening on ADDRESS`.
 //!
 //! - [`head`]: our own opening handshake, so that no crate pays for an HTTP server that it does not need.
 //! - [`hub`]: the clients on `/sub`.
@@ -38,10 +38,6 @@ struct Arguments {
     /// The address to listen on; port 0 selects a free port.
     #[arg(long, default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// Connect to this address instead, receive until the server closes the connection, and print the number of
-    /// messages.
-    #[arg(long)]
-    connect: Option<SocketAddr>,
     /// Threads, each with its own runtime and listener.
     #[arg(long, env = "WINGBEAT_THREADS", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     threads: u16,
@@ -62,12 +58,7 @@ struct Settings {
 }
 
 fn main() -> io::Result<()> {
-    let Arguments { peer, listen, connect, threads, lean, plain } = Arguments::parse();
-    if let Some(address) = connect {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-        println!("{} messages", runtime.block_on(peer.listen_to(address))?);
-        return Ok(());
-    }
+    let Arguments { peer, listen, threads, lean, plain } = Arguments::parse();
     let settings = Settings { hub: Arc::new(Hub::default()), is_lean: lean, is_plain: plain };
     let first = bind(listen)?;
     let address = first.local_addr()?;

@@ -9,7 +9,6 @@ mod yawc;
 
 use std::error::Error;
 use std::io;
-use std::net::SocketAddr;
 
 use clap::ValueEnum;
 use tokio::net::{TcpListener, TcpStream};
@@ -32,14 +31,6 @@ pub(crate) enum Peer {
 }
 
 impl Peer {
-    /// Receives until the server closes the connection, and returns the number of messages.
-    pub(crate) async fn listen_to(self, address: SocketAddr) -> io::Result<u64> {
-        match self {
-            Self::Tungstenite => unconstrained(tungstenite::listen_to(address)).await.map_err(io::Error::other),
-            _ => Err(io::Error::other("only tungstenite plays as a client")),
-        }
-    }
-
     /// Serves without end.
     pub(crate) async fn serve(self, listener: TcpListener, settings: Settings) -> io::Result<()> {
         match self {

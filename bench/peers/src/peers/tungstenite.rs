@@ -1,12 +1,8 @@
 //! tokio-tungstenite as a stream and sink with its own buffers: `feed` for each message, then one flush.
 
-use std::net::SocketAddr;
-
 use bytes::Bytes;
-use futures_util::StreamExt as _;
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::error::{Error, ProtocolError};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role as Side, WebSocketConfig};
 
 use super::Ended;
@@ -28,22 +24,6 @@ impl sinks::Message for Message {
     fn into_payload(self) -> Bytes {
         self.into_data()
     }
-}
-
-/// A client that only receives.
-pub(super) async fn listen_to(address: SocketAddr) -> Result<u64, Error> {
-    let stream = TcpStream::connect(address).await?;
-    let (mut socket, _) = tokio_tungstenite::client_async(format!("ws://{address}/"), stream).await?;
-    let mut count = 0;
-    while let Some(message) = socket.next().await {
-        match message {
-            Ok(message) => count += u64::from(message.is_binary() || message.is_text()),
-            // The server closes the connection without a Close frame.
-            Err(Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)) => break,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(count)
 }
 
 pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> Ended {
