@@ -1,13 +1,10 @@
-//! Runs the benchmarks: servers, the protocol crate, and instruction counts.
+//! Runs the benchmarks: servers, clients, and instruction counts.
 
 use std::path::PathBuf;
 
 use crate::steps::{BROKERS, COMPRESSION_PEERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
-
-/// The benchmark of the protocol crate. It is a separate package, because it depends on the crates that it compares.
-const CODEC: &str = "codec";
 
 /// Runs the benchmark that the first argument names. Returns whether it succeeded.
 pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result<bool, Failure> {
@@ -24,15 +21,9 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         install::tools(workspace, COMPRESSION_PEERS)?;
     }
     match name.as_str() {
-        CODEC => codec(workspace, options),
         "nodes" => nodes(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
-        "all" => {
-            let have_succeeded = servers(workspace, profile, arguments)?;
-            let options: Vec<_> = options.iter().filter(|option| *option == "--json").cloned().collect();
-            Ok(codec(workspace, &options)? && have_succeeded)
-        }
         _ => servers(workspace, profile, arguments),
     }
 }
@@ -69,11 +60,4 @@ fn nodes(workspace: &Workspace, profile: &str, options: &[String]) -> Result<boo
 /// The folder of a profile's programs.
 fn folder(workspace: &Workspace, profile: &str) -> PathBuf {
     workspace.target.join(if profile == "dev" { "debug" } else { profile })
-}
-
-fn codec(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
-    let cargo = ["run", "--quiet", "--release", "--locked", "--manifest-path", "bench/codec/Cargo.toml"];
-    let mut command = workspace.cargo(cargo);
-    command.arg("--target-dir").arg(workspace.target.join(CODEC)).arg("--").args(options);
-    Ok(command.status()?.success())
 }
