@@ -57,8 +57,8 @@ struct Arguments {
     redis: bool,
     /// Another server to compare: "NAME=PROGRAM ARGUMENTS". The program must accept `--listen ADDRESS`, print
     /// `listening on ADDRESS`, and serve in its own process. For `channels` and `presence` it must have the channels
-    /// of the reference app. For `tls` it must speak TLS, with an ECDSA key on P-256. For `notifications` it is
-    /// another build of `wingbeat`, which gets the same arguments as ours if it has none.
+    /// of the reference app. For `notifications` it is another build of `wingbeat`, which gets the same arguments as
+    /// ours if it has none.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
     /// A folder with the programs `echo`, `reference-app`, `typed` and `wingbeat` of another version of Wingbeat. Each

@@ -9,7 +9,7 @@ use super::programs::{self, Kind, PEERS, Program};
 use super::server::{Placement, Server};
 use super::table::Table;
 use super::verdict::{self, Goal};
-use super::{Format, Suite, loops, markdown, tls};
+use super::{Format, Suite, loops, markdown};
 use crate::load::idle::IdleTransport;
 
 /// The name of the floor.
@@ -48,15 +48,6 @@ impl Comparison {
         let raw = Self::raw("loop", suite, loops::cells(suite.duration))?;
         let programs = raw.programs.iter().flat_map(loops::styles).collect();
         Ok(Self { programs, judge: loops::goals, markdown: markdown::print_channels, ..raw }.with_lean_peers())
-    }
-
-    /// Compares servers over TLS: our echo server, and servers from the command line.
-    pub(super) fn tls(suite: &Suite) -> io::Result<Self> {
-        let ours = Program::new(Kind::Ours, OURS, programs::build("echo", &["wingbeat-bench/servers"])?);
-        let versions = [ours].into_iter().chain(programs::baseline(suite, "echo"));
-        let versions = versions.map(|program| program.with(&program.name, &["--lane", "tls"]));
-        let (programs, cells) = (versions.chain(programs::others(suite)).collect(), tls::cells(suite.duration));
-        Ok(Self { name: "tls", programs, cells, judge: tls::goals, markdown: tls::print_markdown })
     }
 
     /// Compares servers with channels: the floor, the reference app, and servers from the command line.

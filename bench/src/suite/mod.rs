@@ -19,7 +19,6 @@ mod rates;
 mod raw;
 mod server;
 mod table;
-mod tls;
 mod topics;
 mod typed;
 mod verdict;
@@ -42,8 +41,6 @@ use crate::process::raise_open_files;
 pub enum Name {
     /// Echoed messages, without channels: with callbacks, and in a loop.
     Echo,
-    /// Echo, fan-out, compressed fan-out and handshakes over TLS, compared with the servers of `--other`.
-    Tls,
     /// Memory per idle connection.
     Idle,
     /// Ten times the load that fits into the server's memory: finished work, peak memory, and the delay of other clients.
@@ -140,7 +137,6 @@ impl Suite {
                 let has_succeeded = callbacks.judged_by(verdict::echo).run(self, placement)?;
                 Ok(Comparison::loops(self)?.run(self, placement)? && has_succeeded)
             }
-            Name::Tls => Comparison::tls(self)?.run(self, placement),
             Name::Idle => {
                 let comparison = Comparison::raw("idle", self, raw::idle())?;
                 comparison.with_lean_peers().with_variants(&raw::VARIANTS).judged_by(verdict::idle).run(self, placement)

@@ -48,7 +48,7 @@ pub(super) enum Kind {
     Baseline,
     /// Another crate.
     Peer,
-    /// A server from the command line. Measured in the same cells as Wingbeat. Only goals over TLS refer to it.
+    /// A server from the command line. Measured in the same cells as Wingbeat.
     CommandLine,
 }
 
