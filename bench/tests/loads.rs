@@ -1,6 +1,6 @@
 //! Runs the loads without channels against the floor and our echo server. Each load compares answers byte by byte
-//! before and after its measurement, so this tests the generator and both servers. The loads for small
-//! topics run against the reference app.
+//! before and after its measurement, so this tests the generator and both servers. Broadcasts at a fixed
+//! rate run against the reference app.
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
@@ -17,7 +17,6 @@ use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::load::tls::HandshakeLoad;
-use wingbeat_bench::load::topics::{self, CommandLoad, SmallTopics, TopicKind};
 use wingbeat_bench::load::typed::{Dialect, TypedLoad};
 use wingbeat_bench::load::windows::Pace;
 use wingbeat_conformance::reference_app;
@@ -208,37 +207,6 @@ fn floods_are_answered_and_leave_memory_as_it_is() {
         let grown_bytes = load.run(&target).unwrap_or_else(|error| panic!("{flood:?}: {error}"));
         assert!(grown_bytes < most, "{flood:?}: memory grew by {grown_bytes} bytes");
     }
-}
-
-#[test]
-fn small_topics_get_every_broadcast_and_command() {
-    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(3)).expect("the app starts");
-    // The target has no process id, so the load reads no CPU times or wake-ups. The app runs in the test process, where
-    // threads of other tests would end while the load reads their figures.
-    let target = Target { address: app.local_addr(), pid: None };
-    for kind in [TopicKind::Plain, TopicKind::History, TopicKind::Presence] {
-        let mut members = SmallTopics::join(&target, kind, 20).unwrap_or_else(|error| panic!("{kind:?}: {error}"));
-        let mut deliveries = |rate| match members.broadcast(rate, DURATION) {
-            Ok(measured) => measured.report.messages,
-            Err(error) => panic!("{kind:?}, rate {rate:?}: {error}"),
-        };
-        assert_eq!(deliveries(Some(495.0)), 2 * 50, "{kind:?}");
-        assert!(deliveries(None) > 0, "{kind:?}");
-    }
-    for command in [topics::Command::BroadcastToNobody, topics::Command::Kick, topics::Command::Disconnect] {
-        let measured = CommandLoad { command, rate: 5000.0, duration: DURATION }.run(&target);
-        assert!(measured.unwrap_or_else(|error| panic!("{command:?}: {error}")).report.messages > 0);
-    }
-}
-
-#[test]
-fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
-    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
-    let target = Target { address: app.local_addr(), pid: None };
-    let mut first = SmallTopics::join(&target, TopicKind::Plain, 1).expect("two members join");
-    let _second = SmallTopics::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
-    let error = first.broadcast(Some(1.0), DURATION).expect_err("the numbers differ");
-    assert!(error.to_string().starts_with("expected broadcast 2 on room:000000, got "), "{error}");
 }
 
 #[test]

@@ -18,7 +18,6 @@ pub mod slow;
 pub mod storm;
 pub mod target;
 pub mod tls;
-pub mod topics;
 pub mod typed;
 pub mod windows;
 

@@ -19,7 +19,6 @@ mod rates;
 mod raw;
 mod server;
 mod table;
-mod topics;
 mod typed;
 mod verdict;
 
@@ -53,8 +52,6 @@ pub enum Name {
     Notifications,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
-    /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
-    Topics,
     /// The Rust client: CPU time to send a message and receive its echo, compared with tokio-tungstenite.
     Client,
     /// Echoed JSON with compression in both directions, compared with Bun and ws.
@@ -146,7 +143,6 @@ impl Suite {
             Name::Rates => rates::run(self, placement).map(|()| true),
             Name::Notifications => notifications::run(self, placement.with_one_thread()).map(|()| true),
             Name::Presence => presence::run(self, placement).map(|()| true),
-            Name::Topics => topics::run(self, placement.with_one_thread()).map(|()| true),
             Name::Client => client::run(self, placement.with_one_thread()).map(|()| true),
             Name::Compression => compression::run(self, placement.with_one_thread()).map(|()| true),
             Name::All => {
