@@ -76,7 +76,7 @@ pub async fn run(PostgresOptions { growth, cost, app }: &PostgresOptions) -> Res
         let idle = idle_queries(app, name != "directly").await?;
         let commit = commit_to_client(&start_app(app, way)?, &sql).await?;
         let quiet = node_to_node(way).await?;
-        let measure = |topic| rates::nodes(|| adapter(way), topic, RateRun::new(2, MEASURING_TIME, 128));
+        let measure = |topic| rates::nodes(|| adapter(way), topic, RateRun::new(MEASURING_TIME, 128));
         let (plain, kept) = (measure("room:1").await?, measure("log:1").await?.per_second);
         let (busy, rate) = (plain.millis(0.5), plain.per_second);
         println!("| {name} | {commit:.1} | {quiet:.1} | {busy:.1} | {rate:.0} | {kept:.0} | {idle:.1} |");
