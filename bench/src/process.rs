@@ -90,17 +90,6 @@ fn cpu_time(pid: u32) -> io::Result<Duration> {
     }
 }
 
-/// How often the current threads of `pid` have gone to sleep, and thus how often they were woken.
-pub fn wake_ups(pid: u32) -> io::Result<u64> {
-    let of_thread = |thread: io::Result<fs::DirEntry>| {
-        let status = fs::read_to_string(thread?.path().join("status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
-        let count = line.and_then(|line| line.trim().parse::<u64>().ok());
-        count.ok_or_else(|| Error::other(format!("/proc/{pid} does not count context switches")))
-    };
-    fs::read_dir(format!("/proc/{pid}/task"))?.map(of_thread).sum()
-}
-
 /// The resident memory of `pid` in bytes. `smaps_rollup` is exact; VmRSS in `status` is only approximate in recent
 /// kernels.
 pub fn resident_bytes(pid: u32) -> io::Result<u64> {

@@ -28,11 +28,6 @@ pub(crate) fn payload(size: usize) -> Value {
     json!({ "m": "x".repeat(size.saturating_sub(frame)) })
 }
 
-/// The name of a topic that has a history. Each `number` gives another topic.
-pub(crate) fn history_topic(number: usize) -> String {
-    format!("log:{number:06}")
-}
-
 /// The frame that joins `topic`.
 pub(crate) fn join_frame(topic: &str) -> Vec<u8> {
     join_frame_with(topic, &json!({}))
