@@ -21,11 +21,14 @@ struct Arguments {
     /// Print one Markdown table at the end.
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
-    /// Rounds per cell. Each round runs every server once. `notifications` has 21 by default.
-    #[arg(default_value_if("name", "notifications", "21"))]
+    /// Rounds per cell. Each round runs every server once. `notifications` and `client` have 21 by default, and
+    /// `compression` has 11.
+    #[arg(default_value_if("name", "notifications", "21"), default_value_if("name", "client", "21"))]
+    #[arg(default_value_if("name", "compression", "11"))]
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Seconds of each measurement. `notifications` has 0.1 by default.
+    /// Seconds of each measurement. `notifications` has 0.1 by default, and `client` and `compression` have 0.2.
+    #[arg(default_value_if("name", "client", "0.2"), default_value_if("name", "compression", "0.2"))]
     #[arg(long, default_value_t = 1.0, default_value_if("name", "notifications", "0.1"))]
     seconds: f64,
     /// Measure only cells whose name contains this text. Repeat it to select more cells.
@@ -54,8 +57,8 @@ struct Arguments {
     redis: bool,
     /// Another server to compare: "NAME=PROGRAM ARGUMENTS". The program must accept `--listen ADDRESS`, print
     /// `listening on ADDRESS`, and serve in its own process. For `channels` and `presence` it must have the channels
-    /// of the reference app. For `tls` it must speak TLS, with an ECDSA key on P-256. For `notifications` it is
-    /// another build of `wingbeat`, which gets the same arguments as ours if it has none.
+    /// of the reference app. For `notifications` it is another build of `wingbeat`, which gets the same arguments as
+    /// ours if it has none.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
     /// A folder with the programs `echo`, `reference-app`, `typed` and `wingbeat` of another version of Wingbeat. Each

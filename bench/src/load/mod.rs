@@ -13,17 +13,16 @@ pub mod overload;
 mod paced;
 pub mod payload;
 pub mod presence;
-pub mod receive;
 pub mod report;
 pub mod slow;
 pub mod storm;
 pub mod target;
 pub mod tls;
-pub mod topics;
 pub mod typed;
 pub mod windows;
 
 mod bursts;
+mod deflate;
 mod flow;
 mod http2;
 mod link;

@@ -6,6 +6,8 @@ mod cells;
 mod channels;
 mod client;
 mod comparison;
+mod compression;
+mod costs;
 mod loops;
 mod markdown;
 pub(crate) mod measurements;
@@ -17,8 +19,6 @@ mod rates;
 mod raw;
 mod server;
 mod table;
-mod tls;
-mod topics;
 mod typed;
 mod verdict;
 
@@ -40,8 +40,6 @@ use crate::process::raise_open_files;
 pub enum Name {
     /// Echoed messages, without channels: with callbacks, and in a loop.
     Echo,
-    /// Echo, fan-out, compressed fan-out and handshakes over TLS, compared with the servers of `--other`.
-    Tls,
     /// Memory per idle connection.
     Idle,
     /// Ten times the load that fits into the server's memory: finished work, peak memory, and the delay of other clients.
@@ -54,10 +52,10 @@ pub enum Name {
     Notifications,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
-    /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
-    Topics,
-    /// Clients that receive as fast as they can, compared with another crate.
+    /// The Rust client: CPU time to send a message and receive its echo, compared with tokio-tungstenite.
     Client,
+    /// Echoed JSON with compression in both directions, compared with Bun and ws.
+    Compression,
     /// All benchmarks.
     All,
 }
@@ -136,7 +134,6 @@ impl Suite {
                 let has_succeeded = callbacks.judged_by(verdict::echo).run(self, placement)?;
                 Ok(Comparison::loops(self)?.run(self, placement)? && has_succeeded)
             }
-            Name::Tls => Comparison::tls(self)?.run(self, placement),
             Name::Idle => {
                 let comparison = Comparison::raw("idle", self, raw::idle())?;
                 comparison.with_lean_peers().with_variants(&raw::VARIANTS).judged_by(verdict::idle).run(self, placement)
@@ -146,8 +143,8 @@ impl Suite {
             Name::Rates => rates::run(self, placement).map(|()| true),
             Name::Notifications => notifications::run(self, placement.with_one_thread()).map(|()| true),
             Name::Presence => presence::run(self, placement).map(|()| true),
-            Name::Topics => topics::run(self, placement.with_one_thread()).map(|()| true),
-            Name::Client => client::run(self, placement.with_one_thread()),
+            Name::Client => client::run(self, placement.with_one_thread()).map(|()| true),
+            Name::Compression => compression::run(self, placement.with_one_thread()).map(|()| true),
             Name::All => {
                 let mut has_succeeded = true;
                 for &name in Name::value_variants().iter().filter(|name| **name != Name::All) {

@@ -48,7 +48,7 @@ pub(super) enum Kind {
     Baseline,
     /// Another crate.
     Peer,
-    /// A server from the command line. Measured in the same cells as Wingbeat. Only goals over TLS refer to it.
+    /// A server from the command line. Measured in the same cells as Wingbeat.
     CommandLine,
 }
 
@@ -135,6 +135,12 @@ pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
         return Err(Error::other("the peers do not build; --no-peers leaves them out"));
     }
     Ok(Program::new(Kind::Peer, bin, target.join("release").join(bin)))
+}
+
+/// Bun's binary in the package for this platform. npm's `bun` would need its install script to link to it.
+pub(super) fn bun() -> PathBuf {
+    let architecture = std::env::consts::ARCH.replace("x86_64", "x64");
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("bun/node_modules/@oven/bun-linux-{architecture}/bin/bun"))
 }
 
 /// Prints what is being built, because cargo runs with `--quiet` and a build can take minutes.
