@@ -34,11 +34,13 @@ fn the_decoded_bytes_are_the_secret() {
 #[test]
 fn an_unusable_secret_stops_the_start_and_is_not_shown() {
     let certificate = Identity::localhost().certificate;
+    let bare_key: String = certificate.lines().filter(|line| !line.starts_with('-')).collect();
     for (secret, expected) in [
         ("0f3c9a1d7b5e4826!".repeat(4), "expected base64"),
         (STANDARD.encode(&OLD[..31]), "at least 32 bytes, found 31"),
-        (certificate.lines().filter(|line| !line.starts_with('-')).collect(), "found a public key"),
-        (STANDARD.encode(&certificate), "found PEM"),
+        (URL_SAFE_NO_PAD.encode(STANDARD.decode(&bare_key).unwrap()), "found a public key; use --jwt-key"),
+        (bare_key, "found a public key; use --jwt-key"),
+        (STANDARD.encode(&certificate), "found a public key; use --jwt-key"),
     ] {
         let ended = run(&["--check", "--jwt-secret-base64", &secret], b"");
         assert_eq!(ended.status, Some(1), "{ended:?}");

@@ -4,7 +4,7 @@
 use base64::Engine as _;
 use base64::alphabet::STANDARD;
 use base64::engine::GeneralPurpose;
-use base64::engine::general_purpose::NO_PAD;
+use base64::engine::general_purpose::{self, NO_PAD};
 use wingbeat::jwt::Verifier;
 use wingbeat_base::setting::secret;
 
@@ -23,10 +23,7 @@ pub fn base64_secrets(text: &str) -> Result<Vec<Vec<u8>>, String> {
 }
 
 fn decode(secret: &str) -> Result<Vec<u8>, String> {
-    // Keycloak shows its public key as plain base64. Anybody could sign with that as a secret.
-    if Verifier::from_pem(secret).is_ok() {
-        return Err("expected a secret, found a public key; use --jwt-key FILE".into());
-    }
+    refuse_public_key(secret.as_bytes())?;
     // `openssl` and `base64` break long lines.
     let joined = secret.trim().replace(['\r', '\n'], "").replace('-', "+").replace('_', "/");
     let mut symbols = joined.trim_end_matches('=');
@@ -34,7 +31,21 @@ fn decode(secret: &str) -> Result<Vec<u8>, String> {
     if symbols.len() % 4 == 1 {
         symbols = symbols.strip_suffix(|last: char| last.is_ascii_alphanumeric()).unwrap_or(symbols);
     }
-    BASE64.decode(symbols).map_err(|_| "expected base64, found other text; use --jwt-secret for plain text".into())
+    let bytes =
+        BASE64.decode(symbols).map_err(|_| "expected base64, found other text; use --jwt-secret for plain text")?;
+    // Keycloak shows its key as plain base64, which may have come in the other alphabet.
+    refuse_public_key(general_purpose::STANDARD.encode(&bytes).as_bytes())?;
+    // People encode a whole PEM file to fit it into a variable.
+    refuse_public_key(&bytes)?;
+    Ok(bytes)
+}
+
+/// Anybody could sign with a public key as the secret.
+fn refuse_public_key(text: &[u8]) -> Result<(), &'static str> {
+    match Verifier::from_pem(text) {
+        Ok(_) => Err("expected a secret, found a public key; use --jwt-key FILE"),
+        Err(_) => Ok(()),
+    }
 }
 
 #[cfg(test)]
