@@ -7,6 +7,7 @@
 mod channels;
 mod echo_loop;
 mod notification;
+mod order;
 mod repetitions;
 
 use std::error::Error;
@@ -38,6 +39,8 @@ enum Work {
     Broadcast(usize),
     /// Answers a call of the HTTP API, adds its message to a history, and writes it to one member.
     Notification,
+    /// The same with an order of this many bytes: JSON with many objects, strings and numbers.
+    OrderNotification(usize),
     /// Echoes a batch of messages in a loop of `recv` and `send`.
     Loop,
 }
@@ -51,7 +54,7 @@ impl Work {
             Self::Reply => "*Multiplexer*Handler*handle_message",
             // All threads of the server begin in this function of the standard library. The clients are on the main
             // thread, which does not.
-            Self::Notification | Self::Loop => "*::thread_start",
+            Self::Notification | Self::OrderNotification(_) | Self::Loop => "*::thread_start",
             _ => "*measured*",
         }
     }
@@ -60,7 +63,7 @@ impl Work {
 const ASCII: &str = "The quick brown fox jumps over the lazy dog. ";
 const NONASCII: &str = "größe 水 κόσμε 🐦 hello ";
 
-const OPERATIONS: [Operation; 14] = [
+const OPERATIONS: [Operation; 15] = [
     Operation { name: "read binary 20 B", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 20) },
     Operation { name: "read text 20 B", count: 1000, work: Work::Read(MessageKind::Text, ASCII, 20) },
     Operation { name: "read binary 1 KiB", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 1024) },
@@ -74,6 +77,7 @@ const OPERATIONS: [Operation; 14] = [
     Operation { name: "broadcast to 1", count: 100, work: Work::Broadcast(1) },
     Operation { name: "broadcast to 1000", count: 10, work: Work::Broadcast(1000) },
     Operation { name: "notification 64 B", count: 50, work: Work::Notification },
+    Operation { name: "notification 4 KiB", count: 50, work: Work::OrderNotification(4096) },
     Operation { name: "loop echo 16 x 64 B", count: 50, work: Work::Loop },
 ];
 
@@ -144,7 +148,8 @@ fn run(operation: &Operation) -> Result<usize, Box<dyn Error>> {
         Work::Reply => Ok(channels::push_and_reply(operation.count)?),
         Work::Broadcast(members) => Ok(channels::broadcast(members, operation.count)?),
         Work::Loop => Ok(echo_loop::echo_batches(operation.count)?),
-        Work::Notification => Ok(notification::notify(operation.count)?),
+        Work::Notification => Ok(notification::notify(channels::PAYLOAD, operation.count)?),
+        Work::OrderNotification(size) => Ok(notification::notify(&order::order(size).to_string(), operation.count)?),
     }
 }
 
