@@ -30,6 +30,7 @@ mod payload;
 mod readable;
 mod reading;
 mod reference;
+mod scan;
 mod serializer;
 mod shorten;
 mod topic;

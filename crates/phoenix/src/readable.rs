@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::from_json;
+use crate::scan::scan_json;
 
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub const MAX_DEPTH: usize = 100;
@@ -13,6 +14,14 @@ pub const MAX_DEPTH: usize = 100;
 /// # Errors
 /// It is nested too deeply, or has a number that is too large.
 pub fn check_readable(json: &str) -> Result<(), String> {
+    if scan_json(json).is_some() { Ok(()) } else { check_limits(json) }
+}
+
+/// The same check without the scan. It is slower, but says which limit `json` exceeds.
+///
+/// # Errors
+/// The same as [`check_readable`].
+pub fn check_limits(json: &str) -> Result<(), String> {
     let (mut at, mut depth, mut deepest) = (0, 0, 0);
     while let Some(byte) = json.as_bytes().get(at) {
         let mut len = 1;

@@ -1,9 +1,9 @@
-//! A message whose payload has not been checked yet. To check JSON takes half as long as to parse it, so a server that
-//! parses the payload anyway skips the check.
+//! A message whose payload has not been checked yet. A server that parses the payload anyway skips the check.
 
 use crate::message::{Message, Name};
 use crate::payload::PayloadRef;
 use crate::reference::Ref;
+use crate::scan::scan_json;
 
 /// A [`Message`] whose payload may be any text.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl<'a> UncheckedMessage<'a> {
     #[inline]
     pub fn check(self) -> Option<Message<'a>> {
         let Self { join_ref, message_ref, topic, event, payload } = self;
-        let payload = PayloadRef::Json(serde_json::from_str(payload).ok()?);
+        let payload = PayloadRef::Json(scan_json(payload).or_else(|| serde_json::from_str(payload).ok())?);
         Some(Message { join_ref, message_ref, topic, event, payload })
     }
 

@@ -281,6 +281,13 @@ mod tests {
         assert!(message.payload.parse::<serde_json::Value>().is_err(), "a value this deep is refused, not overflown");
     }
 
+    /// Only JSON that goes to other clients has to be readable for them.
+    #[test]
+    fn a_push_may_have_a_number_that_fits_no_float() {
+        let message = decode_plain(r#"["1","2","t","e", {"n":1e400} ]"#).unwrap();
+        assert_eq!(message.payload.to_payload().as_json(), Some(r#"{"n":1e400}"#));
+    }
+
     fn encode(outgoing: &Outgoing<'_>) -> String {
         let mut output = Vec::new();
         V2Json.encode(outgoing, &mut output).unwrap();
