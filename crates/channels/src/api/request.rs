@@ -1,19 +1,17 @@
 //! Parses the bodies of requests. A payload stays JSON text. An error names its field, such as `messages[2].event`.
 //!
-//! serde reads the usual broadcast or batch in one pass. If parsing or a check fails, the body is read again field by
-//! field, which accepts the rarer forms, or finds the field at fault.
+//! A broadcast or batch is scanned in one pass, which also checks its payloads. If the scan or a check fails, serde reads
+//! the body again field by field, which accepts the rarer forms, or finds the field at fault.
 //!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
 use std::borrow::Cow;
 use std::fmt;
-use std::marker::PhantomData;
 
 use serde::Deserialize;
-use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use wingbeat_phoenix::hooks::check_readable;
+use wingbeat_phoenix::hooks::{check_readable, scan_array, scan_object, scan_value};
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
 /// The most messages, topics or ids of a call. A whole batch fits into a client's output queue, which holds 1,024
@@ -30,26 +28,16 @@ const MAX_FLOAT_ID: f64 = 9_007_199_254_740_991.0;
 /// The prefix of the topics that nodes use among themselves.
 const PROTOCOL: &str = "phx_";
 
+const BROADCAST_FIELDS: [&str; 4] = ["topic", "topics", "event", "payload"];
+const MESSAGE_FIELDS: [&str; 3] = ["topic", "event", "payload"];
+
 /// One broadcast that a caller of the API asks the server to send, as read from the request's body.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug)]
 pub(crate) struct ApiMessage {
     pub(crate) topic: String,
     pub(crate) event: String,
     /// A JSON object.
     pub(crate) payload: Box<RawValue>,
-}
-
-impl ApiMessage {
-    fn is_valid(&self) -> bool {
-        check_topic(&self.topic).and(check_event(&self.event)).and(check_payload(self.payload.get())).is_ok()
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct BatchBody {
-    messages: Vec<ObjectOnly<ApiMessage>>,
 }
 
 /// The users whose tokens a caller revokes.
@@ -80,12 +68,23 @@ impl InvalidField {
 /// have `max_bytes`, as in the body of a batch.
 pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    if let Ok(ObjectOnly::<ApiMessage>(message)) = serde_json::from_str(&text)
-        && message.is_valid()
-    {
-        return Ok(vec![message]);
+    scan_broadcast(&text, max_bytes).map_or_else(|| parse_broadcast(&text, max_bytes), Ok)
+}
+
+pub(crate) fn scan_broadcast(text: &str, max_bytes: usize) -> Option<Vec<ApiMessage>> {
+    let (fields, "") = scan_fields(text, BROADCAST_FIELDS)? else { return None };
+    message_to_each_topic(fields, max_bytes).ok()
+}
+
+pub(crate) fn parse_broadcast(text: &str, max_bytes: usize) -> Result<Vec<ApiMessage>, InvalidField> {
+    message_to_each_topic(fields(text, "", BROADCAST_FIELDS)?, max_bytes)
+}
+
+fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Result<Vec<ApiMessage>, InvalidField> {
+    let [topic, topics, event, payload] = fields;
+    if !topics.is_given() {
+        return Ok(vec![message([topic, event, payload])?]);
     }
-    let [topic, topics, event, payload] = fields(&text, "", ["topic", "topics", "event", "payload"])?;
     let topic = if topics.null_as("").is_given() { topic.null_as("") } else { topic };
     let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
     let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
@@ -102,14 +101,28 @@ pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>
 /// Reads `{"messages": [..]}`.
 pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    if let Ok(ObjectOnly(BatchBody { messages })) = serde_json::from_str(&text)
-        && messages.len() <= MAX_MESSAGES
-        && messages.iter().all(|ObjectOnly(message)| message.is_valid())
-    {
-        return Ok(messages.into_iter().map(|ObjectOnly(message)| message).collect());
-    }
-    let [messages] = fields(&text, "", ["messages"])?;
-    messages.null_as("[]").list(|item| message(item.json, item.name))
+    scan_batch(&text).map_or_else(|| parse_batch(&text), Ok)
+}
+
+pub(crate) fn scan_batch(text: &str) -> Option<Vec<ApiMessage>> {
+    let mut batch = None;
+    let rest = scan_object(text, |name, rest| {
+        if name != "messages" || batch.is_some() {
+            return None;
+        }
+        let messages = batch.insert(Vec::new());
+        scan_array(rest, |rest| {
+            let (fields, rest) = scan_fields(rest, MESSAGE_FIELDS)?;
+            messages.push(message(fields).ok()?);
+            (messages.len() <= MAX_MESSAGES).then_some(rest)
+        })
+    })?;
+    if rest.is_empty() { batch } else { None }
+}
+
+pub(crate) fn parse_batch(text: &str) -> Result<Vec<ApiMessage>, InvalidField> {
+    let [messages] = fields(text, "", ["messages"])?;
+    messages.null_as("[]").list(|item| message(fields(item.json, item.name, MESSAGE_FIELDS)?))
 }
 
 /// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake of
@@ -141,9 +154,11 @@ pub(crate) fn kick(body: &[u8]) -> Result<(String, String), InvalidField> {
 
 /// Checks the length of a topic, an event or an id.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
-    match name.chars().count() {
+    // A name has no more characters than bytes, so only a long one needs counting.
+    let length = if name.len() <= MAX_NAME_CHARACTERS { name.len() } else { name.chars().count() };
+    match length {
         1..=MAX_NAME_CHARACTERS => Ok(()),
-        length => Err(format!("expected 1 to {MAX_NAME_CHARACTERS} characters, found {length}")),
+        _ => Err(format!("expected 1 to {MAX_NAME_CHARACTERS} characters, found {length}")),
     }
 }
 
@@ -186,8 +201,7 @@ fn text(body: &[u8]) -> Result<Cow<'_, str>, InvalidField> {
     text.map_err(|error| InvalidField::new("body", format!("expected JSON in UTF-8: {error}")))
 }
 
-fn message(json: &str, parent: &str) -> Result<ApiMessage, InvalidField> {
-    let [topic, event, payload] = fields(json, parent, ["topic", "event", "payload"])?;
+fn message([topic, event, payload]: [RequestField<'_>; 3]) -> Result<ApiMessage, InvalidField> {
     Ok(ApiMessage { topic: topic.name(check_topic)?, event: event.name(check_event)?, payload: payload.object()? })
 }
 
@@ -197,11 +211,18 @@ struct RequestField<'a> {
     parent: &'a str,
     name: &'a str,
     json: &'a str,
+    /// The same text, if the scan has found that every client can read it.
+    scanned: Option<&'a RawValue>,
 }
 
 type ReadField<T> = fn(&RequestField<'_>) -> Result<T, InvalidField>;
 
-impl RequestField<'_> {
+impl<'a> RequestField<'a> {
+    /// A field that the object does not have.
+    fn missing(parent: &'a str, name: &'a str) -> Self {
+        Self { parent, name, json: "", scanned: None }
+    }
+
     fn invalid(&self, why: String) -> InvalidField {
         let dot = if self.parent.is_empty() { "" } else { "." };
         InvalidField::new(&format!("{}{dot}{}", self.parent, shorten(self.name)), why)
@@ -217,7 +238,7 @@ impl RequestField<'_> {
 
     /// Reads `null` as `json`. Go writes `null` for a slice or a map that is nil.
     fn null_as(&self, json: &'static str) -> Self {
-        Self { json: if self.json == "null" { json } else { self.json }, ..*self }
+        if self.json == "null" { Self { json, scanned: None, ..*self } } else { Self { ..*self } }
     }
 
     /// Reads each item of an array.
@@ -227,8 +248,9 @@ impl RequestField<'_> {
         if items.len() > MAX_MESSAGES {
             return Err(self.too_large(format!("expected at most {MAX_MESSAGES} {name}, found {}", items.len())));
         }
-        let items = items.into_iter().map(RawValue::get).enumerate();
-        items.map(|(index, json)| read(&RequestField { parent, name: &format!("{name}[{index}]"), json })).collect()
+        let read_item =
+            |(index, json)| read(&RequestField { parent, name: &format!("{name}[{index}]"), json, scanned: None });
+        items.into_iter().map(RawValue::get).enumerate().map(read_item).collect()
     }
 
     /// Reads this field, or the array `list` that can take its place.
@@ -245,7 +267,10 @@ impl RequestField<'_> {
     }
 
     fn name(&self, check: fn(&str) -> Result<(), String>) -> Result<String, InvalidField> {
-        let name: String = from_json(self.json).map_err(|_| self.expected("a string"))?;
+        let name = match self.json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+            Some(plain) if plain.bytes().all(|byte| byte != b'\\') => plain.to_owned(),
+            _ => from_json(self.json).map_err(|_| self.expected("a string"))?,
+        };
         check(&name).map_err(|why| self.invalid(why))?;
         Ok(name)
     }
@@ -269,7 +294,13 @@ impl RequestField<'_> {
         if !self.null_as("").is_given() || self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]") {
             return Ok(empty_object());
         }
-        check_payload(self.json).map_err(|why| self.invalid(why))?;
+        if !self.json.starts_with('{') {
+            return Err(self.expected("an object"));
+        }
+        if let Some(scanned) = self.scanned {
+            return Ok(scanned.to_owned());
+        }
+        check_readable(self.json).map_err(|why| self.invalid(why))?;
         RawValue::from_string(self.json.into()).map_err(|_| self.expected("an object"))
     }
 }
@@ -285,9 +316,9 @@ fn fields<'a, const N: usize>(
         let found = if error.is_data() { format!(", found {}", kind(json)) } else { format!(": {error}") };
         InvalidField::new(if parent.is_empty() { "body" } else { parent }, format!("expected a JSON object{found}"))
     })?;
-    let mut fields = names.map(|name| RequestField { parent, name, json: "" });
+    let mut fields = names.map(|name| RequestField::missing(parent, name));
     for (name, value) in members {
-        let invalid = |why| RequestField { parent, name: &name, json: "" }.invalid(why);
+        let invalid = |why| RequestField::missing(parent, &name).invalid(why);
         match fields.iter_mut().find(|field| field.name == name) {
             Some(field) if field.json.is_empty() => field.json = value.get(),
             Some(_) => return Err(invalid("expected this field once, found it twice".into())),
@@ -295,6 +326,20 @@ fn fields<'a, const N: usize>(
         }
     }
     Ok(fields)
+}
+
+/// Finds the fields of the object at the start of `json`, as [`fields`] does, and also returns the text after it. `None`
+/// if the object is invalid, or has an escape in the name of a field.
+fn scan_fields<'a, const N: usize>(json: &'a str, names: [&'a str; N]) -> Option<([RequestField<'a>; N], &'a str)> {
+    let mut fields = names.map(|name| RequestField::missing("", name));
+    let rest = scan_object(json, |name, rest| {
+        let field = fields.iter_mut().find(|field| !field.is_given() && field.name == name)?;
+        let (value, rest) = scan_value(rest)?;
+        field.json = value.get();
+        field.scanned = Some(value);
+        Some(rest)
+    })?;
+    Some((fields, rest))
 }
 
 /// Describes a JSON value without its content, which may be confidential.
@@ -307,38 +352,6 @@ fn kind(json: &str) -> &'static str {
         Some(b't' | b'f') => "a boolean",
         Some(b'n') => "null",
         Some(_) => "a number",
-    }
-}
-
-/// Checks that valid JSON is an object which every client can read.
-fn check_payload(json: &str) -> Result<(), String> {
-    if !json.starts_with('{') {
-        return Err(format!("expected an object, found {}", kind(json)));
-    }
-    check_readable(json)
-}
-
-/// A struct that must be written as a JSON object. Without this wrapper, serde would also accept an array of its
-/// fields.
-struct ObjectOnly<T>(T);
-
-struct ObjectVisitor<T>(PhantomData<T>);
-
-impl<'a, T: Deserialize<'a>> Deserialize<'a> for ObjectOnly<T> {
-    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Self)
-    }
-}
-
-impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
-    type Value = T;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<M: MapAccess<'a>>(self, map: M) -> Result<T, M::Error> {
-        T::deserialize(MapAccessDeserializer::new(map))
     }
 }
 

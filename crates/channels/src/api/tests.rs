@@ -2,6 +2,7 @@
 //! crate.
 
 use proptest::prelude::*;
+use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Value, json};
 use wingbeat_phoenix::hooks::MAX_DEPTH;
@@ -174,13 +175,77 @@ fn values() -> impl Strategy<Value = Value> {
     })
 }
 
+/// Asserts that serde reads the same messages from each body that a scan accepts. Returns whether one has.
+fn scan_agrees_with_serde(body: &str) -> bool {
+    let results = [
+        (request::scan_broadcast(body, 1_000), request::parse_broadcast(body, 1_000)),
+        (request::scan_batch(body), request::parse_batch(body)),
+    ];
+    let mut is_scanned = false;
+    for (scanned, parsed) in results {
+        if scanned.is_some() {
+            assert_eq!(format!("{scanned:?}"), format!("{:?}", parsed.ok()), "{body}");
+            is_scanned = true;
+        }
+    }
+    is_scanned
+}
+
+#[test]
+fn the_usual_bodies_need_only_the_scan() {
+    let message = json!({ "topic": "é\n", "event": "e", "payload": { "a": [1.5e300, "\"", null, {}] } });
+    for body in [
+        json!({ "messages": vec![&message; MAX_MESSAGES] }),
+        json!({ "messages": [] }),
+        json!({ "topics": ["a", "b"], "event": "e", "payload": { "a": 1 } }),
+        json!({ "topic": "t", "topics": null, "event": "e", "payload": [] }),
+        json!({ "topic": "t", "event": "e" }),
+        message,
+    ] {
+        assert!(scan_agrees_with_serde(&body.to_string()), "{body}");
+        assert!(scan_agrees_with_serde(&format!(" {body:#}\r\n")), "{body}");
+    }
+}
+
+/// An object with usual fields in any order, and often with a rare or a wrong one.
+fn message_texts() -> impl Strategy<Value = String> {
+    let usual = vec![r#""topic":"t""#, r#" "event" : "é\n" "#, r#""payload":{"a":[1.5, "\ud83d"],"a":{}}"#];
+    let rare = vec![
+        r#""topic":"a\ud83d""#,
+        r#""topic":"phoenix""#,
+        r#""topic":null"#,
+        r#""t\u006fpic":"u""#,
+        r#""topics":["a","b"]"#,
+        r#""topics":null"#,
+        r#""event":"\u0070hx_close""#,
+        r#""event":7"#,
+        r#""payload":null"#,
+        r#""payload":[ ]"#,
+        r#""payload":[1]"#,
+        r#""payload":{"n":1e308}"#,
+        r#""payload":{"n":1e309}"#,
+        r#""messages":[]"#,
+        r#""\ud83d":1"#,
+    ];
+    let members = (prop::sample::subsequence(usual, 2..=3), prop::collection::vec(select(rare), 0..2));
+    let members = members.prop_map(|(usual, rare)| [usual, rare].concat()).prop_shuffle();
+    members.prop_map(|members| format!("{{{}}}", members.join(",")))
+}
+
+fn body_texts() -> impl Strategy<Value = String> {
+    let more = select(vec!["", "", " ", r#","messages":[]"#, r#","topic":"t""#]);
+    let batch = (prop::collection::vec(message_texts(), 0..3), more);
+    let batch = batch.prop_map(|(messages, more)| format!(r#"{{"messages":[{}]{more}}}"#, messages.join(",")));
+    prop_oneof![message_texts(), batch]
+}
+
 proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), ..Config::default() })]
 
     #[test]
     fn a_batch_is_read_as_it_was_written_and_damage_never_panics(
         messages in prop::collection::vec(("t.{0,8}", "e.{0,8}", values()), 1..4),
-        at: prop::sample::Index,
+        at: Index,
         to: u8,
     ) {
         let messages = messages.iter().map(|(topic, event, v)| json!({ "topic": topic, "event": event, "payload": { "v": v } }));
@@ -197,6 +262,20 @@ proptest! {
         bytes[at] = to;
         if let (Ok(expected), true) = (serde_json::from_slice::<Value>(&bytes), batch(&bytes).is_ok()) {
             prop_assert_eq!(again(&bytes), Some(expected));
+        }
+    }
+
+    #[test]
+    fn the_scan_reads_whole_and_damaged_bodies_as_serde_does(body in body_texts(), places: [Index; 4]) {
+        scan_agrees_with_serde(&body);
+        let characters: Vec<_> = body.char_indices().collect();
+        for new in ["", "{", "}", "[", "]", ",", ":", "\"", "\\", "0", " ", "\x0c"] {
+            scan_agrees_with_serde(&format!("{body}{new}"));
+            for place in places {
+                let &(at, old) = place.get(&characters);
+                scan_agrees_with_serde(&[&body[..at], new, &body[at..]].concat());
+                scan_agrees_with_serde(&[&body[..at], new, &body[at + old.len_utf8()..]].concat());
+            }
         }
     }
 }
