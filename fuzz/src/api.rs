@@ -1,9 +1,14 @@
 //! Checks the parser for request bodies of the HTTP API. Each message that it accepts is valid to broadcast, and is
-//! parsed to the same values as part of a batch.
+//! parsed to the same values as part of a batch. serde reads the same messages from each body that the scan accepts.
 
 use serde_json::json;
 
-use crate::api_request::{ApiMessage, InvalidField, batch, broadcast, disconnect, kick, revoke};
+use crate::api_request::{
+    ApiMessage, InvalidField, batch, broadcast, disconnect, kick, parse_batch, parse_broadcast, revoke, scan_batch,
+    scan_broadcast,
+};
+
+const MAX_BYTES: usize = 512 << 10;
 
 /// The input: the body of a request to the HTTP API.
 pub fn api(data: &[u8]) {
@@ -11,7 +16,8 @@ pub fn api(data: &[u8]) {
         assert!(request.ids.iter().all(|id| !id.is_empty()));
         assert!(request.topic.is_none_or(|topic| !topic.is_empty() && !topic.ends_with('*')));
     }
-    let single = broadcast(data, 512 << 10);
+    compare_scan_with_serde(&String::from_utf8_lossy(data));
+    let single = broadcast(data, MAX_BYTES);
     let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
     let results: Vec<_> = [single, batch(data)].into_iter().chain(others).collect();
     assert!(results.iter().flatten().count() <= 1, "a body fits one route");
@@ -19,6 +25,15 @@ pub fn api(data: &[u8]) {
         match result {
             Ok(messages) => messages.iter().for_each(check),
             Err(InvalidField { field, why, .. }) => assert!(field.len() + why.len() < 1_000, "an error repeats little"),
+        }
+    }
+}
+
+fn compare_scan_with_serde(body: &str) {
+    let single = (scan_broadcast(body, MAX_BYTES), parse_broadcast(body, MAX_BYTES));
+    for (scanned, parsed) in [single, (scan_batch(body), parse_batch(body))] {
+        if scanned.is_some() {
+            assert_eq!(format!("{scanned:?}"), format!("{:?}", parsed.ok()));
         }
     }
 }

@@ -28,6 +28,7 @@ mod proxies;
 mod rights;
 mod rooms;
 mod roundtrip;
+mod scan;
 mod serializer;
 mod setting;
 mod stream;
@@ -113,6 +114,7 @@ pub use proxies::proxies;
 pub use rights::rights;
 pub use rooms::rooms;
 pub use roundtrip::roundtrip;
+pub use scan::scan;
 pub use serializer::serializer;
 pub use setting::setting;
 pub use terms::terms;
@@ -142,6 +144,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("rights", rights),
     ("rooms", rooms),
     ("roundtrip", roundtrip),
+    ("scan", scan),
     ("serializer", serializer),
     ("setting", setting),
     ("terms", terms),
