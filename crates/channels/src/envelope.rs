@@ -12,6 +12,7 @@
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
+use wingbeat_phoenix::hooks::scan_json;
 use wingbeat_phoenix::{Payload, PayloadRef};
 
 /// The version of the format. Envelopes of other versions are refused.
@@ -169,7 +170,9 @@ fn text<'a>(what: &'static str, len: usize, input: &'a [u8]) -> Result<(&'a str,
 /// Checks that the payload is a JSON object, even though another node wrote it, because clients could not read any
 /// other JSON.
 pub(crate) fn object(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
-    let json: &RawValue = serde_json::from_slice(input).map_err(|_| EnvelopeError::Payload)?;
+    let text = str::from_utf8(input).map_err(|_| EnvelopeError::Payload)?;
+    // The scan refuses JSON beyond the limits for clients, but an application in Rust may broadcast it.
+    let json = scan_json(text).or_else(|| serde_json::from_str(text).ok()).ok_or(EnvelopeError::Payload)?;
     if json.get().starts_with('{') { Ok(json.to_owned()) } else { Err(EnvelopeError::Payload) }
 }
 
@@ -199,6 +202,13 @@ mod tests {
                     assert_eq!(Envelope::decode(&bytes[..end], MAX).is_ok(), is_cut_in_bytes, "cut at {end}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_payload_may_exceed_the_limits_for_pushes() {
+        for text in [r#"{"n":1e400}"#.to_owned(), format!(r#"{{"a":{}{}}}"#, "[".repeat(200), "]".repeat(200))] {
+            assert_eq!(object(text.as_bytes()).unwrap().get(), text);
         }
     }
 
