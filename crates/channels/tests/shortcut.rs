@@ -7,6 +7,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params, Payload, Refusal, Routes,
     Socket, Topic, not_found,
 };
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{FromEvent, Name, PayloadError, PayloadRef};
 
 use crate::support::{Client, Started};
@@ -20,6 +21,7 @@ impl Socket for User {
         routes.channel::<Echo<Said>>("said");
         routes.channel::<Echo<Value>>("any");
         routes.channel::<Echo<Way>>("way");
+        routes.channel::<Echo<IsReadable>>("readable");
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -50,6 +52,20 @@ impl FromEvent for Way {
 
     fn from_unchecked_event(_: &str, _: &str) -> Option<Self> {
         Some(Self("shortcut"))
+    }
+}
+
+/// An event type that records whether the decoder has found that every client can read the payload.
+#[derive(Serialize)]
+struct IsReadable(bool);
+
+impl FromEvent for IsReadable {
+    fn from_event(_: &Name<'_>, _: PayloadRef<'_>) -> Result<Self, PayloadError> {
+        Ok(Self(false))
+    }
+
+    fn from_checked_event(_: &Name<'_>, _: PayloadRef<'_>, check: PayloadCheck) -> Result<Self, PayloadError> {
+        Ok(Self(check == PayloadCheck::Readable))
     }
 }
 
@@ -95,6 +111,17 @@ fn a_push_takes_the_shortcut_unless_a_limit_must_see_it() {
     for way in ["shortcut", "usual"] {
         let reply = format!(r#"["1","2","way","phx_reply",{{"response":"{way}","status":"ok"}}]"#);
         assert_eq!(answers(&running, way, "way", r#"["1","2","way","say",{"text":"hi"}]"#), [reply]);
+    }
+}
+
+#[test]
+fn a_channel_learns_whether_a_payload_has_passed_the_scan() {
+    let running = serve();
+    let deep = "[".repeat(101) + &"]".repeat(101);
+    for (payload, is_readable) in [(r#"{"n":1e300}"#, true), (r#"{"n":1e400}"#, false), (&deep, false)] {
+        let push = format!(r#"["1","2","readable","say",{payload}]"#);
+        let reply = format!(r#"["1","2","readable","phx_reply",{{"response":{is_readable},"status":"ok"}}]"#);
+        assert_eq!(answers(&running, "usual", "readable", &push), [reply]);
     }
 }
 

@@ -13,7 +13,9 @@ use serde_json::value::RawValue;
 use crate::error::PayloadError;
 use crate::message::Name;
 use crate::payload::{Payload, PayloadRef};
+use crate::readable::PayloadCheck;
 use crate::reading::SecondReading;
+use crate::scan::scan_json;
 use crate::shorten::shorten;
 use crate::writing::to_json;
 
@@ -51,6 +53,13 @@ pub trait FromEvent: Sized {
     ///
     /// The event has no variant, or the payload does not match it.
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError>;
+
+    /// As [`from_event`](Self::from_event), for a type that would otherwise repeat the decoder's check.
+    #[doc(hidden)]
+    #[inline]
+    fn from_checked_event(event: &Name<'_>, payload: PayloadRef<'_>, _: PayloadCheck) -> Result<Self, PayloadError> {
+        Self::from_event(event, payload)
+    }
 
     /// Converts an event whose payload has not been checked to be JSON. If this returns `None`, the caller checks the
     /// payload and calls [`from_event`](Self::from_event), which accepts more payloads and explains its errors.
@@ -196,7 +205,7 @@ impl FromEvent for RawEvent {
     }
 
     fn from_unchecked_event(event: &str, text: &str) -> Option<Self> {
-        let payload = PayloadRef::Json(serde_json::from_str(text).ok()?);
+        let payload = PayloadRef::Json(scan_json(text)?);
         Some(Self { event: event.to_string(), payload: payload.to_payload() })
     }
 }

@@ -9,6 +9,15 @@ use crate::scan::scan_json;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub const MAX_DEPTH: usize = 100;
 
+/// What the decoder has found out about the payload of a push.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PayloadCheck {
+    /// It is bytes or valid JSON, which may exceed the limits.
+    Valid,
+    /// It is JSON that has passed the scan, so it needs no [`check_readable`].
+    Readable,
+}
+
 /// Checks that every client can read `json`, which must be valid.
 ///
 /// # Errors

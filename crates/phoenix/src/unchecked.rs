@@ -21,11 +21,11 @@ pub struct UncheckedMessage<'a> {
 }
 
 impl<'a> UncheckedMessage<'a> {
-    /// The message, if its payload is one JSON value.
+    /// The message, if its payload is one JSON value that every client can read. Otherwise the general decoder decides.
     #[inline]
-    pub fn check(self) -> Option<Message<'a>> {
+    pub fn scan(self) -> Option<Message<'a>> {
         let Self { join_ref, message_ref, topic, event, payload } = self;
-        let payload = PayloadRef::Json(scan_json(payload).or_else(|| serde_json::from_str(payload).ok())?);
+        let payload = PayloadRef::Json(scan_json(payload)?);
         Some(Message { join_ref, message_ref, topic, event, payload })
     }
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::Level;
 use wingbeat::channels::hooks::{admit_relay, is_revoked_in};
-use wingbeat::phoenix::hooks::check_readable;
-use wingbeat::phoenix::{events, shorten};
+use wingbeat::phoenix::hooks::{PayloadCheck, check_readable};
+use wingbeat::phoenix::{FromEvent, Name, PayloadError, PayloadRef, events, shorten};
 use wingbeat::prelude::*;
 use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE, TrackError};
 use wingbeat::token::TokenError;
@@ -52,6 +52,27 @@ struct JoinCredentials {
     token: Option<String>,
 }
 
+/// A client's push as it arrives.
+pub(crate) struct IncomingPush {
+    event: String,
+    payload: Payload,
+    check: PayloadCheck,
+}
+
+impl FromEvent for IncomingPush {
+    fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError> {
+        Self::from_checked_event(event, payload, PayloadCheck::Valid)
+    }
+
+    fn from_checked_event(
+        event: &Name<'_>,
+        payload: PayloadRef<'_>,
+        check: PayloadCheck,
+    ) -> Result<Self, PayloadError> {
+        RawEvent::from_event(event, payload).map(|RawEvent { event, payload }| Self { event, payload, check })
+    }
+}
+
 /// A client's push as the other members receive it: the payload of the event [`CLIENT_EVENT`].
 #[derive(Serialize)]
 struct RelayedPush<'a> {
@@ -62,7 +83,7 @@ struct RelayedPush<'a> {
 
 impl Channel for Member {
     type Socket = Client;
-    type In = RawEvent;
+    type In = IncomingPush;
 
     const LOG_JOIN: Option<Level> = Some(Level::DEBUG);
     const ASKS_TO_RENEW: bool = true;
@@ -90,11 +111,11 @@ impl Channel for Member {
         Ok(Joined::from(member).deaf_to(HIDDEN))
     }
 
-    async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, push: IncomingPush, cx: &mut Context<Self>) -> Outcome {
         // The event `reauth` arrives here only if the channel has no expiry, and otherwise goes to the callback
         // `reauth`. It must not be relayed, because its payload has a token, which nobody else may see.
-        if event == events::REAUTH {
-            let renewed = Box::pin(self.reauth(payload, cx)).await;
+        if push.event == events::REAUTH {
+            let renewed = Box::pin(self.reauth(push.payload, cx)).await;
             return renewed.map_or_else(Outcome::from, |()| Outcome::ok(json!({})));
         }
         if !self.rights.send {
@@ -102,7 +123,7 @@ impl Channel for Member {
             let reason = format!("missing the right send in {topic}");
             return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
         }
-        relay(&event, &payload, cx).map_or_else(Outcome::from, |()| Outcome::ok(json!({})))
+        relay(&push, cx).map_or_else(Outcome::from, |()| Outcome::ok(json!({})))
     }
 
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
@@ -194,8 +215,9 @@ impl Member {
 }
 
 /// Sends a push to the other members.
-fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Refusal> {
-    let payload = check_push(event, payload, cx.state().max_push_bytes).map_err(Refusal::reason)?;
+fn relay(push: &IncomingPush, cx: &Context<Member>) -> Result<(), Refusal> {
+    let payload = check_push(push, cx.state().max_push_bytes).map_err(Refusal::reason)?;
+    let event = &push.event;
     let from = sub(cx);
     admit_relay(cx, CLIENT_EVENT, from.len() + event.len() + payload.get().len())?;
     // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
@@ -204,7 +226,8 @@ fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Ref
 }
 
 /// Returns the JSON of a push that may be relayed.
-fn check_push<'a>(event: &str, payload: &'a Payload, max_bytes: usize) -> Result<&'a RawValue, String> {
+fn check_push(push: &IncomingPush, max_bytes: usize) -> Result<&RawValue, String> {
+    let IncomingPush { event, payload, check } = push;
     if events::is_reserved(event) {
         return Err(format!("the event {:?} is reserved by the protocol", shorten(event)));
     }
@@ -213,7 +236,9 @@ fn check_push<'a>(event: &str, payload: &'a Payload, max_bytes: usize) -> Result
     if bytes > max_bytes {
         return Err(format!("expected at most {max_bytes} bytes in event and payload, found {bytes}"));
     }
-    check_readable(payload.get())?;
+    if *check != PayloadCheck::Readable {
+        check_readable(payload.get())?;
+    }
     Ok(payload)
 }
 

@@ -7,6 +7,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{Message, Name, Payload, PayloadRef, Ref, RefBuf};
 
 use super::forwarder::ForwardedOutcome;
@@ -60,6 +61,7 @@ pub(crate) trait Actor: Send {
         self: Box<Self>,
         event: &Name<'_>,
         payload: PayloadRef<'_>,
+        check: PayloadCheck,
         message_ref: RefBuf,
     ) -> Result<Activation, Box<dyn Actor>>;
 

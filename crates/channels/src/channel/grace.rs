@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_transport::TaskGuard;
 
 use super::actor::{Activation, CallbackEnd};
@@ -83,7 +84,7 @@ impl ShutdownGrace {
                 QueuedWork::Event(event) => {
                     bytes = event.len();
                     let event = event.to_message(topic);
-                    actor.handle_in(&event.event, event.payload, event.message_ref.to_buf())
+                    actor.handle_in(&event.event, event.payload, PayloadCheck::Valid, event.message_ref.to_buf())
                 }
                 QueuedWork::Forwarded(forwarded) => {
                     let (event, outcome) = *forwarded;

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{
     FromEvent, IntoPayload, Message, Name, Payload, PayloadError, PayloadRef, Ref, RefBuf, Topic, events, shorten,
 };
@@ -157,6 +158,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         self: Box<Self>,
         name: &Name<'_>,
         payload: PayloadRef<'_>,
+        check: PayloadCheck,
         message_ref: RefBuf,
     ) -> Result<Activation, Box<dyn Actor>> {
         if self.cx.expires() {
@@ -168,7 +170,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             }
         }
         // Reading the event may run the application's own `Deserialize`, which may panic.
-        let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_event(name, payload))) {
+        let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_checked_event(name, payload, check))) {
             Ok(Ok(event)) => event,
             Ok(Err(error)) => return self.refuse(name, error),
             Err(_) => {

@@ -5,6 +5,7 @@
 use std::task::Poll;
 
 use tokio::sync::oneshot;
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{Message, Name, Outgoing, Ref, Topic};
 use wingbeat_transport as transport;
 
@@ -26,9 +27,10 @@ impl OpenSocket<'_> {
         join: ActiveJoin,
         actor: Box<dyn Actor>,
         message: &Message<'_>,
+        check: PayloadCheck,
         cx: &mut transport::Context<'_>,
     ) {
-        match actor.handle_in(&message.event, message.payload, message.message_ref.to_buf()) {
+        match actor.handle_in(&message.event, message.payload, check, message.message_ref.to_buf()) {
             Ok(activation) => self.run(index, join, activation, Some((&message.message_ref, message.len())), cx),
             Err(actor) => self.crash(index, join, actor, Reason::Crashed, cx),
         }

@@ -6,6 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Weak;
 
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{MessageBuf, Topic, events};
 use wingbeat_transport as transport;
 
@@ -64,7 +65,7 @@ impl OpenSocket<'_> {
             return;
         }
         let message = message.to_message(self.socket.unscope(topic));
-        let Some(index) = self.slots.find(topic) else { return self.handle(&message, cx) };
+        let Some(index) = self.slots.find(topic) else { return self.handle(&message, PayloadCheck::Valid, cx) };
         match self.slots.take(index) {
             SlotStage::Idle(join, actor) => {
                 let activation = actor.handle_forwarded(&message, outcome);

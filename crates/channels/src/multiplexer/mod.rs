@@ -50,7 +50,7 @@ use std::time::SystemTime;
 use admission::Admission;
 use mailbox::Notification;
 use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
-use wingbeat_phoenix::hooks::UncheckedMessage;
+use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
 use wingbeat_phoenix::{DecodeError, Serializer as _, V2Json};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
@@ -208,8 +208,10 @@ impl OpenSocket<'_> {
             return;
         }
         let handled = with_scratch(|scratch| {
-            let message = match (unchecked.and_then(UncheckedMessage::check), message) {
-                (Some(checked), _) => checked,
+            let scanned = unchecked.and_then(UncheckedMessage::scan);
+            let check = if scanned.is_some() { PayloadCheck::Readable } else { PayloadCheck::Valid };
+            let message = match (scanned, message) {
+                (Some(scanned), _) => scanned,
                 (None, transport::Message::Text(text)) => self.client.serializer().decode_text(text, scratch)?,
                 (None, transport::Message::Binary(bytes)) => self.client.serializer().decode_binary(bytes, scratch)?,
             };
@@ -218,7 +220,7 @@ impl OpenSocket<'_> {
             }
             let admission = self.admit(&message, cx);
             if admission == Admission::Admitted {
-                self.handle(&message, cx);
+                self.handle(&message, check, cx);
                 self.regulate_after(message.len(), cx);
             }
             Ok::<_, DecodeError>(admission)

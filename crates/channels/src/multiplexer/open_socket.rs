@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use wingbeat_base::bucket::Bucket;
 use wingbeat_base::error_throttled;
+use wingbeat_phoenix::hooks::PayloadCheck;
 use wingbeat_phoenix::{EncodeError, Message, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport::{self as transport, Cause, Closed, MessageKind};
 use wingbeat_websocket::CloseCode;
@@ -162,7 +163,7 @@ impl OpenSocket<'_> {
     }
 
     /// Handles a message according to the table in protocol.md, "Routing".
-    pub(super) fn handle(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle(&mut self, message: &Message<'_>, check: PayloadCheck, cx: &mut transport::Context<'_>) {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
         if topic == Some(events::PHOENIX) {
             match event {
@@ -208,7 +209,7 @@ impl OpenSocket<'_> {
                 match event {
                     _ if is_stale => self.slots[index].stage = SlotStage::Idle(join, actor),
                     Some(events::LEAVE) => self.leave(index, join, actor, message, cx),
-                    _ => self.deliver(index, join, actor, message, cx),
+                    _ => self.deliver(index, join, actor, message, check, cx),
                 }
             }
             SlotStage::Raw(join, raw) => self.deliver_raw(index, join, raw, message, cx),
@@ -287,7 +288,9 @@ impl OpenSocket<'_> {
                 continue;
             }
             match mailbox.pop() {
-                Some(MailboxItem::Message(message)) => self.handle(&message.to_message(self.socket.unscope(topic)), cx),
+                Some(MailboxItem::Message(message)) => {
+                    self.handle(&message.to_message(self.socket.unscope(topic)), PayloadCheck::Valid, cx);
+                }
                 Some(MailboxItem::Notification(instance, notification)) => self.notify(instance, notification, cx),
                 None => {}
             }

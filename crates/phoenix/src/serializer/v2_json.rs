@@ -102,7 +102,7 @@ fn decode_any(text: &str) -> Result<Message<'_>, DecodeError> {
 /// A faster decoder for the frames that clients usually send: no spaces, only `null` and strings without escapes before
 /// the payload, and no item after it. `None` if `text` has another form; it may still be a valid message.
 fn decode_plain(text: &str) -> Option<Message<'_>> {
-    split_plain(text)?.check()
+    split_plain(text)?.scan()
 }
 
 #[inline(always)]
@@ -284,7 +284,7 @@ mod tests {
     /// Only JSON that goes to other clients has to be readable for them.
     #[test]
     fn a_push_may_have_a_number_that_fits_no_float() {
-        let message = decode_plain(r#"["1","2","t","e", {"n":1e400} ]"#).unwrap();
+        let message = decode(r#"["1","2","t","e", {"n":1e400} ]"#).unwrap();
         assert_eq!(message.payload.to_payload().as_json(), Some(r#"{"n":1e400}"#));
     }
 
