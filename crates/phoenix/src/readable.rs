@@ -4,15 +4,33 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::from_json;
+use crate::scan::scan_json;
 
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub const MAX_DEPTH: usize = 100;
+
+/// What the decoder has found out about the payload of a push.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PayloadCheck {
+    /// It is bytes or valid JSON, which may exceed the limits.
+    Valid,
+    /// It is JSON that has passed the scan, so it needs no [`check_readable`].
+    Readable,
+}
 
 /// Checks that every client can read `json`, which must be valid.
 ///
 /// # Errors
 /// It is nested too deeply, or has a number that is too large.
 pub fn check_readable(json: &str) -> Result<(), String> {
+    if scan_json(json).is_some() { Ok(()) } else { check_limits(json) }
+}
+
+/// The same check without the scan. It is slower, but says which limit `json` exceeds.
+///
+/// # Errors
+/// The same as [`check_readable`].
+pub fn check_limits(json: &str) -> Result<(), String> {
     let (mut at, mut depth, mut deepest) = (0, 0, 0);
     while let Some(byte) = json.as_bytes().get(at) {
         let mut len = 1;
