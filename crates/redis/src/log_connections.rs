@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, Pipeline, RedisResult};
+use redis::{Cmd, FromRedisValue, Pipeline, RedisResult, Value};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::sleep;
 use wingbeat_base::grace::timeout;
@@ -18,7 +18,7 @@ use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
 
 use crate::address::ServerAddress;
 use crate::line::PrimaryConnection;
-use crate::server_connection::ServerConnection;
+use crate::log_connection::LogConnection;
 
 /// The timeout of a blocking read. Redis then returns no entries.
 pub(crate) const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,9 +28,9 @@ pub(crate) const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct LogConnections {
     address: ServerAddress,
     /// `None` while a read runs.
-    reader: Mutex<Option<ServerConnection>>,
+    reader: Mutex<Option<LogConnection>>,
     /// Locked while a command runs, and while the connection is being opened.
-    writer: Arc<AsyncMutex<Option<ServerConnection>>>,
+    writer: Arc<AsyncMutex<Option<LogConnection>>>,
     /// The link's connection, which takes the commands while `writer` cannot. If an append had to open a connection
     /// first, each attempt could time out with a distant Redis.
     fallback: PrimaryConnection,
@@ -48,13 +48,13 @@ impl LogConnections {
             Some(reader) => reader,
             None => Box::pin(self.open_reader()).await?,
         };
-        let answer = within(BLOCK_TIMEOUT + TIMEOUT, commands.query_async(&mut reader)).await?;
+        let replies = within(BLOCK_TIMEOUT + TIMEOUT, reader.run_all(commands)).await?;
         *self.reader.lock() = Some(reader);
-        Ok(answer)
+        Ok(T::from_redis_value(Value::Array(replies))?)
     }
 
     /// If Redis refuses a further connection, the reader takes that of the appends, because they have a fallback.
-    async fn open_reader(&self) -> RedisResult<ServerConnection> {
+    async fn open_reader(&self) -> RedisResult<LogConnection> {
         let opened = open(&self.address).await;
         opened.or_else(|error| self.writer.try_lock().ok().and_then(|mut kept| kept.take()).ok_or(error))
     }
@@ -64,7 +64,7 @@ impl LogConnections {
         if let Ok(mut kept) = self.writer.clone().try_lock_owned() {
             if let Some(mut writer) = kept.take() {
                 let sent_at = Instant::now();
-                let answer = within(TIMEOUT, writer.send_packed_command(command)).await?;
+                let answer = within(TIMEOUT, writer.run(command)).await?;
                 note_broker_delay(sent_at.elapsed());
                 *kept = Some(writer);
                 return Ok(T::from_redis_value(answer.extract_error()?)?);
@@ -85,12 +85,11 @@ impl LogConnections {
     }
 }
 
-async fn open(address: &ServerAddress) -> RedisResult<ServerConnection> {
-    let config = AsyncConnectionConfig::new().set_connection_timeout(Some(TIMEOUT)).set_response_timeout(None);
-    ServerConnection::open(address, config).await
+async fn open(address: &ServerAddress) -> RedisResult<LogConnection> {
+    within(TIMEOUT, LogConnection::open(address)).await
 }
 
-/// Replaces the timeout of the Redis library, which can fail on a busy thread although the answer has arrived.
+/// The timeout has a grace period, because this thread may have been too busy to read the answer.
 async fn within<T>(limit: Duration, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
     timeout(limit, answer).await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)))?
 }

@@ -5,18 +5,14 @@ use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use futures_util::future::select_ok;
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, Client, Cmd, ConnectionAddr, Pipeline, RedisFuture, RedisResult, Value};
-use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::pki_types::ServerName;
 use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
 
 use crate::address::ServerAddress;
+use crate::stream::secure;
 
 /// A connection to one server. Clones share it, and it closes with the last clone.
 #[derive(Clone, Debug)]
@@ -45,21 +41,6 @@ impl ServerConnection {
         tasks.spawn(driver);
         Ok(Self { connection, _driver: Some(Arc::new(tasks)) })
     }
-}
-
-/// Tries all addresses of the host at once, as the library does without TLS, so that a silent one delays nothing.
-async fn secure(host: &str, port: u16, connector: &TlsConnector) -> io::Result<TlsStream<TcpStream>> {
-    let name = &ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    let mut attempts = Vec::new();
-    for address in lookup_host((host, port)).await? {
-        attempts
-            .push(Box::pin(async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await }));
-    }
-    if attempts.is_empty() {
-        return Err(io::Error::other("the host has no address"));
-    }
-    let first = select_ok(attempts).await;
-    first.map(|(stream, _)| stream).map_err(|error| io::Error::new(error.kind(), wingbeat_tls::explain(&error)))
 }
 
 impl Deref for ServerConnection {

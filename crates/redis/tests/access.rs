@@ -42,6 +42,25 @@ async fn tls_needs_an_authority_that_is_trusted() {
 }
 
 #[tokio::test]
+async fn the_log_is_read_over_tls() {
+    let folder = Folder::new("tls-log");
+    let (certificate, config) = certify(&folder);
+    let Some(server) = Server::redis(&config) else { return };
+    let url = format!("rediss://{}", server.address());
+    a_log_keeps_its_order(|| Redis::connect(&url).with_root_certificates(&certificate)).await;
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn the_log_is_read_over_a_unix_socket_from_its_database() {
+    let folder = Folder::new("unix");
+    let path = folder.join("redis.sock");
+    let Some(server) = Server::redis(&format!("unixsocket {path:?}")) else { return };
+    a_log_keeps_its_order(|| Redis::connect(format!("unix://{}?db=2", path.display()))).await;
+    assert_eq!(crate::node::run::<u64>(&server, "DBSIZE").expect("a size"), 0, "the database 0 stays empty");
+}
+
+#[tokio::test]
 async fn pem_in_one_line_is_read_and_an_encrypted_key_is_named() {
     let folder = Folder::new("one-line");
     let (certificate, config) = certify(&folder);
