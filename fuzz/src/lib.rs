@@ -25,6 +25,7 @@ mod pem;
 mod phoenix;
 mod postgres;
 mod proxies;
+mod redis_replies;
 mod rights;
 mod rooms;
 mod roundtrip;
@@ -78,6 +79,11 @@ mod tracker_message;
 #[path = "../../crates/engine/src/packet.rs"]
 mod engine_packet;
 
+// A private file of the Redis adapter: the decoder of replies.
+#[rustfmt::skip]
+#[path = "../../crates/redis/src/replies.rs"]
+mod reply_decoder;
+
 // A private file of the PostgreSQL adapter: the parser of connection strings.
 #[rustfmt::skip]
 #[path = "../../crates/postgres/src/dial/syntax.rs"]
@@ -110,6 +116,7 @@ pub use pem::pem;
 pub use phoenix::phoenix;
 pub use postgres::postgres;
 pub use proxies::proxies;
+pub use redis_replies::redis_replies;
 pub use rights::rights;
 pub use rooms::rooms;
 pub use roundtrip::roundtrip;
@@ -139,6 +146,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("phoenix", phoenix),
     ("postgres", postgres),
     ("proxies", proxies),
+    ("redis_replies", redis_replies),
     ("rights", rights),
     ("rooms", rooms),
     ("roundtrip", roundtrip),
