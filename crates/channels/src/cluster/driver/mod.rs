@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout_at;
 use wingbeat_base::grace::timeout;
-use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
+use wingbeat_base::{LogThrottle, SeededRandom, random_u64, warn_throttled};
 
 pub(crate) use self::ending::LogEnding;
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
@@ -249,7 +249,10 @@ impl SharedLogDriver {
 
     /// Appends the entries of the outbox one after the other. Returns `None` when the adapter is closed.
     async fn send(&self) -> Option<()> {
-        let (warnings, mut limits) = (LogThrottle::new(WARN_EVERY), None);
+        let warnings = LogThrottle::new(WARN_EVERY);
+        let mut limits = None;
+        // The ids of entries must be unique, but they are no secret. So they need no system call.
+        let mut ids = SeededRandom::new(random_u64());
         loop {
             // This pass sees all that has happened so far, so an earlier notification need not cause another pass.
             pin!(self.filled.notified()).enable();
@@ -279,7 +282,7 @@ impl SharedLogDriver {
             let look_at = if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
-            match self.with_outbox(|outbox, now| outbox.poll_step(now, random_u64))? {
+            match self.with_outbox(|outbox, now| outbox.poll_step(now, || ids.next_u64()))? {
                 SendStep::Wait(until) => {
                     let until = look_at.map_or(until, |at| at.min(until));
                     drop(timeout_at(until.into(), self.filled.notified()).await);
