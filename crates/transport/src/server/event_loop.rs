@@ -188,11 +188,16 @@ impl EventLoop {
 
     /// Waits for a ready socket, a command, a task's output or a deadline.
     fn poll_work(&mut self, alarm: Option<Pin<&mut Sleep>>, cx: &mut Context<'_>) -> Poll<()> {
-        let has_commands = self.turn.inbox.poll_batch(cx);
-        let is_ready = self.turn.poller.is_ready(cx);
-        let is_time = alarm.is_some_and(|alarm| alarm.poll(cx).is_ready());
+        let is_due = self.is_woken || self.turn.poller.is_ready(cx);
+        // Only a worker that goes to sleep needs the inbox and the alarm to wake it.
+        if is_due && self.inbox.waiting() == 0 {
+            return Poll::Ready(());
+        }
+        if self.turn.inbox.poll_batch(cx) || is_due || alarm.is_some_and(|alarm| alarm.poll(cx).is_ready()) {
+            return Poll::Ready(());
+        }
         self.waker.clone_from(cx.waker());
-        if is_time || has_commands || is_ready || self.is_woken { Poll::Ready(()) } else { Poll::Pending }
+        Poll::Pending
     }
 
     /// Polls for ready sockets and commands, for as long as `spin` allows. Returns whether there were any.
