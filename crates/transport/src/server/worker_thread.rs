@@ -38,6 +38,8 @@ pub(super) fn spawn_worker(
                 if server.kept_runtimes.is_some() {
                     own_task::track();
                 }
+                // tokio polls this future after at most 61 tasks. As a task, the worker would save a system call when
+                // another task wakes it, but all its connections would wait behind every ready task.
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
                 end(runtime, server, done);
             }
