@@ -15,6 +15,10 @@ use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
 use crate::server_connection::ServerConnection;
 
+/// The text that replaces an error that [`quotes_arguments`].
+pub(crate) const UNKNOWN_COMMAND: &str =
+    "expected Redis 6.2 or later, or Valkey: the server does not know a command, such as HELLO";
+
 /// Connects to one server, and passes the published messages on: those on the channel of Phoenix to `phoenix`, and all
 /// others to `session`. `observe` is called for each message that the server pushes, and when the connection ends.
 pub(crate) async fn listen(
@@ -97,13 +101,16 @@ pub(crate) fn connect_error(error: RedisError) -> ConnectError {
     if error.kind() == ErrorKind::RESP3NotSupported {
         return ConnectError::Refused(format!("expected Redis 6.2 or later, or Valkey: {error}").into());
     }
-    // This error must not be shown: the answer to an unknown command repeats its arguments, and those of `HELLO`
-    // include the password.
-    if error.detail().is_some_and(|detail| detail.contains("with args beginning with")) {
-        let error = "expected Redis 6.2 or later, or Valkey: the server does not know a command, such as HELLO";
-        return ConnectError::Refused(error.into());
+    if quotes_arguments(&error) {
+        return ConnectError::Refused(UNKNOWN_COMMAND.into());
     }
     let is_refusal = matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
         || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code));
     if is_refusal { ConnectError::Refused(error.into()) } else { ConnectError::Unreachable(error.into()) }
+}
+
+/// Whether `error` is the answer to an unknown command. Do not show such an error of a login: it repeats the command's
+/// arguments, and those of `HELLO` include the password.
+pub(crate) fn quotes_arguments(error: &RedisError) -> bool {
+    error.detail().is_some_and(|detail| detail.contains("with args beginning with"))
 }

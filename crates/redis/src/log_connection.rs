@@ -7,6 +7,7 @@ use redis::{Cmd, ParsingError, Pipeline, RedisResult, Value};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::address::ServerAddress;
+use crate::dial::{UNKNOWN_COMMAND, quotes_arguments};
 use crate::replies::ReplyDecoder;
 use crate::stream::{self, ServerStream};
 
@@ -34,8 +35,11 @@ impl LogConnection {
         if settings.db() != 0 {
             commands.cmd("SELECT").arg(settings.db());
         }
-        connection.run_all(&commands).await?;
-        Ok(connection)
+        match connection.run_all(&commands).await {
+            Ok(_) => Ok(connection),
+            Err(error) if quotes_arguments(&error) => Err(io::Error::other(UNKNOWN_COMMAND).into()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the reply to `command`. An error reply of Redis is a value, after which the connection is still usable.
@@ -80,5 +84,25 @@ impl LogConnection {
 impl fmt::Debug for LogConnection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LogConnection").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redis::IntoConnectionInfo as _;
+    use wingbeat_engine::hooks::BrokerTls;
+    use wingbeat_engine::testing::Server;
+
+    use super::*;
+
+    /// Behind a proxy, this connection can reach another server than the one that the session has checked.
+    #[tokio::test]
+    async fn the_error_of_a_server_without_hello_shows_no_password() {
+        let Some(server) = Server::redis("rename-command HELLO \"\"") else { return };
+        let info = format!("redis://:s3cr3t@{}", server.address()).into_connection_info().unwrap();
+        let address = ServerAddress::new(info, BrokerTls::default()).unwrap();
+        let error = LogConnection::open(&address).await.unwrap_err();
+        assert!(!format!("{error} {error:?}").contains("s3cr3t"), "{error}");
+        assert!(error.to_string().contains("does not know a command, such as HELLO"), "{error}");
     }
 }
