@@ -65,7 +65,7 @@ impl HttpClient {
             *request.body_mut() = body.into();
             head_limit = limit.saturating_add(upload_time);
         }
-        let sent = timeout(head_limit, self.send(request)).await.map_err(BoxError::from);
+        let sent = timeout(head_limit, self.send(request)).await;
         let (sender, response) = sent.and_then(|sent| sent).inspect_err(|_| self.close_idle())?;
         let (head, body) = response.into_parts();
         let body = self.read_body(body, limit, note_progress).await.inspect_err(|_| self.close_idle());
