@@ -5,7 +5,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fs};
+use std::{env, fs, iter};
 
 use super::{PACKAGE, program_name};
 use crate::workspace::{Failure, PROFILE, Workspace};
@@ -119,18 +119,20 @@ fn check_target(host: &str, target: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the `llvm-profdata` of rustup or of the `PATH`. It must belong to the compiler's LLVM, because the format of
-/// profiles changes.
+/// Returns the first `llvm-profdata` of rustup or of the `PATH` that belongs to the compiler's LLVM, because the format
+/// of profiles changes.
 fn find_profdata(workspace: &Workspace, host: &str) -> Result<PathBuf, Failure> {
     let version_of = |program: &OsStr, flag: &str| {
         let output = workspace.run(workspace.command(program).arg(flag)).ok()?;
         llvm_version(&output)
     };
     let expected = version_of("rustc".as_ref(), "-vV").ok_or_else(|| Failure("rustc names no LLVM version".into()))?;
-    let of_rustup = library_folder(workspace, host)?.with_file_name("bin").join("llvm-profdata");
+    let of_rustup = library_folder(workspace, host)?.with_file_name("bin");
+    let path = env::var_os("PATH").unwrap_or_default();
 
     let mut found = "none".to_owned();
-    for program in [of_rustup, "llvm-profdata".into()] {
+    for folder in iter::once(of_rustup).chain(env::split_paths(&path)) {
+        let program = folder.join("llvm-profdata");
         match version_of(program.as_os_str(), "--version") {
             Some(version) if version == expected => return Ok(program),
             Some(version) => found = format!("that of LLVM {version}"),
