@@ -84,8 +84,9 @@ for (const name of ["phoenix", "phoenix17"]) {
 
 test("passes the tests of its sources", async () => {
   await cp(beside("../../crates/channels/js/tests"), join(home, "tests"), { recursive: true });
-  // This test imports internal modules, which the package does not export.
+  // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
+  await rm(join(home, "tests/refusal.test.js"));
   await writeFile(join(home, "wingbeat.js"), 'export * from "wingbeat";');
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_OPTIONS: undefined };
   const { stdout } = await run("node", ["--test", "--test-reporter=tap"], { cwd: home, env }).catch((failed) => failed);
