@@ -9,7 +9,7 @@ use crate::scan::scan_json;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub const MAX_DEPTH: usize = 100;
 
-/// What the decoder has found out about the payload of a push.
+/// The check that the payload of a push has passed in the decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PayloadCheck {
     /// It is bytes or valid JSON, which may exceed the limits.

@@ -1,4 +1,4 @@
-//! What differs between operating systems: only some have Unix sockets.
+//! Connects to a Unix socket, or fails on an operating system that has none.
 
 use std::io;
 use std::path::Path;

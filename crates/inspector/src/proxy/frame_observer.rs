@@ -21,7 +21,7 @@ pub(super) struct FrameObserver {
     progress: FrameProgress,
 }
 
-/// What is known about the frame that is arriving.
+/// How much of the current frame has arrived.
 enum FrameProgress {
     /// Its header is incomplete. These bytes have arrived.
     Header(Vec<u8>),
