@@ -147,19 +147,8 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["stream"],
     &["output"],
     &["connection", "options"],
-    &[
-        "axum_socket.rs",
-        "context.rs",
-        "duplex.rs",
-        "handle.rs",
-        "handler.rs",
-        "loop_queue.rs",
-        "loop_task.rs",
-        "message_stream.rs",
-        "websocket.rs",
-        "worker",
-    ],
-    &["config.rs", "error.rs", "http", "mount", "server"],
+    &["context.rs", "handle.rs", "handler.rs", "message_stream.rs", "recv_loop", "worker"],
+    &["config.rs", "error.rs", "event_loop", "http", "mount", "server"],
     &["hooks.rs"],
 ];
 

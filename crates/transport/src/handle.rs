@@ -6,9 +6,9 @@ use wingbeat_websocket::CloseCode;
 
 use crate::connection::sending::MAX_CONTROL_BYTES;
 use crate::id::ConnectionId;
-use crate::loop_task::note_send_error;
 use crate::message::EncodedMessage;
 use crate::output::policy::Shedding;
+use crate::recv_loop::task::note_send_error;
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::turn::Turn;

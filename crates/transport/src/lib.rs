@@ -17,39 +17,33 @@ macro_rules! setters {
     )*};
 }
 
-#[cfg(feature = "axum-ws")]
-mod axum_socket;
 mod budget;
 mod clock;
 mod closed;
 mod config;
 mod connection;
 mod context;
-mod duplex;
 mod error;
+mod event_loop;
 mod handle;
 mod handler;
 #[doc(hidden)]
 pub mod hooks;
 mod http;
 mod id;
-mod loop_queue;
-mod loop_task;
 mod message;
 mod message_stream;
 mod mount;
 mod observer;
 mod options;
 mod output;
+mod recv_loop;
 mod send_error;
 mod server;
 mod stream;
 mod system;
-mod websocket;
 mod worker;
 
-#[cfg(feature = "axum-ws")]
-pub use crate::axum_socket::AxumSocket;
 pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;
@@ -63,7 +57,6 @@ pub use crate::http::extractor::{WebSocketUpgrade, WebSocketUpgradeRejection};
 pub use crate::http::mounted::Mounted;
 pub use crate::http::{HttpService, NotFound, not_found};
 pub use crate::id::{ConnectionId, WorkerId};
-pub use crate::loop_queue::Incoming;
 pub use crate::message::EncodedMessage;
 pub use crate::message_stream::MessageStream;
 pub use crate::mount::accept::Accept;
@@ -83,6 +76,10 @@ pub use crate::options::keep_alive::KeepAlive;
 pub use crate::options::origin::{CheckOrigin, OriginError, OriginPattern};
 pub use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
 pub use crate::output::policy::{Shedding, WhenFull, WhenShed};
+#[cfg(feature = "axum-ws")]
+pub use crate::recv_loop::axum_socket::AxumSocket;
+pub use crate::recv_loop::queue::Incoming;
+pub use crate::recv_loop::websocket::WebSocket;
 pub use crate::send_error::SendError;
 pub use crate::server::Server;
 pub use crate::server::listener::Listener;
@@ -93,7 +90,6 @@ pub use crate::server::tls::{TlsConfig, TlsError};
 pub use crate::stream::memory::{MemoryClient, MemoryStream, memory};
 pub use crate::stream::memory_limits::MemoryLimits;
 pub use crate::system::{Signal, Signals, raise_open_files_limit};
-pub use crate::websocket::WebSocket;
 pub use crate::worker::task_guard::TaskGuard;
 pub use crate::worker::turn::Turn;
 pub use crate::worker::workers::Workers;

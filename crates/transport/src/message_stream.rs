@@ -9,7 +9,7 @@ use wingbeat_websocket::{CloseCode, Message, MessageKind};
 use crate::closed::Cause;
 use crate::connection::fragments::{FragmentSenderId, HANDLER};
 use crate::handle::ConnectionHandle;
-use crate::loop_task::note_send_error;
+use crate::recv_loop::task::note_send_error;
 use crate::send_error::SendError;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;

@@ -14,8 +14,6 @@ use http::{HeaderValue, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use wingbeat_base::warn_throttled;
 
-#[cfg(feature = "axum-ws")]
-use crate::axum_socket::AxumSocket;
 use crate::http::routed::RoutedUpgrade;
 use crate::http::upgrade::{self, PendingHandshake};
 use crate::mount::accept::Accept;
@@ -23,7 +21,9 @@ use crate::mount::handshake::Handshake;
 use crate::mount::refusal::{GOING_DOWN, refuse};
 use crate::mount::{PathParams, Request, raw};
 use crate::options::SocketOptions;
-use crate::websocket::WebSocket;
+#[cfg(feature = "axum-ws")]
+use crate::recv_loop::axum_socket::AxumSocket;
+use crate::recv_loop::websocket::WebSocket;
 
 const NOT_ATTACHED: &str = "WebSocketUpgrade found no Wingbeat server for this route. After you have added the route, \
     call `let app = mounted.attach(app);` with the `mounted` of `Server::into_service`, or serve the router with \

@@ -18,6 +18,7 @@ use wingbeat_websocket::handshake::{ConnectError, ConnectRequest};
 
 use crate::budget::{InputBudget, Newcomer};
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
+use crate::event_loop::opening::Adoption;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
 use crate::id::WorkerId;
@@ -28,7 +29,6 @@ use crate::mount::refusal::refuse;
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::observer::RequestHead;
-use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, ForeignInput, Http2Input, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};

@@ -8,11 +8,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::budget::Newcomer;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
+use crate::event_loop::opening::Adoption;
 use crate::handler::Handler;
 use crate::id::WorkerId;
 use crate::mount::{Request, Upgrade};
 use crate::options::SocketOptions;
-use crate::server::opening::Adoption;
 use crate::stream::{PolledStream, Stream};
 use crate::worker::workers::Workers;
 

@@ -10,13 +10,13 @@ use http::StatusCode;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::Error;
+use crate::event_loop::EventLoop;
+use crate::event_loop::handshake::Handshakes;
 use crate::id::{ConnectionId, WorkerId};
 use crate::mount::decision::{ask, decide};
 use crate::mount::refusal::refuse;
 use crate::mount::{AnyMount, Request};
 use crate::server::Server;
-use crate::server::event_loop::EventLoop;
-use crate::server::handshake::Handshakes;
 use crate::server::running::Running;
 use crate::stream::memory::{MemoryClient, memory};
 use crate::stream::memory_limits::MemoryLimits;

@@ -6,10 +6,10 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 
 use crate::error::Error;
+use crate::event_loop::EventLoop;
+use crate::event_loop::handshake::Handshakes;
 use crate::id::WorkerId;
-use crate::server::event_loop::EventLoop;
 use crate::server::failure;
-use crate::server::handshake::Handshakes;
 use crate::server::state::ServerState;
 use crate::system::Acceptor;
 use crate::worker::inbox::InboxReceiver;

@@ -3,7 +3,6 @@
 mod budget;
 pub(crate) mod callbacks;
 pub(crate) mod client_log;
-pub(crate) mod direct_send;
 pub(crate) mod held_output;
 pub(crate) mod http_count;
 pub(crate) mod inbox;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use wingbeat_websocket::CloseCode;
 
-use crate::loop_queue::LoopQueue;
+use crate::recv_loop::direct_send::write_after;
+use crate::recv_loop::queue::LoopQueue;
 use crate::send_error::SendError;
-use crate::worker::direct_send::write_after;
 
 /// How long after the end of its connection a loop that only sends may take to notice that end. Without this time, a
 /// shutdown would cancel even a busy feed before its next send fails, and so skip its clean-up.

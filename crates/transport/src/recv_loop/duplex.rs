@@ -6,11 +6,11 @@ use std::task::{Context, Poll, ready};
 use futures_util::{Sink, Stream};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
-use crate::loop_queue::Incoming;
 use crate::output::PAUSE_OUTPUT_BYTES;
+use crate::recv_loop::direct_send::{MAX_BATCH, SendOutcome};
+use crate::recv_loop::queue::Incoming;
+use crate::recv_loop::websocket::{WebSocket, WebSocketState};
 use crate::send_error::SendError;
-use crate::websocket::{WebSocket, WebSocketState};
-use crate::worker::direct_send::{MAX_BATCH, SendOutcome};
 
 /// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.

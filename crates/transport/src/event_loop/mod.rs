@@ -7,6 +7,13 @@
 //! postpones large writes, and makes the small ones first. New connections and uploads are read after the other
 //! connections, as far as the [`ReadQueues`] allow.
 
+pub(crate) mod handshake;
+pub(crate) mod opening;
+mod pauses;
+mod publisher;
+mod read_queues;
+mod spin;
+
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -24,17 +31,17 @@ use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::life::{EndAction, OpeningStep, Phase};
 use crate::connection::turn_state::TurnState;
+use crate::event_loop::handshake::{self, Handshakes};
+use crate::event_loop::pauses::Pauses;
+use crate::event_loop::publisher::StatsPublisher;
+use crate::event_loop::read_queues::{CostlyInput, ReadQueues};
+use crate::event_loop::spin::Spin;
 use crate::id::WorkerId;
+use crate::recv_loop::direct_send::{RestingWorker, share_with_tasks};
 use crate::server::accepting::{Acceptors, is_listener};
-use crate::server::handshake::{self, Handshakes};
-use crate::server::pauses::Pauses;
-use crate::server::publisher::StatsPublisher;
-use crate::server::read_queues::{CostlyInput, ReadQueues};
 use crate::server::shutdown::{Shutdown, ShutdownOrder};
-use crate::server::spin::Spin;
 use crate::server::tls::TlsConfig;
 use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
-use crate::worker::direct_send::{RestingWorker, share_with_tasks};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;

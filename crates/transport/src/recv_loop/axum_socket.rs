@@ -14,10 +14,10 @@ use http::HeaderValue;
 use wingbeat_websocket::{CloseCode, Message, Opcode, OwnedMessage};
 
 use crate::closed::{Cause, Closed};
-use crate::duplex::PendingSend;
-use crate::loop_queue::Incoming;
+use crate::recv_loop::duplex::PendingSend;
+use crate::recv_loop::queue::Incoming;
+use crate::recv_loop::websocket::WebSocket;
 use crate::send_error::SendError;
-use crate::websocket::WebSocket;
 
 /// Replaces axum's `WebSocket`: it has the same methods, `Stream` and `Sink`, with axum's own `Message` and `Error`.
 /// [`WebSocketUpgrade::on_upgrade_axum`](crate::WebSocketUpgrade::on_upgrade_axum) creates it.

@@ -12,7 +12,7 @@ use crate::closed::{Cause, Closed};
 use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
-use crate::loop_task::{CallbackState, SocketUse};
+use crate::recv_loop::task::{CallbackState, SocketUse};
 
 /// How many received messages may wait for the task of a `WebSocket`. The docs of `WebSocket::waiting_messages` and
 /// `docs/guide/handlers.md` repeat this number.
@@ -86,7 +86,7 @@ pub(crate) struct LoopQueue {
     waker: Option<Waker>,
     /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
     control_frames: Option<u8>,
-    /// The connection, once it is open. This field and the next two belong to `loop_task.rs`.
+    /// The connection, once it is open. This field and the next two belong to `task.rs`.
     pub(crate) handle: Option<ConnectionHandle>,
     pub(crate) callback: CallbackState,
     pub(crate) socket_use: SocketUse,

@@ -15,14 +15,14 @@ use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage
 use crate::closed::{Cause, Closed};
 use crate::connection::{ConnectionMut, large_buffers};
 use crate::context::Context;
-use crate::duplex::SinkState;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
-use crate::loop_queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
-use crate::loop_task::{CallbackState, SocketUse, spawn_loop, watch_for_dormancy};
 use crate::message_stream::MessageStream;
+use crate::recv_loop::direct_send::replace_buffer;
+use crate::recv_loop::duplex::SinkState;
+use crate::recv_loop::queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
+use crate::recv_loop::task::{CallbackState, SocketUse, spawn_loop, watch_for_dormancy};
 use crate::send_error::SendError;
-use crate::worker::direct_send::replace_buffer;
 use crate::worker::own_task::OwnTask;
 
 /// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
