@@ -109,7 +109,8 @@ pub async fn idle_timeout<T>(
     latest: impl Fn() -> Instant,
     work: impl Future<Output = T>,
 ) -> Result<T, TimedOut> {
-    let (mut work, mut since) = (pin!(work), Instant::now());
+    let mut work = pin!(work);
+    let mut since = Instant::now();
     loop {
         match timeout_at(deadline_after(since, limit), &mut work).await {
             Err(TimedOut) if latest() > since => since = latest(),

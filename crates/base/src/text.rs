@@ -94,7 +94,8 @@ pub struct TextReader<R> {
 impl<R: Read> TextReader<R> {
     /// Reads from `inner`.
     pub fn new(inner: R) -> Self {
-        let (raw, text) = (Vec::new(), Vec::new());
+        let raw = Vec::new();
+        let text = Vec::new();
         Self { inner, encoding: None, needs_mark: false, raw, text, taken: 0, has_ended: false }
     }
 

@@ -76,7 +76,8 @@ fn write_pairs(query: &mut String, name: &str, value: &Value) {
         Value::String(text) => text.clone(),
         Value::Bool(_) | Value::Number(_) => value.to_string(),
     };
-    let (name, text) = (utf8_percent_encode(name, RESERVED), utf8_percent_encode(&text, RESERVED));
+    let name = utf8_percent_encode(name, RESERVED);
+    let text = utf8_percent_encode(&text, RESERVED);
     // Writing to a string does not fail.
     let _ = write!(query, "{name}={text}&");
 }

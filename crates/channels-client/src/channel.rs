@@ -59,7 +59,8 @@ struct ChannelInner {
 
 impl Channel {
     pub(crate) fn new(socket: Arc<SocketInner>, topic: Topic, payload: ParamSource<Payload>) -> Self {
-        let (id, state) = (socket.next_id(), StateCell::default());
+        let id = socket.next_id();
+        let state = StateCell::default();
         socket.inbox.send(DriverCommand::Add { channel: id, topic: topic.clone(), payload, state: state.clone() });
         Self(Arc::new(ChannelInner { id, topic, state, socket }))
     }

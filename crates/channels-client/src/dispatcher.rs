@@ -62,7 +62,9 @@ impl RecentEvent {
         let Some(event) = incoming.event_within(head) else { return };
         self.head.clear();
         self.head.push_str(head);
-        (self.channel, self.event, self.join_ref) = (Some(channel), event, join_ref);
+        self.channel = Some(channel);
+        self.event = event;
+        self.join_ref = join_ref;
     }
 }
 
@@ -107,7 +109,8 @@ impl Dispatcher {
         {
             let RecentEvent { head, event, join_ref, .. } = &self.recent;
             if let Some(entry) = self.channels.get_mut(&channel) {
-                let (event, join_ref) = (&head[event.clone()], *join_ref);
+                let event = &head[event.clone()];
+                let join_ref = *join_ref;
                 let received = ReceivedEvent { event, payload, join_ref, is_early: false, position: None };
                 entry.listeners.handle_event(&received, &mut self.full_queues);
             }

@@ -413,7 +413,8 @@ impl SocketDriver {
             Ok(text) if !self.dispatcher.serializer.writes_binary(&message) => Message::Text(text),
             _ => Message::Binary(&self.output),
         };
-        let (before, bytes) = (connection.waiting_bytes(), self.output.len());
+        let before = connection.waiting_bytes();
+        let bytes = self.output.len();
         let session = &mut self.dispatcher.session;
         if before == 0 || before.saturating_add(bytes) <= self.options.max_buffered_bytes {
             self.excess_bytes = 0;

@@ -112,7 +112,8 @@ impl RunningHandlers {
         question: &ServerQuestion<'_>,
         handler: Option<&mut QuestionHandler>,
     ) -> Option<HandlerAnswer> {
-        let (id, question_bytes) = (question.id, question.payload.get().len());
+        let id = question.id;
+        let question_bytes = question.payload.get().len();
         let answer = move |response| HandlerAnswer { channel, join_ref, id, response };
         let Some(handler) = handler else { return Some(answer(Err("no handler".into()))) };
         let bytes: usize = self.handlers.iter().map(|running| running.question_bytes).sum();

@@ -197,7 +197,8 @@ impl EventStreamQueue {
     /// Changes the queue, then wakes the reader. The lock is released before the wake.
     fn with<T>(&self, change: impl FnOnce(&mut QueueContents) -> T) -> T {
         let mut contents = self.lock();
-        let (changed, waker) = (change(&mut contents), contents.waker.take());
+        let changed = change(&mut contents);
+        let waker = contents.waker.take();
         drop(contents);
         if let Some(waker) = waker {
             waker.wake();

@@ -31,7 +31,8 @@ pub struct Params(Vec<(String, Param)>);
 /// Masks the values whose names [`Redaction::default`] counts as secret.
 impl std::fmt::Debug for Params {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (redaction, mask) = (Redaction::default(), Param::Text("***".into()));
+        let redaction = Redaction::default();
+        let mask = Param::Text("***".into());
         let masked = self.iter().map(|(name, param)| (name, if redaction.is_secret(name) { &mask } else { param }));
         f.debug_map().entries(masked).finish()
     }
@@ -67,7 +68,8 @@ impl Params {
                 return Err(ParamsError::TooMany);
             }
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let (key, value) = (decode(key)?, decode(value)?);
+            let key = decode(key)?;
+            let value = decode(value)?;
             if key.is_empty() {
                 continue;
             }

@@ -98,7 +98,8 @@ impl From<&ConnectError> for Failure {
             ConnectError::Refused(_) if error.location().is_some() => Self { status: 4, message: error.to_string() },
             ConnectError::Refused(response) => {
                 let body = String::from_utf8_lossy(response.body());
-                let (said, between) = (readable(body.trim()), if body.trim().is_empty() { "" } else { "\n" });
+                let said = readable(body.trim());
+                let between = if body.trim().is_empty() { "" } else { "\n" };
                 Self { status: 4, message: format!("{error}{between}{said}") }
             }
             _ => Self { status: 3, message: format!("no connection: {error}") },

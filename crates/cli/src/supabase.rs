@@ -129,7 +129,8 @@ fn jwks_error(path: &Path, error: impl std::fmt::Display) -> String {
 
 fn anon_key(secret: &str) -> Result<String, Box<dyn std::error::Error>> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-    let (iat, exp) = (now.as_secs(), (now + DEVELOPMENT_KEY_AGE).as_secs());
+    let iat = now.as_secs();
+    let exp = (now + DEVELOPMENT_KEY_AGE).as_secs();
     Ok(sign(secret, &json!({ "role": "anon", "iss": "wingbeat", "iat": iat, "exp": exp }))?)
 }
 
@@ -161,7 +162,8 @@ impl JwksFile {
 impl ClientExample {
     /// The lines that show how a client connects to the server at `place`.
     pub(crate) fn lines(&self, place: &str) -> [String; 3] {
-        let (key, socket) = (self.key.as_deref().unwrap_or("YOUR ANON KEY"), place.replacen("http", "ws", 1));
+        let key = self.key.as_deref().unwrap_or("YOUR ANON KEY");
+        let socket = place.replacen("http", "ws", 1);
         [
             format!("serving Supabase Realtime at {place}/realtime/v1"),
             format!("  createClient({place:?}, {key:?})"),

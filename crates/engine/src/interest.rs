@@ -75,7 +75,8 @@ impl TopicInterest {
     /// Handles the end of the subscriptions to all topics that `is_lost` selects. `take_lost` does not count them,
     /// because the adapter already logs the cause.
     pub(crate) fn handle_unsubscribed_if(&mut self, is_lost: impl Fn(TopicKey) -> bool) {
-        let (keys, lost) = (Vec::from_iter(self.topics.keys().copied().filter(|key| is_lost(*key))), self.lost);
+        let keys = Vec::from_iter(self.topics.keys().copied().filter(|key| is_lost(*key)));
+        let lost = self.lost;
         for key in keys {
             self.handle_unsubscribed(key);
         }
@@ -85,7 +86,8 @@ impl TopicInterest {
     /// Records that the broker has refused to subscribe to a topic in the running round of subscription changes.
     pub(crate) fn handle_refused(&mut self, key: TopicKey) {
         let Some(topic) = self.topics.get_mut(&key) else { return };
-        (topic.round, topic.refused_in) = (None, Some(self.begun));
+        topic.round = None;
+        topic.refused_in = Some(self.begun);
         self.refusals += 1;
         if topic.users == 0 {
             self.update(key);
@@ -116,7 +118,8 @@ impl TopicInterest {
             topic.users > 0
         });
         self.changed = self.topics.keys().copied().collect();
-        (self.lost, self.refusals) = (0, 0);
+        self.lost = 0;
+        self.refusals = 0;
     }
 
     /// Records that the broker is connected. From now on, a join waits until the broker has its subscription.
@@ -178,7 +181,8 @@ impl TopicInterest {
     /// a subscription.
     fn update(&mut self, key: TopicKey) {
         let Some(topic) = self.topics.get(&key) else { return };
-        let (is_used, is_subscribed) = (topic.users > 0, topic.round.is_some());
+        let is_used = topic.users > 0;
+        let is_subscribed = topic.round.is_some();
         if is_used == is_subscribed {
             self.changed.remove(&key);
         } else {

@@ -85,7 +85,8 @@ impl<E: Engine> Link<E> {
     pub(crate) fn with_limits(engine: E, limits: Option<QueueLimits>) -> Self {
         let (outbox, receiver) = LinkOutbox::new(limits);
         let subscriptions = (engine.routing() != Routing::AllNodes).then(|| Arc::new(Subscriptions::new()));
-        let (closed, current) = (watch::Sender::new(false), watch::Sender::new(None));
+        let closed = watch::Sender::new(false);
+        let current = watch::Sender::new(None);
         let shared = LinkState { engine, outbox, subscriptions, closed, has_leases: false.into(), current };
         Self { shared: Arc::new(shared), receiver: Mutex::new(Some(receiver)) }
     }

@@ -92,7 +92,8 @@ enum OutboxItem {
 impl LinkOutbox {
     pub(crate) fn new(limits: Option<QueueLimits>) -> (Self, OutboxReceiver) {
         let (queue, items) = mpsc::unbounded_channel();
-        let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(OutboxState::Disconnected as u8));
+        let usage = Arc::<QueueUsage>::default();
+        let state = AtomicU8::new(OutboxState::Disconnected as u8);
         (Self { queue, limits, usage: usage.clone(), state }, OutboxReceiver { items, left_over: None, usage })
     }
 
@@ -217,7 +218,8 @@ impl Drop for OutboxBatch {
 impl OutboxBatch {
     /// Packs the messages into packets, in order. Only consecutive messages with the same routing key share a packet.
     pub(crate) fn pack_by_topic(&self, max_bytes: usize) -> Vec<(Option<TopicKey>, Packet)> {
-        let (mut packets, mut rest) = (Vec::new(), &self.messages[..]);
+        let mut packets = Vec::new();
+        let mut rest = &self.messages[..];
         for keys in self.keys.chunk_by(PartialEq::eq) {
             let (messages, later) = rest.split_at(keys.len());
             packets.extend(pack(messages, max_bytes).into_iter().map(|packet| (keys[0], packet)));
@@ -256,7 +258,8 @@ impl OutboxReceiver {
     /// waits only for the first item. The link cancels it when a connection ends.
     pub(crate) async fn next_batch(&mut self) -> OutboxBatch {
         let mut next = if self.left_over.is_some() { self.left_over.take() } else { self.items.recv().await };
-        let (is_last, usage) = (next.is_none(), self.usage.clone());
+        let is_last = next.is_none();
+        let usage = self.usage.clone();
         let (messages, keys, foreign) = Default::default();
         let mut batch = OutboxBatch { messages, keys, foreign, bytes: 0, flushed: Vec::new(), is_last, usage };
         while let Some(item) = next {

@@ -39,7 +39,8 @@ pub struct Packet {
 
 /// Packs broadcasts, and keeps their order. Only a packet with a single broadcast can be larger than `max_bytes`.
 pub(crate) fn pack(messages: &[Outgoing], max_bytes: usize) -> Vec<Packet> {
-    let (max_bytes, mut packets) = (max_bytes.min(MAX_BYTES), Vec::new());
+    let max_bytes = max_bytes.min(MAX_BYTES);
+    let mut packets = Vec::new();
     let mut rest = messages;
     while let Some((first, later)) = rest.split_first() {
         let mut bytes = OVERHEAD + first.envelope.len();

@@ -60,7 +60,8 @@ impl RoundTrip {
     /// Records the delay of the answer to a request that was sent at `sent_at`. Also reports the delay to the metrics.
     pub fn handle_answer(&self, sent_at: Instant) {
         note_broker_delay(sent_at.elapsed());
-        let (mut periods, now) = (self.0.lock(), Instant::now());
+        let mut periods = self.0.lock();
+        let now = Instant::now();
         match &mut periods[0] {
             Some(period) if now < period.began_at + CHECK_INTERVAL => {
                 period.fastest = period.fastest.min(now - sent_at);

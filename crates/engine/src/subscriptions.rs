@@ -64,7 +64,8 @@ impl Subscriptions {
     pub(crate) fn new() -> Self {
         let mut interest = TopicInterest::default();
         interest.add(PROBE);
-        let (ended, unawaited) = (watch::Sender::new(0), AtomicU64::new(0));
+        let ended = watch::Sender::new(0);
+        let unawaited = AtomicU64::new(0);
         Self { interest: Mutex::new(interest), changed: Notify::new(), ended, unawaited }
     }
 
@@ -72,7 +73,8 @@ impl Subscriptions {
     /// unreachable.
     pub(crate) fn add(self: &Arc<Self>, key: TopicKey) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let round = self.change(|interest| interest.add(key))?;
-        let (ended, waiting) = (self.wait_for(round), SubscriptionWait { subscriptions: Arc::downgrade(self), round });
+        let ended = self.wait_for(round);
+        let waiting = SubscriptionWait { subscriptions: Arc::downgrade(self), round };
         Some(Box::pin(async move {
             ended.await;
             if waiting.is_refused(key) {
@@ -126,7 +128,8 @@ impl Subscriptions {
 
     /// Passes each change of the subscriptions to the broker. Returns only if the broker fails, with the error.
     pub(crate) async fn follow<E: Engine>(&self, engine: &E, connection: &E::Connection) -> ConnectError {
-        let (mut retry_at, mut log_at) = (None, Instant::now());
+        let mut retry_at = None;
+        let mut log_at = Instant::now();
         loop {
             let refusals = self.interest.lock().refusals();
             if refusals == 0 {

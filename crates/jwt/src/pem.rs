@@ -69,7 +69,8 @@ fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
 }
 
 fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
-    let (n, e) = (values.take(Tag::Integer)?.0, values.take(Tag::Integer)?.0);
+    let n = values.take(Tag::Integer)?.0;
+    let e = values.take(Tag::Integer)?.0;
     // DER puts a zero before a number whose first bit is set, and that zero is no part of the key. If further values
     // follow `n` and `e`, the input is a private key, and is refused.
     let n = n.strip_prefix(&[0]).unwrap_or(n);

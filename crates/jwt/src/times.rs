@@ -17,7 +17,8 @@ pub fn seconds(value: &Value) -> Option<i64> {
 /// Checks that `now` is between `nbf` and `exp`. Only the whole seconds of `leeway` count.
 pub(crate) fn check(exp: i64, nbf: Option<i64>, leeway: Duration, now: SystemTime) -> Result<(), Cause> {
     let whole = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-    let (now, leeway) = (whole(now.duration_since(UNIX_EPOCH).unwrap_or_default()), whole(leeway));
+    let now = whole(now.duration_since(UNIX_EPOCH).unwrap_or_default());
+    let leeway = whole(leeway);
     let early = leeway.max(AHEAD_LEEWAY_SECONDS);
     match nbf {
         _ if exp.saturating_add(leeway) <= now => Err(Cause::Expired(now.saturating_sub(exp))),

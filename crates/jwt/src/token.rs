@@ -52,7 +52,8 @@ impl<'a> UnverifiedToken<'a> {
 
     /// Checks that one of `keys` has signed the token.
     pub(crate) fn check_signature(&self, keys: &[Key], without_kid: WithoutKid) -> Result<(), Cause> {
-        let (algorithm, kid) = (self.algorithm, self.kid.as_deref());
+        let algorithm = self.algorithm;
+        let kid = self.kid.as_deref();
         // RFC 8725 §3.1: a key is used with one algorithm.
         let family = keys.iter().filter(|key| key.key.family() == algorithm.family());
         let fitting = family.clone().filter(|key| key.algorithm.is_none_or(|own| own == algorithm));

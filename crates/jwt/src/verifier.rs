@@ -78,7 +78,8 @@ impl Verifier {
     /// `issuer` or `audience` is empty, or the system cannot start a thread.
     #[cfg(feature = "jwks")]
     pub fn from_jwks(jwks: Jwks, issuer: impl Into<String>, audience: impl Into<String>) -> Result<Self, SetupError> {
-        let (issuer, audience) = (issuer.into(), audience.into());
+        let issuer = issuer.into();
+        let audience = audience.into();
         if issuer.is_empty() || audience.is_empty() {
             return Err(SetupError(format!("expected an issuer and an audience, found {issuer:?} and {audience:?}")));
         }

@@ -79,7 +79,8 @@ impl NatsClient {
         let ClientSettings { server, options, subjects, domain, directory } = target;
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
-        let (end, refusals) = (watch::Sender::new(None), Arc::<RefusedSubscriptions>::default());
+        let end = watch::Sender::new(None);
+        let refusals = Arc::<RefusedSubscriptions>::default();
         let is_account_hidden = watch::Sender::new(false);
         let events = ClientEventHandler {
             end: end.clone(),
@@ -88,7 +89,8 @@ impl NatsClient {
             own_subject: format!("\"{subjects}."),
             is_slow: false.into(),
         };
-        let (reporter, learner) = (server.clone(), directory.clone());
+        let reporter = server.clone();
+        let learner = directory.clone();
         // The NATS client calls this closure before each attempt to connect. Once the client has been connected, the
         // returned future never completes, which keeps the client from reconnecting by itself.
         let before_attempt = move |pool: Vec<async_nats::Server>, _| {

@@ -88,7 +88,9 @@ impl ServerDirectory {
         let mut servers = [&self.given[..], &self.learnt.lock()].concat();
         servers.sort_by_cached_key(|_| random_u64());
         let attempt = async |server: NatsServer| (connect(&server).await, server);
-        let (mut attempts, mut reasons, mut is_refused) = (FuturesUnordered::new(), Vec::new(), false);
+        let mut attempts = FuturesUnordered::new();
+        let mut reasons = Vec::new();
+        let mut is_refused = false;
         let mut repeats = self.given.iter().cycle().take(REPEATS);
         loop {
             attempts.extend(servers.pop().map(attempt));

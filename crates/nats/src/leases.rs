@@ -46,7 +46,8 @@ impl LeaseClient {
             Ok(client) => {
                 let round_trip = round_trip.clone();
                 spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
-                let (pings, session) = (self.shared.pings.clone(), self.session.clone());
+                let pings = self.shared.pings.clone();
+                let session = self.session.clone();
                 spawn(async move { session.end(pings.output_lost(&client.pings).await) });
                 client.jetstream
             }
@@ -114,12 +115,14 @@ impl Leases for BrokerLeases {
     }
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
-        let (key, subject) = (TopicKey::of(topic), self.calls.engine().subjects.topic(topic));
+        let key = TopicKey::of(topic);
+        let subject = self.calls.engine().subjects.topic(topic);
         self.call(Some(Claim::NoLease), move |ledger| ledger.claim(lease, key, subject))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
-        let (key, subject) = (TopicKey::of(topic), self.calls.engine().subjects.topic(topic));
+        let key = TopicKey::of(topic);
+        let subject = self.calls.engine().subjects.topic(topic);
         self.call(Some(()), move |ledger| ledger.release(key, subject, generation))
     }
 }

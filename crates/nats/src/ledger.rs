@@ -109,12 +109,14 @@ impl LeaseLedger {
     pub(crate) async fn begin(self, lease: u64, node: String) -> Result<u64, Fault> {
         self.wait_for_leader().await;
         self.records.ensure(self.local.replicas).await?;
-        let (subject, epoch) = (self.local.subjects.lease(lease), self.epoch(lease).await?);
+        let subject = self.local.subjects.lease(lease);
+        let epoch = self.epoch(lease).await?;
         let value = LeaseRecord { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
         loop {
             // Read first, because an earlier attempt to begin this lease may have left a record, which the write must
             // replace.
-            let (old, sent_at) = (self.records.read(&subject).await?.map(|old| old.sequence), Instant::now());
+            let old = self.records.read(&subject).await?.map(|old| old.sequence);
+            let sent_at = Instant::now();
             if let Some(sequence) = self.records.replace(&subject, old, &value).await? {
                 let micros = self.records.time(&subject, sequence).await?;
                 self.local.clock.set(micros);

@@ -103,7 +103,8 @@ impl SharedLog for BrokerLog {
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
-        let (stream, lost) = (self.stream.clone(), self.lost.clone());
+        let stream = self.stream.clone();
+        let lost = self.lost.clone();
         Box::pin(self.calls.call(move |BrokerConnection { client, jetstream, .. }| async move {
             let state = stream.ensure(&client).await?;
             let bounds = bounds_of(&jetstream, &stream, &state).await?;

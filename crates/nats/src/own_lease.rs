@@ -77,7 +77,8 @@ impl OwnLease {
         loop {
             let sent_at = Instant::now();
             if let Some(sequence) = records.replace(&self.subject, Some(old), &self.value).await? {
-                let (confirmed_at, micros) = (Instant::now(), records.time(&self.subject, sequence).await?);
+                let confirmed_at = Instant::now();
+                let micros = records.time(&self.subject, sequence).await?;
                 return Ok(Some(ConfirmedWrite { written: RecordStamp { sequence, micros }, sent_at, confirmed_at }));
             }
             match records.read(&self.subject).await? {

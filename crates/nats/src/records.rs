@@ -89,7 +89,8 @@ pub(crate) struct LeaseStream {
 
 impl LeaseStream {
     pub(crate) fn new(jetstream: Context, subjects: &Subjects, round_trip: Arc<RoundTrip>) -> Self {
-        let (stream, all) = (subjects.leases_stream(), subjects.leases(">"));
+        let stream = subjects.leases_stream();
+        let all = subjects.leases(">");
         Self { jetstream, stream, all, is_known_readable: Arc::default(), round_trip }
     }
 

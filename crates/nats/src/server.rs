@@ -209,7 +209,8 @@ impl BrokerEngine {
             topics.add(&client.nats, &self.subjects, batch).await?;
             self.wait_for_errors(connection).await?;
             if client.count_refusals() == refusals {
-                (rest, size) = (later, later.len().min(2 * size));
+                rest = later;
+                size = later.len().min(2 * size);
             } else {
                 topics.remove(batch).await?;
                 size /= 2;
@@ -222,8 +223,9 @@ impl BrokerEngine {
     /// Subscribes to the messages for this node and for all nodes, until the session ends.
     async fn listen(&self, client: &async_nats::Client, session: Session) -> Result<(), Fault> {
         let subscriber = client.subscribe(self.subjects.wildcard()).await?;
-        let (all_nodes, this_node, receiver) =
-            (self.subjects.all_nodes(), self.subjects.node(&self.node), session.clone());
+        let all_nodes = self.subjects.all_nodes();
+        let this_node = self.subjects.node(&self.node);
+        let receiver = session.clone();
         let handle = move |message: Message| {
             if *message.subject == *all_nodes || *message.subject == *this_node {
                 receiver.deliver(&message.payload);

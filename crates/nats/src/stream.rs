@@ -101,7 +101,8 @@ impl LogStream {
         // A stream cannot spare entries, so a new `keep_from` is no reason to update it.
         let wanted = wanted.map(|wanted| LogLimits::new(wanted.max_age, wanted.max_bytes));
         let mut limits = self.limits.lock();
-        (limits.wanted, limits.may_lower) = (wanted.unwrap_or(limits.wanted), wanted.is_some());
+        limits.wanted = wanted.unwrap_or(limits.wanted);
+        limits.may_lower = wanted.is_some();
     }
 
     /// Whether the limits have changed since the last call of [`ensure`](Self::ensure).
@@ -350,7 +351,8 @@ impl LogStream {
     fn warn(&self, problems: Vec<String>) {
         let mut warned = self.warned.lock();
         if !problems.is_empty() && problems != *warned {
-            let (name, problems) = (self.name(), problems.join("; "));
+            let name = self.name();
+            let problems = problems.join("; ");
             tracing::warn!("the stream {name} does not suit the histories: {problems}; see `nats stream edit {name}`");
         }
         *warned = problems;

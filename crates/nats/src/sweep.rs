@@ -49,7 +49,8 @@ impl Sweeper {
     /// Starts two tasks. One removes the records of the topics that this node has released. The other scans the records
     /// before the sequence number `end`. Neither starts if it is still running from an earlier call.
     pub(crate) fn handle_renewed(&self, ledger: &LeaseLedger, end: u64) {
-        let (remover, sweeper) = (ledger.clone(), ledger.clone());
+        let remover = ledger.clone();
+        let sweeper = ledger.clone();
         start(&self.removal, async move {
             if let Err(error) = remove_released(&remover).await {
                 tracing::debug!(%error, "cannot remove the record of a released topic; a sweep tries again");

@@ -20,7 +20,8 @@ impl Urls {
     /// Parses `urls`, and adds what they set to `options`.
     pub(crate) fn parse(urls: &str, mut options: ConnectOptions) -> Result<Self, Fault> {
         let parsed = parse_urls(urls, "nats://10.0.0.5:4222", |url| Ok(url.parse::<ServerAddr>()?))?;
-        let (mut addresses, mut domain) = (Vec::new(), None);
+        let mut addresses = Vec::new();
+        let mut domain = None;
         let mut requires_tls = parsed.iter().any(ServerAddr::tls_required);
         for address in parsed {
             let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();

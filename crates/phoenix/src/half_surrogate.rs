@@ -13,7 +13,8 @@ use alloc::vec::Vec;
 /// text if there is none.
 pub fn replace_half_surrogates(json: &str) -> Cow<'_, str> {
     let mut repaired = String::new();
-    let (mut copied, mut at) = (0, 0);
+    let mut copied = 0;
+    let mut at = 0;
     while let Some(distance) = json[at..].find('\\') {
         at += distance;
         let is_half = match code_unit(json, at) {
@@ -52,7 +53,9 @@ pub(crate) fn replace_in_utf8(bytes: &mut [u8]) {
         match rest {
             // These three bytes encode a surrogate. They never occur in valid UTF-8, so no valid character is replaced.
             [first @ 0xED, second @ 0xA0..=0xBF, third @ 0x80..=0xBF, ..] => {
-                (*first, *second, *third) = (0xEF, 0xBF, 0xBD);
+                *first = 0xEF;
+                *second = 0xBF;
+                *third = 0xBD;
                 at += 3;
             }
             _ => at += 1,

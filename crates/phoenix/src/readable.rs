@@ -31,7 +31,9 @@ pub fn check_readable(json: &str) -> Result<(), String> {
 /// # Errors
 /// The same as [`check_readable`].
 pub fn check_limits(json: &str) -> Result<(), String> {
-    let (mut at, mut depth, mut deepest) = (0, 0, 0);
+    let mut at = 0;
+    let mut depth = 0;
+    let mut deepest = 0;
     while let Some(byte) = json.as_bytes().get(at) {
         let mut len = 1;
         match byte {

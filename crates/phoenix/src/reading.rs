@@ -218,7 +218,8 @@ impl<'a, 'm, A: de::EnumAccess<'m>> de::EnumAccess<'a> for RepairingAdapter<'a, 
     type Variant = RepairingAdapter<'a, 'm, A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'a>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
-        let (seed, text) = (self.with(seed), self.text);
+        let seed = self.with(seed);
+        let text = self.text;
         self.inner.variant_seed(seed).map(|(value, inner)| (value, RepairingAdapter { inner, text }))
     }
 }

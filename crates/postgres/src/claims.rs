@@ -46,7 +46,8 @@ impl ClaimQueues {
         granted: Arc<LastGenerations>,
         restarted_for: Option<Duration>,
     ) -> Self {
-        let ((claims, claim_queue), (releases, release_queue)) = (mpsc::channel(MAX_BATCH), mpsc::channel(MAX_BATCH));
+        let (claims, claim_queue) = mpsc::channel(MAX_BATCH);
+        let (releases, release_queue) = mpsc::channel(MAX_BATCH);
         tokio::spawn(send_releases(connection.clone(), release_queue));
         tokio::spawn(async move {
             sleep(restarted_for.map_or(Duration::ZERO, |time| CLAIM_PAUSE.saturating_sub(time))).await;
@@ -108,7 +109,8 @@ async fn claim_all(
     lease: u64,
     keys: Vec<Vec<u8>>,
 ) -> Result<Vec<Claim>, Fault> {
-    let (arguments, mut claims) = (vec![lease.into(), granted.last(lease).into(), keys.into()], Vec::new());
+    let arguments = vec![lease.into(), granted.last(lease).into(), keys.into()];
+    let mut claims = Vec::new();
     let answer = connection.commit("claim_topics", arguments).await?;
     let generations = answer.get::<Option<Vec<Option<i64>>>>("generations")?.unwrap_or_default();
     let holders = answer.get::<Option<Vec<Option<Vec<u8>>>>>("holders")?.unwrap_or_default();

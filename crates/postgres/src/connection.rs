@@ -120,7 +120,8 @@ impl SqlConnection {
     /// Runs `statement`, after the statements that already wait for the connection. Before `arguments`, it passes the
     /// time of the server's last start, crash or promotion as `$1`, and the deadline of this request as `$2`.
     pub(crate) async fn query(&self, statement: String, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
-        let (client, session) = (self.take().await, self.session.clone());
+        let client = self.take().await;
+        let session = self.session.clone();
         let run = self.run.clone();
         let limit = if self.is_for_leases { run.round_trip.lease_timeout() } else { TIMEOUT };
         let (asked_at, time) = *self.run.clock.lock();

@@ -25,7 +25,8 @@ impl Leases for BrokerLeases {
     }
 
     fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        let (granted, duration) = (self.calls.engine().granted.clone(), self.duration);
+        let granted = self.calls.engine().granted.clone();
+        let duration = self.duration;
         Box::pin(self.calls.call(async move |open| {
             let arguments = vec![lease.into(), granted.last(lease).into(), duration.into()];
             open.leases.commit("renew_lease", arguments).await?.get("is_renewed")

@@ -45,7 +45,8 @@ impl NotificationListener {
         // These settings make the server end a connection whose network is dead, some time after the node has given it
         // up. Otherwise a server process that cannot send its answer would keep its locks. That would block a restore,
         // and all nodes that wait behind the restore.
-        let (dead_after, idle) = (LEASE_DURATION.as_millis(), TIMEOUT.as_secs());
+        let dead_after = LEASE_DURATION.as_millis();
+        let idle = TIMEOUT.as_secs();
         let set = format!(
             "SET tcp_user_timeout = {dead_after}; SET tcp_keepalives_idle = {idle}; SET tcp_keepalives_interval = 1"
         );

@@ -64,7 +64,8 @@ struct LogActivity {
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
-        let (newest, reporter) = (Mutex::default(), Arc::new(ReportSchedule::new().into()));
+        let newest = Mutex::default();
+        let reporter = Arc::new(ReportSchedule::new().into());
         Self { calls, limits: watch::Sender::new(Some(limits)), read_size: Arc::default(), newest, reporter }
     }
 }
@@ -148,7 +149,8 @@ impl SharedLog for BrokerLog {
 
 impl LogSession {
     pub(crate) fn new(connection: SqlConnection) -> Self {
-        let (news, mover) = (watch::Sender::default(), MoveSchedule::new(Instant::now()).into());
+        let news = watch::Sender::default();
+        let mover = MoveSchedule::new(Instant::now()).into();
         Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
     }
 
@@ -176,10 +178,11 @@ impl LogSession {
         mut limits: watch::Receiver<Option<LogLimits>>,
         reporter: &Mutex<ReportSchedule>,
     ) -> Result<(), Fault> {
-        let (mut news, end) = (self.news.subscribe(), Instant::now() + READ_TIMEOUT);
+        let mut news = self.news.subscribe();
+        let end = Instant::now() + READ_TIMEOUT;
         let next_move = |may_move: bool| {
-            let (for_messages, for_report) =
-                (self.mover.lock().next_move(after, self.news.borrow().finds), reporter.lock().due());
+            let for_messages = self.mover.lock().next_move(after, self.news.borrow().finds);
+            let for_report = reporter.lock().due();
             for_messages.filter(|_| may_move).map_or(for_report, |due| due.min(for_report))
         };
         loop {
@@ -208,7 +211,8 @@ impl LogSession {
         limits: Option<LogLimits>,
         reporter: &Mutex<ReportSchedule>,
     ) -> Result<(), Fault> {
-        let (id, finds) = (self.move_id.fetch_add(1, Ordering::Relaxed), self.news.borrow().finds);
+        let id = self.move_id.fetch_add(1, Ordering::Relaxed);
+        let finds = self.news.borrow().finds;
         let (reader, read) = reporter.lock().report(after, Instant::now()).unzip();
         let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.flatten().into()]).await?;
         if reader.is_some() {
@@ -218,7 +222,8 @@ impl LogSession {
         if entry.is_none() {
             self.move_id.store(id, Ordering::Relaxed);
         }
-        let (mut mover, now) = (self.mover.lock(), Instant::now());
+        let mut mover = self.mover.lock();
+        let now = Instant::now();
         if mover.trusts_count(now) {
             self.nodes.store(answer.get::<i64>("nodes")?.cast_unsigned(), Ordering::Relaxed);
         }
@@ -255,7 +260,8 @@ impl LogSession {
 
 /// Returns the entry of a row, and its time.
 fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
-    let (added_at, body): (_, &[u8]) = (row.try_get("added_at")?, row.try_get("body")?);
+    let added_at: _ = row.try_get("added_at")?;
+    let body: &[u8] = row.try_get("body")?;
     let entry = match row.try_get("kind")? {
         OF_NODE => Bytes::copy_from_slice(body),
         kind => {

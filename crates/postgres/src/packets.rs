@@ -32,7 +32,8 @@ impl PacketCursor {
     }
 
     pub(crate) fn handle_poll(&mut self, read_up_to: i64, clock: SystemTime) {
-        (self.after, self.polled_at) = (read_up_to, Some(clock));
+        self.after = read_up_to;
+        self.polled_at = Some(clock);
     }
 }
 

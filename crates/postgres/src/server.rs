@@ -64,12 +64,14 @@ impl BrokerEngine {
     async fn begin(&self, client: &Client, has_batches: bool) -> Result<SessionStart, Error> {
         let asked_at = Instant::now();
         let row = client.query_typed_one(&format!("CALL {}.commit_begin_session({VERSION})", self.schema), &[]).await?;
-        let (began_at, clock): (_, SystemTime) = (row.try_get("run_began_at")?, row.try_get("clock")?);
+        let began_at: _ = row.try_get("run_began_at")?;
+        let clock: SystemTime = row.try_get("clock")?;
         if row.try_get("is_public")? {
             let revoke = format!("REVOKE ALL ON ALL FUNCTIONS IN SCHEMA {} FROM PUBLIC", self.schema);
             tracing::warn!("every role that may use the schema can send anything to all clients; run {revoke}");
         }
-        let (clock_at, round_trip) = (Mutex::new((asked_at, clock)), RoundTrip::default());
+        let clock_at = Mutex::new((asked_at, clock));
+        let round_trip = RoundTrip::default();
         let had_leases: bool = row.try_get("had_leases")?;
         Ok(SessionStart {
             run: ServerRun { schema: self.schema.clone(), has_batches, began_at, clock: clock_at, round_trip },
@@ -111,7 +113,8 @@ impl Engine for BrokerEngine {
 
         let run = Arc::new(run);
         let connection = |client| SqlConnection::new(client, run.clone(), session.clone());
-        let (packets, log) = (connection(packets), connection(log));
+        let packets = connection(packets);
+        let log = connection(log);
         let leases = leases.map_or_else(|| log.clone(), |client| connection(client).for_leases());
         // `listen` takes many round trips, so the poller's task awaits it. Waiting here would delay the renewal of the
         // lease.

@@ -61,7 +61,8 @@ impl ShardConnections {
         let ask = |mut connection: ServerConnection, subject: &'static str| async move {
             redis::cmd("CLUSTER").arg(subject).query_async::<String>(&mut connection).await
         };
-        let (info, nodes) = (pin!(ask(self.subscriber.clone(), "INFO")), pin!(ask(self.publisher.clone(), "NODES")));
+        let info = pin!(ask(self.subscriber.clone(), "INFO"));
+        let nodes = pin!(ask(self.publisher.clone(), "NODES"));
         // Only the first of the two answers must arrive in time, because the other may be queued behind a large
         // message.
         let (info, nodes) = match timeout(self.patience, select(info, nodes)).await {

@@ -76,7 +76,8 @@ impl PrimaryConnections {
         let health = Arc::<SessionHealth>::default();
         let open = async |is_for_leases| {
             let heard = Arc::new(Mutex::new(LastInput::now()));
-            let (of_line, of_all) = (heard.clone(), health.clone());
+            let of_line = heard.clone();
+            let of_all = health.clone();
             let handle_push = move |push: &PushInfo| match (&push.kind, &push.data[..]) {
                 (PushKind::Disconnection, _) => of_all.fail("the connection was lost".into()),
                 (PushKind::Message, [_, Value::BulkString(payload)]) => of_line.lock().handle_published(payload.len()),
@@ -113,7 +114,8 @@ impl PrimaryConnection {
     }
 
     async fn wait_for<T>(&self, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
-        let (sent_at, round_trip) = (Instant::now(), &self.health.round_trip);
+        let sent_at = Instant::now();
+        let round_trip = &self.health.round_trip;
         let limit = if self.is_for_leases { round_trip.lease_timeout() } else { TIMEOUT };
         let Ok(answer) = idle_timeout(limit, || self.heard.lock().at, answer).await else {
             self.health.fail(no_answer(limit));

@@ -144,7 +144,8 @@ struct ShardSupervisor {
 
 impl ShardSupervisor {
     async fn run(self) {
-        let (mut opened, shard) = (self.open().await, self.server.address.addr());
+        let mut opened = self.open().await;
+        let shard = self.server.address.addr();
         loop {
             let served = match opened {
                 Ok(connections) => self.serve(connections).await,
@@ -249,7 +250,8 @@ impl ShardSupervisor {
     }
 
     async fn ask_primary(&self) -> RedisResult<()> {
-        let (ShardMap { names, primary, .. }, is_own) = (&*self.owners, self.groups());
+        let ShardMap { names, primary, .. } = &*self.owners;
+        let is_own = self.groups();
         let groups = Vec::from_iter((0..GROUPS).filter(|group| is_own[*group]));
         let mut pipeline = Pipeline::with_capacity(groups.len());
         for group in &groups {

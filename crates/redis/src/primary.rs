@@ -38,7 +38,8 @@ impl ServerDirectory {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
         addresses.extend(learnt.into_iter().filter(|new| self.addresses.iter().all(|old| old.addr() != new.addr())));
-        let (mut reasons, mut is_refused) = (Vec::new(), false);
+        let mut reasons = Vec::new();
+        let mut is_refused = false;
         for address in &addresses {
             match self.ask(address, key, &open).await {
                 Ok(primary) => return Ok(primary),

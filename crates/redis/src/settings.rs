@@ -39,7 +39,8 @@ fn too_old(version: &str) -> Option<String> {
 }
 
 fn evicts(memory: &InfoDict) -> Option<String> {
-    let (limit, policy): (u64, String) = (memory.get("maxmemory")?, memory.get("maxmemory_policy")?);
+    let limit: u64 = memory.get("maxmemory")?;
+    let policy: String = memory.get("maxmemory_policy")?;
     (limit > 0 && policy != "noeviction").then(|| {
         format!(
             "expected maxmemory-policy noeviction, Redis has {policy}: when its memory is full, histories can lose or \

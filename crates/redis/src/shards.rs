@@ -116,7 +116,8 @@ impl ShardMap {
             pipeline.cmd(name).arg(names.sharded_topic(*key)).arg(payload);
         }
         let answers = connection.send_packed_commands(&pipeline, 0, commands.len()).await?;
-        let (mut moved, mut has_moved) = (Vec::new(), [false; GROUPS]);
+        let mut moved = Vec::new();
+        let mut has_moved = [false; GROUPS];
         for (command @ (key, _), answer) in commands.into_iter().zip(answers) {
             match answer.extract_error() {
                 // An earlier command of the same group got `MOVED`, but this command has run. Repeating the earlier
@@ -139,7 +140,8 @@ impl ShardMap {
         &self,
         commands: Vec<ShardCommand<'a>>,
     ) -> impl Iterator<Item = (ShardHandle, Vec<ShardCommand<'a>>)> + use<'a> {
-        let (of_group, mut parts) = (self.lock(), Vec::<(ShardHandle, Vec<_>)>::new());
+        let of_group = self.lock();
+        let mut parts = Vec::<(ShardHandle, Vec<_>)>::new();
         for command @ (key, _) in commands {
             let shard = &of_group[group(key)];
             match parts.iter_mut().find(|(other, _)| other.is(&shard.server)) {
@@ -153,7 +155,8 @@ impl ShardMap {
 
 /// Adds the missing ACL rule to the error `NOPERM`, which names no channel.
 fn name_the_rule(error: &RedisError, names: &BrokerNames) -> RedisError {
-    let (reason, pattern) = (error.detail().unwrap_or_default(), names.sharded_topics());
+    let reason = error.detail().unwrap_or_default();
+    let pattern = names.sharded_topics();
     let detail = format!("{reason}; routing by topic in a Redis Cluster needs the ACL rule &{pattern}");
     redis::make_extension_error("NOPERM".into(), Some(detail))
 }

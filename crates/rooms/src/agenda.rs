@@ -33,7 +33,8 @@ impl Agenda {
     }
 
     pub(crate) fn set_timer(&mut self, at: Option<Instant>) {
-        (self.timer, self.ahead_of_timer) = (at, 0);
+        self.timer = at;
+        self.ahead_of_timer = 0;
     }
 
     /// Whether the timer must run before the next request.

@@ -103,7 +103,8 @@ impl Audience {
         snapshot: Payload,
         is_unsaved: bool,
     ) -> Option<RoomReply> {
-        let (id, generation) = (attendee.member.id, self.generation);
+        let id = attendee.member.id;
+        let generation = self.generation;
         self.attendees.insert(id, attendee.clone());
         let session = match &attendee.place {
             ChannelLocation::Here(recipient) if recipient.begin() => {
@@ -162,7 +163,9 @@ impl Audience {
         self.note_sent(&payload);
         hooks::note_broadcast(&self.endpoint, self.address.topic(), event, &payload);
         if let Some((_, wire)) = &self.cluster {
-            let (topic, event, generation) = (self.address.topic().as_str().into(), event.into(), self.generation);
+            let topic = self.address.topic().as_str().into();
+            let event = event.into();
+            let generation = self.generation;
             let message = WireMessage::Broadcast { topic, generation, event, except };
             let missed = wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
             missed.into_iter().for_each(|session| self.end_members_in(session, None, None));
@@ -184,7 +187,8 @@ impl Audience {
         match self.attendees.get(&member).map(|attendee| &attendee.place) {
             Some(ChannelLocation::Here(recipient)) => recipient.push(event, payload),
             Some(ChannelLocation::Guest(session)) => {
-                let (topic, event) = (self.address.topic().as_str().into(), event.into());
+                let topic = self.address.topic().as_str().into();
+                let event = event.into();
                 if !self.send(*session, &WireMessage::Push { topic, member, event }, Some(&payload)) {
                     self.end_members_in(*session, None, None);
                 }
@@ -213,7 +217,8 @@ impl Audience {
     }
 
     fn end_members_in(&self, session: SessionId, member: Option<u64>, stop: Option<Dismissal>) {
-        let (topic, generation) = (self.address.topic().as_str().into(), self.generation);
+        let topic = self.address.topic().as_str().into();
+        let generation = self.generation;
         self.send(session, &WireMessage::Ended { topic, generation, member, stop }, None);
     }
 

@@ -77,7 +77,8 @@ pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Pa
     if !may_be_binary {
         return Payload::json(call);
     }
-    let (mut json, mut found) = (Vec::with_capacity(128), Vec::new());
+    let mut json = Vec::with_capacity(128);
+    let mut found = Vec::new();
     let mut serializer = serde_json::Serializer::with_formatter(&mut json, WithoutBytes(&mut found));
     call.serialize(&mut serializer).map_err(PayloadError::Json)?;
     match (&found[..], (!found.is_empty()).then(|| serde_json::from_slice(&json))) {

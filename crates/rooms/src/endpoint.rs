@@ -71,10 +71,12 @@ impl Extension for NodeRooms {
             self.kinds.lock().iter().for_each(|kind| kind.serializes_calls.store(true, Ordering::Relaxed));
         }
         for worker in workers.ids() {
-            let (node, guard) = (self.clone(), workers.task_guard(worker));
+            let node = self.clone();
+            let guard = workers.task_guard(worker);
             // An error only means that the worker has ended.
             let _ = hooks::post_job(workers, worker, move |turn| {
-                let (mut tasks, ringing) = (JoinSet::new(), node.clone());
+                let mut tasks = JoinSet::new();
+                let ringing = node.clone();
                 tasks.spawn(async move { ringing.alarms(worker).run(|slot| slot.wake_here()).await });
                 if worker.index() == 0 {
                     let counting = node.clone();

@@ -42,7 +42,8 @@ impl RoomKind {
         let new = move |audience| -> Box<dyn Instance> {
             Box::new(TypedInstance::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
         };
-        let (type_id, type_name) = (TypeId::of::<R>(), type_name::<R>());
+        let type_id = TypeId::of::<R>();
+        let type_name = type_name::<R>();
         let (rooms, swept, limit_log) = Default::default();
         let serializes_calls = cfg!(debug_assertions).into();
         Self { pattern, options, type_id, type_name, rooms, swept, limit_log, serializes_calls, new: Box::new(new) }
@@ -117,7 +118,8 @@ impl<R: Room> Instance for TypedInstance<R> {
                 Ok(call) => call,
                 // The call may come from a node that runs another version of the application.
                 Err(error) => {
-                    let (room, error) = (type_name::<R>(), error.outline());
+                    let room = type_name::<R>();
+                    let error = error.outline();
                     warn_throttled!(
                         room,
                         topic = cx.topic().as_str(),

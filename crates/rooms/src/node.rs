@@ -80,7 +80,8 @@ impl NodeRooms {
         match node.zip(kind) {
             Some((node, kind)) if kind.type_id == TypeId::of::<R>() => Ok((node, kind)),
             found => {
-                let (wanted, found) = (type_name::<R>(), found.map_or("none", |(_, kind)| kind.type_name));
+                let wanted = type_name::<R>();
+                let found = found.map_or("none", |(_, kind)| kind.type_name);
                 Err(Refusal::internal(format!(
                     "expected a room of the type {wanted} for {topic:?}, found {found}; see Endpoint::with_room"
                 )))
@@ -99,7 +100,8 @@ impl NodeRooms {
     /// Returns a generation for a node without a cluster. Like a broker's, it is the time in microseconds, so that
     /// generations keep growing after a restart.
     pub(crate) fn next_generation(&self) -> u64 {
-        let (mut last, now) = (self.generation.lock(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+        let mut last = self.generation.lock();
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         *last = (now.as_micros() as u64).max(*last + 1);
         *last
     }

@@ -50,8 +50,8 @@ impl RoomQueue {
     /// Queues a request, or returns it if `max_requests` or too many bytes already wait. Only joins and calls are
     /// refused. The other requests are bounded anyway: a member leaves only once, and a task waits for its update.
     pub(crate) fn push(&mut self, request: RoomRequest, max_requests: usize) -> Result<QueueTicket, RoomRequest> {
-        let (QueuedRequests { requests, bytes, of_tasks }, more) =
-            (&mut **self.waiting.get_or_insert_default(), request.bytes());
+        let QueuedRequests { requests, bytes, of_tasks } = &mut **self.waiting.get_or_insert_default();
+        let more = request.bytes();
         let is_full = requests.len() - *of_tasks >= max_requests || !has_space(&self.account, *bytes, more);
         if is_full && request.has_caller() {
             return Err(request);

@@ -204,7 +204,8 @@ impl WaitingCaller {
     /// Answers a guest that fetches its snapshot. A session without flow control gets only the next part.
     pub(crate) fn send_snapshot(self) {
         let Self::Guest { wire, session, lane, id } = self else { return };
-        let (lane, max_bytes) = (lane.for_snapshots(), if wire.is_paced(session) { usize::MAX } else { PART_BYTES });
+        let lane = lane.for_snapshots();
+        let max_bytes = if wire.is_paced(session) { usize::MAX } else { PART_BYTES };
         let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
             let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), 0);
             wire.send(session, lane, &answer, body.as_ref())

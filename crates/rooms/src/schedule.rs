@@ -58,13 +58,15 @@ impl Schedule {
     }
 
     pub(crate) fn note_saved(&mut self) {
-        (self.save_at, self.failed_saves) = (None, 0);
+        self.save_at = None;
+        self.failed_saves = 0;
     }
 
     /// Records a failed save, and returns the delay until the next attempt.
     pub(crate) fn note_failed_save(&mut self, now: Instant) -> Duration {
         let delay = FIRST_RETRY.saturating_mul(2_u32.saturating_pow(self.failed_saves)).min(MAX_RETRY);
-        (self.save_at, self.failed_saves) = (Some(now + delay), self.failed_saves.saturating_add(1));
+        self.save_at = Some(now + delay);
+        self.failed_saves = self.failed_saves.saturating_add(1);
         delay
     }
 

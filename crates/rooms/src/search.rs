@@ -82,7 +82,8 @@ async fn call_from<R: Room>(
     topic: Topic,
     call: R::In,
 ) -> Result<Outcome, Refusal> {
-    let (mut search, mut unanswered) = (Search::new::<R>(endpoint, topic)?, ServerRefusal::Unavailable);
+    let mut search = Search::new::<R>(endpoint, topic)?;
+    let mut unanswered = ServerRefusal::Unavailable;
     let outcome = timeout(search.kind.options.timeout, search.call::<R>(origin, call, &mut unanswered)).await;
     outcome.unwrap_or_else(|_| Ok(unanswered.into()))
 }
@@ -182,7 +183,8 @@ impl Search {
             match answer {
                 Some(RoomAnswer::Outcome(outcome)) => return Ok(outcome),
                 Some(RoomAnswer::Miss { owner, call: Some(missed) }) => {
-                    (call, *unanswered) = (missed, ServerRefusal::Unavailable);
+                    call = missed;
+                    *unanswered = ServerRefusal::Unavailable;
                     self.note_miss(owner).await;
                 }
                 _ => return Err(ServerRefusal::NoAnswer.into()),

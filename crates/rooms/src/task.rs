@@ -48,7 +48,8 @@ impl<R: Room> RoomHandle<R> {
         &self,
         update: impl FnOnce(&mut R, &mut RoomContext<R>) -> T + Send + 'static,
     ) -> T {
-        let ((sender, value), is_cancelled) = (oneshot::channel(), self.is_cancelled.clone());
+        let (sender, value) = oneshot::channel();
+        let is_cancelled = self.is_cancelled.clone();
         let update: Update<R> = Box::new(move |room, cx| match is_cancelled.load(Ordering::Relaxed) {
             true => cx.skip_save(),
             false => drop(sender.send(update(room, cx))),
@@ -95,7 +96,9 @@ pub(crate) fn spawn<R, F>(audience: &mut Audience, task: impl FnOnce(RoomHandle<
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let (id, address, is_cancelled) = (random_id(), audience.address.clone(), Arc::<AtomicBool>::default());
+    let id = random_id();
+    let address = audience.address.clone();
+    let is_cancelled = Arc::<AtomicBool>::default();
     let task = task(RoomHandle { address: address.clone(), is_cancelled: is_cancelled.clone(), room: PhantomData });
     let notice = EndNotice { address, id, end: TaskEnd::Normal };
     let lease = audience.cluster.as_ref().map(|(lease, _)| lease.clone());

@@ -53,7 +53,10 @@ fn read_one(message: &RawValue, max_bytes: usize) -> Result<AddressedMessage, Va
     let members: RawFields<'_> = from_json(message.get()).unwrap_or_default();
     let member =
         |name: &str| members.get(name).and_then(|value| from_json::<Value>(value.get()).ok()).unwrap_or_default();
-    let (private, name, event, id) = (member("private"), member("topic"), member("event"), member("id"));
+    let private = member("private");
+    let name = member("topic");
+    let event = member("event");
+    let id = member("id");
     let mut errors = Map::new();
     let mut fault = |field: &str, why: &str| {
         errors.insert(field.to_owned(), json!([why]));

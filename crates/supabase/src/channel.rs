@@ -66,7 +66,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     async fn join(topic: &Topic, payload: Payload, cx: &mut Cx<A>) -> Result<Joined<Self>, Refusal> {
         let join = RealtimeJoin::read(payload.parse()?);
         let limits = &cx.socket().dialect.limits;
-        let (name, is_private) = (name_of(topic), is_private(topic));
+        let name = name_of(topic);
+        let is_private = is_private(topic);
         if join.is_private.is_none() {
             return Err(refusal("InvalidJoinPayload", "private is neither true nor false"));
         }

@@ -198,7 +198,8 @@ impl std::fmt::Debug for Supabase {
 
 impl RealtimeState {
     fn mount_options(&self, check_origin: CheckOrigin) -> MountOptions {
-        let (v1, v2): (Arc<dyn Serializer>, Arc<dyn Serializer>) = (Arc::new(SupabaseV1), Arc::new(SupabaseV2));
+        let v1: Arc<dyn Serializer> = Arc::new(SupabaseV1);
+        let v2: Arc<dyn Serializer> = Arc::new(SupabaseV2);
         MountOptions::new()
             .with_serializers([(v1, "~> 1.0.0".to_owned()), (v2, "~> 2.0.0".to_owned())])
             .with_check_origin(check_origin)

@@ -55,7 +55,8 @@ impl RealtimeJoin {
         };
         let recovers = payload.get(events::HISTORY).is_some_and(Value::is_object);
         let config = payload.remove("config").unwrap_or_default();
-        let (broadcast, presence) = (&config["broadcast"], &config["presence"]);
+        let broadcast = &config["broadcast"];
+        let presence = &config["presence"];
         Self {
             acks: flag(&broadcast["ack"]) == Some(true),
             receives_own: flag(&broadcast["self"]) == Some(true),

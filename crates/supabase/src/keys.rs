@@ -71,7 +71,8 @@ impl Keys {
         if keys.is_empty() {
             tracing::warn!("the JWKS has no key, so it verifies no token");
         }
-        let (mut is_usable, mut first_error) = (keys.is_empty(), None);
+        let mut is_usable = keys.is_empty();
+        let mut first_error = None;
         for (kid, key) in keys {
             match key.map_err(KeyError::from_jwk) {
                 Ok(key) => {

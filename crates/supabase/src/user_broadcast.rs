@@ -99,7 +99,8 @@ impl<'a> UserBroadcast<'a> {
             BINARY => BroadcastContent::Binary(content),
             _ => BroadcastContent::Json(std::str::from_utf8(content).ok()?),
         };
-        let (event, metadata) = (std::str::from_utf8(event).ok()?, std::str::from_utf8(metadata).ok()?);
+        let event = std::str::from_utf8(event).ok()?;
+        let metadata = std::str::from_utf8(metadata).ok()?;
         Some(Self { head: *head, rest, event, metadata, content })
     }
 

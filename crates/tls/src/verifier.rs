@@ -78,7 +78,8 @@ impl CertificateVerifier {
             }
             return Ok(check_dates(&certificate.tbs_certificate, now)?);
         }
-        let (certificate, mut store) = (ParsedCertificate::try_from(der)?, RootCertStore::empty());
+        let certificate = ParsedCertificate::try_from(der)?;
+        let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots.iter().cloned());
         verify_server_cert_signed_by_trust_anchor(&certificate, &store, intermediates, now, self.algorithms.all)
     }

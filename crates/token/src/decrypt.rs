@@ -98,7 +98,10 @@ fn open(key: &[u8], sealed: &str) -> Option<Vec<u8>> {
 pub(super) fn open_legacy(key: &[u8], parts: &str, wrap_data: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let mut parts = parts.split('.').map(|part| BASE64.decode(part).ok());
     let mut part = || parts.next().flatten();
-    let (wrapped, nonce, ciphertext, tag) = (part()?, part()?, part()?, part()?);
+    let wrapped = part()?;
+    let nonce = part()?;
+    let ciphertext = part()?;
+    let tag = part()?;
     if parts.next().is_some() {
         return None;
     }
@@ -117,7 +120,9 @@ fn open_gcm(
     tag: &[u8; TAG_BYTES],
 ) -> Option<Vec<u8>> {
     let mut plain = ciphertext.to_vec();
-    let (nonce, tag, buffer) = (nonce.into(), tag.into(), plain.as_mut_slice().into());
+    let nonce = nonce.into();
+    let tag = tag.into();
+    let buffer = plain.as_mut_slice().into();
     match key.len() {
         16 => Aes128Gcm::new_from_slice(key).ok()?.decrypt_inout_detached(nonce, associated_data, buffer, tag),
         24 => {

@@ -65,7 +65,8 @@ impl TokenPayload {
     }
 
     fn from_map(entries: Vec<(Term, Term)>) -> Result<Self, DecodeError> {
-        let (mut data, mut signed) = (None, None);
+        let mut data = None;
+        let mut signed = None;
         for (key, value) in entries {
             match (key, value) {
                 (Term::Atom(name), value) if name == "data" => data = Some(value),

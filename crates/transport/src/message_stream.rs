@@ -66,7 +66,9 @@ impl MessageStream {
 
     async fn send_part(&mut self, bytes: Bytes, is_final: bool) -> Result<(), SendError> {
         let (written, answer) = oneshot::channel();
-        let (id, by, kind) = (self.handle.id(), self.by, self.kind);
+        let id = self.handle.id();
+        let by = self.by;
+        let kind = self.kind;
         let job = move |turn: &mut Turn| {
             let Some(mut connection) = turn.find(id) else { return drop(written) };
             let fragment = match kind {
@@ -91,7 +93,8 @@ impl Drop for MessageStream {
         if !self.has_begun {
             return;
         }
-        let (id, by) = (self.handle.id(), self.by);
+        let id = self.handle.id();
+        let by = self.by;
         let job = move |turn: &mut Turn| {
             if let Some(mut connection) = turn.find(id)
                 && connection.fragment_sender() == Some(by)

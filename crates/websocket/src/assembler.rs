@@ -125,7 +125,8 @@ impl Assembler {
 
     /// Memory for the rest of the incomplete frame, if that is large. Reading into it saves a copy.
     pub(crate) fn space(&mut self, lend: &mut dyn FnMut(usize) -> Vec<u8>) -> Option<&mut [u8]> {
-        let (remaining, len) = (self.frame.as_ref()?.remaining_bytes(), self.payload.len());
+        let remaining = self.frame.as_ref()?.remaining_bytes();
+        let len = self.payload.len();
         if self.is_deflated || len < TRUSTED_FROM_BYTES {
             return None;
         }

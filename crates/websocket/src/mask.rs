@@ -122,7 +122,8 @@ fn apply_short(key: u64, bytes: &mut [u8]) -> bool {
 #[inline(always)]
 fn apply_ends<const N: usize>(key: u64, bytes: &mut [u8]) -> Option<bool> {
     let last_key = rotated(key, bytes.len() % 4);
-    let (mut first, mut last) = (*bytes.first_chunk::<N>()?, *bytes.last_chunk::<N>()?);
+    let mut first = *bytes.first_chunk::<N>()?;
+    let mut last = *bytes.last_chunk::<N>()?;
     let seen = apply_block(key, &mut first) | apply_block(last_key, &mut last);
     *bytes.first_chunk_mut()? = first;
     *bytes.last_chunk_mut()? = last;

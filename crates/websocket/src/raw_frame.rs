@@ -44,7 +44,9 @@ impl<'a> RawFrame<'a> {
     /// A frame with this header, as [`FrameFinder`] has read it.
     const fn new(header: RawHeader, payload: &'a [u8]) -> Self {
         let RawHeader { first, mask, payload_bytes, header_bytes } = header;
-        let (fin, reserved, opcode) = (first & 0x80 != 0, first >> 4 & 7, first & 0xF);
+        let fin = first & 0x80 != 0;
+        let reserved = first >> 4 & 7;
+        let opcode = first & 0xF;
         Self { fin, reserved, opcode, mask, payload_bytes, header_bytes, payload }
     }
 

@@ -146,7 +146,8 @@ impl PayloadBuffer {
     pub(crate) fn take_read(&mut self, count: usize, frame: &mut PartialFrame) -> Result<(), NotUtf8> {
         let (piece, _) = frame.take(&mut self.bytes[self.len..][..count]);
         // Use the length of `piece` instead of `count`: bytes after the frame are neither unmasked nor checked.
-        let (count, is_ascii) = (piece.bytes().len(), piece.ascii().is_some());
+        let count = piece.bytes().len();
+        let is_ascii = piece.ascii().is_some();
         self.take(count, is_ascii)
     }
 

@@ -72,8 +72,10 @@ mod avx2 {
     /// The mistakes that are possible in a pair of bytes, indexed by the high half of the first byte.
     const FIRST_HIGH: [u8; 16] = {
         let mut table = [TOO_LONG; 16];
-        (table[0x8], table[0x9], table[0xA], table[0xB]) =
-            (TWO_CONTINUATIONS, TWO_CONTINUATIONS, TWO_CONTINUATIONS, TWO_CONTINUATIONS);
+        table[0x8] = TWO_CONTINUATIONS;
+        table[0x9] = TWO_CONTINUATIONS;
+        table[0xA] = TWO_CONTINUATIONS;
+        table[0xB] = TWO_CONTINUATIONS;
         table[0xC] = TOO_SHORT | OVERLONG_2;
         table[0xD] = TOO_SHORT;
         table[0xE] = TOO_SHORT | OVERLONG_3 | SURROGATE;
@@ -85,7 +87,8 @@ mod avx2 {
         let mut table = [LARGE; 16];
         table[0x0] = ANY_LOW | OVERLONG_2 | OVERLONG_3 | OVERLONG_4;
         table[0x1] = ANY_LOW | OVERLONG_2;
-        (table[0x2], table[0x3]) = (ANY_LOW, ANY_LOW);
+        table[0x2] = ANY_LOW;
+        table[0x3] = ANY_LOW;
         table[0x4] = ANY_LOW | TOO_LARGE;
         table[0xD] = LARGE | SURROGATE;
         table
@@ -96,7 +99,8 @@ mod avx2 {
         let mut table = [TOO_SHORT; 16];
         table[0x8] = continuation | OVERLONG_3 | OVERLONG_4 | TOO_LARGE_FIRST;
         table[0x9] = continuation | OVERLONG_3 | TOO_LARGE;
-        (table[0xA], table[0xB]) = (continuation | SURROGATE | TOO_LARGE, continuation | SURROGATE | TOO_LARGE);
+        table[0xA] = continuation | SURROGATE | TOO_LARGE;
+        table[0xB] = continuation | SURROGATE | TOO_LARGE;
         table
     };
 
@@ -109,7 +113,8 @@ mod avx2 {
         let mut unfinished = unfinished_at_end(load(start, 0));
         let mut rest = &bytes[REGISTER - BEFORE..];
         while let Some(step) = rest.first_chunk::<STEP>() {
-            let (first, second) = (load(step, BEFORE), load(step, BEFORE + REGISTER));
+            let first = load(step, BEFORE);
+            let second = load(step, BEFORE + REGISTER);
             if _mm256_movemask_epi8(_mm256_or_si256(first, second)) == 0 {
                 mistakes = _mm256_or_si256(mistakes, unfinished);
             } else {
@@ -130,7 +135,9 @@ mod avx2 {
     fn unfinished_at_end(bytes: __m256i) -> __m256i {
         const HIGHEST: [u8; REGISTER] = {
             let mut highest = [0xFF; REGISTER];
-            (highest[REGISTER - 3], highest[REGISTER - 2], highest[REGISTER - 1]) = (0xEF, 0xDF, 0xBF);
+            highest[REGISTER - 3] = 0xEF;
+            highest[REGISTER - 2] = 0xDF;
+            highest[REGISTER - 1] = 0xBF;
             highest
         };
         _mm256_subs_epu8(bytes, load(&HIGHEST, 0))

@@ -25,7 +25,8 @@ impl Member {
     /// Sends a text to everybody in the group. The message is encoded once, and each worker sends it to its own
     /// connections.
     fn tell(&self, text: &str, cx: &mut Context<'_>) {
-        let (group, message) = (self.group.clone(), EncodedMessage::text(&format!("{}{text}", self.name)));
+        let group = self.group.clone();
+        let message = EncodedMessage::text(&format!("{}{text}", self.name));
         let workers = cx.turn().workers().clone();
         // This fails only if a worker has ended, or if its queue of commands is full.
         let _ = workers.run_everywhere(move |turn| {

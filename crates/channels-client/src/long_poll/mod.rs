@@ -256,7 +256,8 @@ impl LongPoll {
             count += 1;
         }
         self.posted_bytes = body.len();
-        let (requester, token) = (self.requester.clone(), self.token.clone());
+        let requester = self.requester.clone();
+        let token = self.token.clone();
         let content_type = if is_alone { "application/json" } else { "application/x-ndjson" };
         self.posts += 1;
         let post = numbered_post(self.posts, content_type, body);
@@ -273,7 +274,8 @@ impl LongPoll {
     }
 
     fn end(&mut self, code: CloseCode, reason: &str) {
-        (self.polling, self.posting) = (None, None);
+        self.polling = None;
+        self.posting = None;
         self.closed.get_or_insert(ConnectionEnd { code, reason: reason.to_owned() });
     }
 }
@@ -302,7 +304,8 @@ fn poll(
     cursor: Option<u64>,
     after: Option<Duration>,
 ) -> BoxFuture<'static, Option<LongPollResponse>> {
-    let (requester, token) = (requester.clone(), token.to_owned());
+    let requester = requester.clone();
+    let token = token.to_owned();
     Box::pin(async move {
         if let Some(after) = after {
             sleep(after).await;

@@ -60,7 +60,8 @@ impl Presence {
     #[must_use]
     pub fn with_events(channel: &Channel, state: &str, diff: &str) -> Self {
         let inner = Arc::new(PresenceInner::default());
-        let (for_state, for_diff) = (inner.clone(), inner.clone());
+        let for_state = inner.clone();
+        let for_diff = inner.clone();
         channel.listen(state, move |received| for_state.handle_state(received));
         channel.listen(diff, move |received| for_diff.handle_diff(received));
         Self { _channel: channel.clone(), inner }

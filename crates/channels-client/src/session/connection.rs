@@ -211,7 +211,8 @@ impl<A> ProtocolSession<A> {
 
     /// Call this when input has arrived, even if it is only part of a message.
     pub(crate) fn note_heard(&mut self, now: Instant) {
-        (self.has_received, self.has_received_in_trial) = (true, true);
+        self.has_received = true;
+        self.has_received_in_trial = true;
         self.pass_probe(now);
     }
 
@@ -221,11 +222,13 @@ impl<A> ProtocolSession<A> {
         // Sent output shows that the server is alive only if output was already waiting when the heartbeat was sent.
         // Other output proves nothing, because the kernel accepts it even if the server is dead.
         self.has_received |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
-        (self.sent_bytes, self.waiting_bytes) = (sent_bytes, waiting_bytes);
+        self.sent_bytes = sent_bytes;
+        self.waiting_bytes = waiting_bytes;
     }
 
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
-        (self.has_received, self.sent_before_heartbeat) = (false, (self.waiting_bytes > 0).then_some(self.sent_bytes));
+        self.has_received = false;
+        self.sent_before_heartbeat = (self.waiting_bytes > 0).then_some(self.sent_bytes);
         self.heartbeat = self.timers.set_timeout(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
         self.send_heartbeat(Some(Purpose::Heartbeat));
     }

@@ -71,14 +71,16 @@ impl Fallback {
             self.has_recalled = true;
             self.is_active |= self.memory.recall();
         }
-        (self.has_dialed, self.is_on_trial) = (false, false);
+        self.has_dialed = false;
+        self.is_on_trial = false;
         self.is_active
     }
 
     /// Call this when the client starts to connect. Returns whether the attempt uses a WebSocket, whose `time_limit`
     /// then starts.
     pub(super) fn handle_dialing(&mut self) -> bool {
-        (self.has_dialed, self.is_on_trial) = (true, !self.is_active);
+        self.has_dialed = true;
+        self.is_on_trial = !self.is_active;
         self.is_on_trial
     }
 

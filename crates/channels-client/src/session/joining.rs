@@ -250,7 +250,8 @@ impl<A> ProtocolSession<A> {
 
     pub(super) fn begin_join(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
-        let (topic, timeout) = (record.topic.clone(), record.timeout);
+        let topic = record.topic.clone();
+        let timeout = record.timeout;
         if let Some(join_ref) = record.join_ref.take() {
             self.messages.remove(&join_ref);
         }

@@ -467,7 +467,8 @@ impl<A> ProtocolSession<A> {
     }
 
     fn reset(timers: &mut Timers<Deadline>, retry: &mut RetryCounter) {
-        (retry.tries, retry.succeeded_at) = (0, None);
+        retry.tries = 0;
+        retry.succeeded_at = None;
         timers.cancel(&mut retry.timer);
     }
 }

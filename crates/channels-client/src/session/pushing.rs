@@ -53,7 +53,9 @@ impl<A> ProtocolSession<A> {
         let Some(topic) = self.channels.get(&channel).filter(|_| is_current).map(|record| record.topic.clone()) else {
             return;
         };
-        let (join_ref, message_ref, event) = (Some(join_ref), self.next_ref(), events::ANSWER.into());
+        let join_ref = Some(join_ref);
+        let message_ref = self.next_ref();
+        let event = events::ANSWER.into();
         self.actions.push_back(SessionAction::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }));
     }
 
@@ -84,7 +86,8 @@ impl<A> ProtocolSession<A> {
         if let Some(record) = record
             && let Some((event, payload)) = pending.unsent.take()
         {
-            let (join_ref, topic) = (record.join_ref, record.topic.clone());
+            let join_ref = record.join_ref;
+            let topic = record.topic.clone();
             self.actions.push_back(SessionAction::Send(OutgoingMessage {
                 join_ref,
                 message_ref,

@@ -141,7 +141,8 @@ pub(crate) fn mounts(
 
 impl HttpMount for ApiMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
-        let (api, route) = (self.0.clone(), self.1);
+        let api = self.0.clone();
+        let route = self.1;
         Box::pin(async move {
             let response = match api.answer(route, &request, body).await {
                 Ok(json) => respond(StatusCode::OK, json),
@@ -256,7 +257,8 @@ impl Api {
         let taken = {
             // A request is admitted if the token bucket has one token, and the bucket goes into debt for the other
             // `calls`. Otherwise a batch that is larger than the rate's burst would always be refused.
-            let (mut bucket, now) = (self.bucket.lock(), rate::now(self.started_at));
+            let mut bucket = self.bucket.lock();
+            let now = rate::now(self.started_at);
             bucket.check(rate.refill(), 1, now).map(|()| bucket.charge(rate.refill(), calls, now))
         };
         // Each request is checked twice: with 0 `calls` before its body is read, and again afterwards. A dry run
@@ -290,7 +292,8 @@ impl Api {
             _ => return tracing::debug!(why = ?failure.message, "the HTTP API refused a request"),
         };
         if let Some(suppressed) = warnings.admit() {
-            let (status, peer) = (failure.status.as_u16(), PeerIp::new(request.peer_addr).field());
+            let status = failure.status.as_u16();
+            let peer = PeerIp::new(request.peer_addr).field();
             tracing::warn!(status, peer, why = failure.message, suppressed, "a call of the HTTP API failed");
         }
     }

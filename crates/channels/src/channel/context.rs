@@ -331,7 +331,8 @@ impl<C: Channel> Context<C> {
     }
 
     fn encode_push(&self, event: &str, payload: &Payload) -> Result<EncodedMessage, EncodeError> {
-        let (join_ref, topic) = (self.join_ref.as_ref(), self.topic.as_str());
+        let join_ref = self.join_ref.as_ref();
+        let topic = self.topic.as_str();
         encode(self.client.serializer(), &Outgoing::Push { join_ref, topic, event, payload })
     }
 
@@ -560,8 +561,10 @@ impl<C: Channel> Context<C> {
 
     /// The data that identifies this channel and its client in log lines and for observers.
     pub(super) fn watched(&self) -> WatchedChannel<'_> {
-        let (telemetry, connection) = (self.client.telemetry(), self.client.connection.id());
-        let (peer, socket_id) = (&self.client.peer, &self.client.id);
+        let telemetry = self.client.telemetry();
+        let connection = self.client.connection.id();
+        let peer = &self.client.peer;
+        let socket_id = &self.client.id;
         WatchedChannel { telemetry, connection, peer, socket_id, channel: type_name::<C>(), topic: &self.topic }
     }
 

@@ -175,7 +175,8 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             Ok(Err(error)) => return self.refuse(name, error),
             Err(_) => {
                 self.cx.client.tally().exceptions.increment();
-                let (channel, event) = (std::any::type_name::<C>(), name.as_str().map(shorten));
+                let channel = std::any::type_name::<C>();
+                let event = name.as_str().map(shorten);
                 let _client = self.cx.client.name_in_log();
                 tracing::error!(
                     channel,
@@ -311,11 +312,14 @@ impl<C: Channel> JoinedChannel<C> {
         if name.as_str() == Some(events::ANSWER) {
             return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Reply::status("ok").into()))));
         }
-        let (channel, topic, event) = (std::any::type_name::<C>(), &self.cx.topic, name.as_str().map(shorten));
+        let channel = std::any::type_name::<C>();
+        let topic = &self.cx.topic;
+        let event = name.as_str().map(shorten);
         let admitted = self.cx.client.telemetry().wrong_payloads.admit();
         if !self.cx.client.mounted.options.tells_payload_errors {
             if let Some(count) = admitted {
-                let (error, suppressed) = (error.outline(), std::num::NonZero::new(count));
+                let error = error.outline();
+                let suppressed = std::num::NonZero::new(count);
                 let text = "the channel ends: its `In` type cannot be read from an event";
                 let _client = self.cx.client.name_in_log();
                 tracing::warn!(channel, topic = topic.as_str(), event, error, suppressed, "{text}");
@@ -339,7 +343,8 @@ impl<C: Channel> JoinedChannel<C> {
 
     fn reauth(mut self: Box<Self>, payload: Payload, message_ref: RefBuf) -> Activation {
         self.cx.cancel_timeout();
-        let (watched, payload_ref) = (self.cx.watched(), payload.borrow());
+        let watched = self.cx.watched();
+        let payload_ref = payload.borrow();
         let watch = Watch::handle_in(watched, C::LOG_HANDLE_IN, events::REAUTH, &message_ref, payload_ref);
         self.cx.request = CurrentMessage::Push(message_ref);
         Box::pin(async move {

@@ -92,7 +92,8 @@ impl Drop for TaskReport {
         else {
             return;
         };
-        let (cancel, grace) = (self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED), self.grace.clone());
+        let cancel = self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED);
+        let grace = self.grace.clone();
         let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
         if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
@@ -233,7 +234,8 @@ async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: Tim
         finished.next = Some(sender);
         report.send();
         let Ok((callback, finished)) = next.await else { return };
-        (activation, report.finished) = (callback, Some(finished));
+        activation = callback;
+        report.finished = Some(finished);
     }
 }
 

@@ -46,7 +46,8 @@ impl<C: Channel> Context<C> {
     pub async fn join_presence(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<(), TrackError> {
         match self.after_reply() {
             Some(after_reply) => {
-                let (key, meta) = (key.to_string(), meta.into_payload()?);
+                let key = key.to_string();
+                let meta = meta.into_payload()?;
                 self.check_new_key(&key)?;
                 self.endpoint().presence_service().check(&self.topic, &key, &meta)?;
                 after_reply.add(JoinStep::Track { key, meta });
@@ -132,7 +133,8 @@ impl<C: Channel> Context<C> {
 
     /// Stops tracking `key`. Does nothing if this channel does not track it.
     pub fn untrack(&mut self, key: impl Display) {
-        let (key, when) = (key.to_string(), self.after_callback());
+        let key = key.to_string();
+        let when = self.after_callback();
         if let Some(mine) = self.rare.as_mut().map(|rare| &mut rare.tracked)
             && let Some(index) = mine.iter().position(|tracked| *tracked.key() == *key)
         {
@@ -211,7 +213,8 @@ impl<C: Channel> Context<C> {
     /// Pushes the list as `presence_state`. The list caches its encoding, so all clients that get it share the work and
     /// the memory.
     fn push_list(&self, presences: &Presences) {
-        let (join_ref, payload) = (self.join_ref.as_ref(), presences.payload());
+        let join_ref = self.join_ref.as_ref();
+        let payload = presences.payload();
         let push = Outgoing::Push { join_ref, topic: self.topic.as_str(), event: PRESENCE_STATE, payload };
         let Some((prefix, rest)) = presences.pushes().encode(self.client.serializer, self.client.serializer(), &push)
         else {
@@ -227,7 +230,8 @@ impl<C: Channel> Context<C> {
     async fn push_list_and_diffs(&mut self) -> Result<(), Lagged> {
         let mut broadcasts = self.endpoint().subscribe(self.topic.clone());
         let list = self.client.endpoint().handle.presence_service().list(&self.topic);
-        let (mut list, mut diffs) = (pin!(list), Vec::new());
+        let mut list = pin!(list);
+        let mut diffs = Vec::new();
         let presences = loop {
             tokio::select! {
                 biased;

@@ -63,7 +63,8 @@ impl Cluster {
 
     /// Announces this node, and forgets silent ones, for as long as the cluster exists.
     pub(crate) async fn keep_announcing(cluster: Weak<Self>, nodes: Arc<Nodes>) {
-        let (mut ticks, mut count) = (interval(TICK), 0);
+        let mut ticks = interval(TICK);
+        let mut count = 0;
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let begin_wait = || Box::pin(Self::wait_for_answers(&cluster, &nodes));
         // Set from this node's `Hello` until the other nodes have had time to answer it.

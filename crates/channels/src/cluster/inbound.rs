@@ -58,7 +58,8 @@ impl Inbound {
     /// # Errors
     /// The first error, after every envelope was tried.
     pub fn deliver_all(&self, envelopes: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<(), InboundError> {
-        let (mut broadcasts, mut delivered) = (Vec::new(), Ok(()));
+        let mut broadcasts = Vec::new();
+        let mut delivered = Ok(());
         for envelope in envelopes {
             delivered = delivered.and(self.receive(envelope.as_ref(), &mut broadcasts).map_err(warn));
         }

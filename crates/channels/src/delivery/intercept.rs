@@ -117,7 +117,8 @@ impl Intercepted {
             Delivery::Drop | Delivery::Stop(_) => return None,
         };
         frames.once(serializer, join_ref, || {
-            let (topic, event) = (self.topic().as_str(), self.event());
+            let topic = self.topic().as_str();
+            let event = self.event();
             let push = Outgoing::Push { join_ref: join_ref.as_ref(), topic, event, payload };
             encode(&**self.serializers().get(serializer), &push)
                 .inspect_err(|error| {

@@ -95,7 +95,8 @@ impl Interests {
 
     /// Registers the worker with this index, so that it gets each broadcast to `topic` that begins after this call.
     pub(crate) fn add(self: &Arc<Self>, topic: &str, worker: usize) -> Interest {
-        let (hash, worker) = (self.hasher.hash_one(topic), WorkerSet::of(worker));
+        let hash = self.hasher.hash_one(topic);
+        let worker = WorkerSet::of(worker);
         let table = &mut *self.shard(hash).write();
         match table.workers.entry(hash).or_default() {
             workers if *workers | worker == *workers => *table.repeats.entry((hash, worker)).or_default() += 1,

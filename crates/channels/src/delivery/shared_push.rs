@@ -51,7 +51,8 @@ impl SharedPush {
         };
         let empty = Payload::empty();
         let rest = self.0.get_or_init(Box::default)[id.index()].get_or_init(|| {
-            let (whole, mut of_empty) = (encode(&Ref::NULL, payload)?, encode(&Ref::NULL, &empty)?);
+            let whole = encode(&Ref::NULL, payload)?;
+            let mut of_empty = encode(&Ref::NULL, &empty)?;
             let cut = whole.iter().zip(&of_empty).take_while(|(one, other)| one == other).count();
             let kind = if serializer.is_binary(push) { MessageKind::Binary } else { MessageKind::Text };
             let of_payload = EncodedMessage::try_with(kind, |output| output.write_all(&whole[cut..])).ok()?;

@@ -105,7 +105,8 @@ impl Endpoint {
             handle: EndpointHandle::new(tokens, telemetry, server.memory().clone()),
             rate_limits: config.rate_limits,
         });
-        let (histories, intercepting) = (Vec::new(), Vec::new());
+        let histories = Vec::new();
+        let intercepting = Vec::new();
         Self {
             server,
             shared,
@@ -498,7 +499,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
                 return Err(Error::InterceptedHistory { history: history.to_string(), route: route.to_string() });
             }
         }
-        let (pubsub, histories) = (self.shared.handle.pubsub(), std::mem::take(&mut self.histories));
+        let pubsub = self.shared.handle.pubsub();
+        let histories = std::mem::take(&mut self.histories);
         let has_histories = !histories.is_empty();
         pubsub.keep_histories(histories, self.shared_log_bytes).map_err(|NoSharedLog| Error::HistoryOfOneNode)?;
         if has_histories {

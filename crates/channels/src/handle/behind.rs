@@ -56,7 +56,8 @@ impl WorkerClients {
     /// Lists all connections of the worker, or those with a socket id. Unlike [`EndpointHandle::list_sockets`], this
     /// gets an answer even if the worker's inbox is full.
     async fn connections(&self, is_for_all: bool) -> Vec<ConnectionId> {
-        let (lists, (answer, connections)) = (self.lists.clone(), oneshot::channel());
+        let lists = self.lists.clone();
+        let (answer, connections) = oneshot::channel();
         // A worker that has ended drops the job, and has no clients.
         let _ = post::job_between_callbacks(&self.workers, self.worker, move |turn| {
             let sockets = lists.iter().flat_map(|list| list(turn, None));

@@ -80,7 +80,8 @@ impl SocketListers {
         let (sender, mut listed) = mpsc::unbounded_channel();
         // A worker that has stopped drops its sender, so the loop that receives the answers always ends.
         for worker in workers.ids() {
-            let (lists, sender) = (lists.clone(), sender.clone());
+            let lists = lists.clone();
+            let sender = sender.clone();
             let _ = post::question(workers, worker, move |turn| {
                 let _ = sender.send(lists.iter().flat_map(|list| list(turn, only)).collect::<Vec<_>>());
             });

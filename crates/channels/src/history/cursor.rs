@@ -92,7 +92,8 @@ impl LogCursor {
             Ordering::Less => EntryMatch::Known,
             Ordering::Greater => EntryMatch::Lost,
             Ordering::Equal => {
-                (self.last, self.mark) = (*offset, Some(mark));
+                self.last = *offset;
+                self.mark = Some(mark);
                 EntryMatch::Next(EntryContent::decode(entry), mark)
             }
         }

@@ -125,7 +125,8 @@ impl EntryContent {
 #[must_use]
 pub fn log_entry(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> Bytes {
     let message = |&[topic, event, json]: &[&[u8]; 3]| {
-        let (topic, event) = (String::from_utf8_lossy(topic), String::from_utf8_lossy(event));
+        let topic = String::from_utf8_lossy(topic);
+        let event = String::from_utf8_lossy(event);
         // Malformed JSON becomes `null`. The node that decodes the envelope refuses and logs every payload that is no
         // object.
         let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));

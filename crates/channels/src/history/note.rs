@@ -96,7 +96,8 @@ impl Note {
         match payload.try_get_u8().ok()? {
             JSON => serde_json::from_slice(&payload).ok(),
             PART => {
-                let (id, number) = (payload.try_get_u64().ok()?, payload.try_get_u32().ok()?);
+                let id = payload.try_get_u64().ok()?;
+                let number = payload.try_get_u32().ok()?;
                 let is_last = payload.try_get_u8().ok()? == 1;
                 Some(Self::Part(CheckpointPart { id, number, is_last, bytes: payload }))
             }

@@ -192,7 +192,8 @@ impl SharedLogReader {
                 ReadStep::Entries { after: cursor.after() }
             }
             _ => {
-                (self.asked_at, self.due) = (now, None);
+                self.asked_at = now;
+                self.due = None;
                 ReadStep::Bounds
             }
         }
@@ -217,14 +218,16 @@ impl SharedLogReader {
         // were too old, and the node need not report that to the other nodes as a loss.
         self.unread.lock().forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
-            (self.phase, self.not_before) = (ReaderPhase::Empty, now + self.empty_delay);
+            self.phase = ReaderPhase::Empty;
+            self.not_before = now + self.empty_delay;
             self.was_empty = true;
             self.empty_delay = MAX_EMPTY_DELAY.min(2 * self.empty_delay);
             return;
         }
         let cursor = LogCursor::new(bounds);
         feed.restart(cursor.after());
-        (self.cursor, self.empty_delay) = (Some(cursor), MIN_EMPTY_DELAY);
+        self.cursor = Some(cursor);
+        self.empty_delay = MIN_EMPTY_DELAY;
     }
 
     /// Adds the entries that the broker has returned to `feed`. `publish` is called with each new message, in the order
@@ -283,7 +286,8 @@ impl SharedLogReader {
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
-        (self.phase, self.not_before) = (ReaderPhase::Interrupted, now + RETRY_DELAY);
+        self.phase = ReaderPhase::Interrupted;
+        self.not_before = now + RETRY_DELAY;
     }
 
     /// Checks whether the log has lost an entry of this node that the node had not read back. If so, returns the id for

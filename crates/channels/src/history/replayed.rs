@@ -54,6 +54,7 @@ impl ReplayCache {
     }
 
     fn clear(&mut self) {
-        (self.broadcasts, self.bytes) = (HashMap::new(), 0);
+        self.broadcasts = HashMap::new();
+        self.bytes = 0;
     }
 }

@@ -82,7 +82,8 @@ impl MountLimits {
     /// the number of lines that were suppressed since the last one.
     pub(crate) fn log(&self, limit: Limit, topic: Option<&str>, peer: Option<impl Value>, socket_id: Option<&str>) {
         let Some(suppressed) = self.log.admit(limit) else { return };
-        let (limit, topic) = (limit.name(), topic.map(shorten));
+        let limit = limit.name();
+        let topic = topic.map(shorten);
         match self.rates.dry_run {
             true => {
                 tracing::warn!(

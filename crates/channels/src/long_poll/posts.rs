@@ -121,7 +121,8 @@ impl Posts {
     /// clients give all heartbeats the same ref, and handling a heartbeat twice does no harm.
     fn is_unique(&self, frames: &[PostedFrame<'_>]) -> bool {
         let Some(serializer) = &self.serializer else { return false };
-        let (mut scratch, mut has_push) = (Vec::new(), false);
+        let mut scratch = Vec::new();
+        let mut has_push = false;
         let have_refs = frames.iter().all(|frame| {
             let message = match frame {
                 PostedFrame::Text(text) => serializer.decode_text(text, &mut scratch),

@@ -96,8 +96,8 @@ impl PollDelivery {
 
 impl PollSession {
     pub(super) fn new(client: MemoryClient, serializer: Option<Arc<dyn Serializer>>) -> Self {
-        let (posts, name) =
-            (Posts::new(serializer).into(), Box::new(ClientName { peer: PeerIp::new(None), socket_id: None }));
+        let posts = Posts::new(serializer).into();
+        let name = Box::new(ClientName { peer: PeerIp::new(None), socket_id: None });
         Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, name }
     }
 

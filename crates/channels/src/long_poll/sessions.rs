@@ -99,9 +99,11 @@ impl PollSessions {
         self.shard(id).insert(id, owned);
         // The session is now in the table. Dropping the `SessionHandler` that is created below removes it again, also
         // if the connection cannot be opened.
-        let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
+        let sessions = Arc::downgrade(self);
+        let runtime = Handle::current();
         let socket = hooks.map(|hooks| PolledSocket { hooks, interval: position_interval, sent_at: Instant::now() });
-        let (is_open, is_in_message) = (false, false);
+        let is_open = false;
+        let is_in_message = false;
         let handler =
             Box::new(SessionHandler { handler, sessions, session, id, runtime, is_open, is_in_message, socket });
         let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
@@ -121,7 +123,8 @@ impl PollSessions {
         let session = self.shard(id).get(&id).cloned();
         let Some(session) = session else { return };
         session.intake.handle_end();
-        let (sessions, max_wait) = (Arc::downgrade(self), self.max_wait);
+        let sessions = Arc::downgrade(self);
+        let max_wait = self.max_wait;
         runtime.spawn(async move {
             tokio::time::sleep(max_wait).await;
             if let Some(sessions) = sessions.upgrade() {

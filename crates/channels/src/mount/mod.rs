@@ -55,7 +55,8 @@ impl<S: Socket> SocketMount<S> {
     }
 
     pub(crate) fn new(options: MountOptions, endpoint: Arc<EndpointState<S::State>>) -> Result<Self, Error> {
-        let (handle, routes) = (endpoint.handle.clone(), Routes::<S>::declared());
+        let handle = endpoint.handle.clone();
+        let routes = Routes::<S>::declared();
         handle.listing().add::<S>(list::<S>);
         Ok(Self(MountState::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?, PhantomData))
     }
@@ -165,7 +166,9 @@ impl MountState {
             let id = socket.id();
             let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref())?;
-            let (mounted, peer, login_time) = (self.clone(), PeerIp::new(info.peer_addr), info.login_time);
+            let mounted = self.clone();
+            let peer = PeerIp::new(info.peer_addr);
+            let login_time = info.login_time;
             Ok(Multiplexer::new(
                 AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, login_time },
                 socket,
@@ -248,7 +251,8 @@ impl MountState {
         let find = |hook: &SessionHook| hook.find(headers, params.get("_csrf_token"), self.options.check_csrf);
         let session = self.options.session.as_ref().and_then(find);
         let values = self.options.values.clone();
-        let (endpoint, Request { head, peer_addr, scheme, path_params, .. }) = (self.state(), request);
+        let endpoint = self.state();
+        let Request { head, peer_addr, scheme, path_params, .. } = request;
         ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values, login_time }
     }
 

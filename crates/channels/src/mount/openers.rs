@@ -68,8 +68,10 @@ impl<S: Socket> Opener for SocketMount<S> {
             let serializer = self.0.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
             let accepted = self.accept(request.clone(), &params, serializer, None).await;
             let handler = accepted.map_err(|refusal| response_to(refusal.as_ref()))?;
-            let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
-            let (options, serializer) = (self.0.polled_options.clone(), self.0.serializers.get(serializer).clone());
+            let send_positions = Multiplexer::<S>::send_positions;
+            let has_ended = Multiplexer::<S>::has_ended;
+            let options = self.0.polled_options.clone();
+            let serializer = self.0.serializers.get(serializer).clone();
             let hooks = Some(SocketHooks { send_positions, has_ended });
             Ok(AcceptedHandler { handler, options, hooks, serializer: Some(serializer) })
         })

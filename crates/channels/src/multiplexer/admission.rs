@@ -57,7 +57,8 @@ impl OpenSocket<'_> {
     /// Refuses a large message if the client's waiting messages would then exceed `max_waiting_bytes`. Even a message
     /// for an idle channel can stay in memory, because its callback may have to wait.
     fn admit_large(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
-        let (topic, event) = (message.topic.as_str(), message.event.as_str());
+        let topic = message.topic.as_str();
+        let event = message.event.as_str();
         let index = topic.and_then(|topic| self.find_slot(topic));
         let is_raw = index.is_some_and(|index| matches!(self.slots[index].stage, SlotStage::Raw(..)));
         if is_raw || event == Some(events::LEAVE) || self.has_space_for(message) {
@@ -72,7 +73,8 @@ impl OpenSocket<'_> {
         let client = self.client;
         let limits = &client.mounted.limits;
         let is_dry = limits.rates.dry_run;
-        let (topic, event) = (message.topic.as_str(), message.event.as_str());
+        let topic = message.topic.as_str();
+        let event = message.event.as_str();
         limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
         let connection = Some(client.connection.id());
         client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
@@ -98,7 +100,8 @@ impl OpenSocket<'_> {
     /// limit, counts it towards all limits that apply. The clock is read only if a limit applies.
     fn exceeded_limit(&mut self, message: &Message<'_>) -> Option<(Limit, Duration)> {
         let mounted = &self.client.mounted;
-        let (topic, event) = (message.topic.as_str(), message.event.as_str());
+        let topic = message.topic.as_str();
+        let event = message.event.as_str();
         let most = mounted.limits.rates.messages;
         if event == Some(events::LEAVE) {
             // A leave counts towards the rate limit of messages, but is handled even if it exceeds that limit.
@@ -142,7 +145,8 @@ impl OpenSocket<'_> {
             return None;
         }
         self.find_slot(topic)?;
-        let (now, buckets) = (rate::now(mounted.started_at), self.buckets());
+        let now = rate::now(mounted.started_at);
+        let buckets = self.buckets();
         let rates = [of_event, of_topic].map(|rate| {
             let (limit, event, rate) = rate?;
             Some((limit, BucketKey::new(topic, event), rate))

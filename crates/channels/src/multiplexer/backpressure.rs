@@ -120,7 +120,8 @@ impl OpenSocket<'_> {
     /// How long the server may stop reading from now on, without the client giving up the connection. A client sends a
     /// heartbeat after half of the mount's timeout, and gives up if it has no reply when the next heartbeat is due.
     fn max_pause(&self, state: &mut Backpressure) -> Duration {
-        let (timeout, since) = (self.idle_timeout(), self.client.since_heartbeat());
+        let timeout = self.idle_timeout();
+        let since = self.client.since_heartbeat();
         // If the heartbeat is overdue although the server has been reading, assume that this client sends no
         // heartbeats.
         state.awaits_heartbeat = !self.is_overdue() || state.awaits_heartbeat && since < timeout;

@@ -201,8 +201,10 @@ impl OpenSocket<'_> {
             Outcome::NoReply | Outcome::Stop(_, None) => None,
         };
         if let (Some(Reply { status, payload }), Some(message_ref)) = (reply, message_ref) {
-            let (topic, payload) = (&Name::from(self.slots[index].topic.as_str()), payload.as_ref());
-            let (join_ref, message_ref) = (join.join_ref.stamp().as_ref(), message_ref.clone());
+            let topic = &Name::from(self.slots[index].topic.as_str());
+            let payload = payload.as_ref();
+            let join_ref = join.join_ref.stamp().as_ref();
+            let message_ref = message_ref.clone();
             let reply = Outgoing::Reply { join_ref, message_ref, topic, status, payload };
             if let Err(error) = self.try_send(&reply, cx) {
                 let _client = self.client.name_in_log();
@@ -226,7 +228,8 @@ impl OpenSocket<'_> {
     pub(super) fn handle_finished(&mut self, mut finished: Box<TaskReport>, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find_instance(finished.instance) else { return };
         let SlotStage::Busy(busy) = self.slots.take(index) else { return };
-        let (instance, done) = (finished.instance, finished.take_done());
+        let instance = finished.instance;
+        let done = finished.take_done();
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mut task, mut mailbox, .. } = *busy;
         // If the task has only waited for space in the client's output, clear `wait`, because the next callback may

@@ -42,7 +42,8 @@ impl OpenSocket<'_> {
         let Some(index) = self.slots.find_instance(instance) else { return };
         let Some(ActiveJoin { join_ref, .. }) = self.slots[index].join() else { return };
         let Ok(payload) = json!({ "count": count }).into_payload() else { return };
-        let (join_ref, topic) = (join_ref.stamp().as_ref(), topic.as_str());
+        let join_ref = join_ref.stamp().as_ref();
+        let topic = topic.as_str();
         self.send(&Outgoing::Push { join_ref, topic, event: DROPPED, payload: &payload }, cx);
     }
 }

@@ -122,7 +122,8 @@ impl OpenSocket<'_> {
             Ok(check) => check,
             Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
         };
-        let (connection, message_ref) = (self.client.connection.clone(), message.message_ref.to_buf());
+        let connection = self.client.connection.clone();
+        let message_ref = message.message_ref.to_buf();
         let task = tokio::spawn(async move {
             let checked = RenewalResult { message_ref, expires_at: check.await };
             post::report(&connection, ChannelCommand::Checked(Box::new(checked)));
@@ -152,7 +153,8 @@ impl OpenSocket<'_> {
                 ("error", refusal.payload().cloned())
             }
         };
-        let (message_ref, topic) = (checked.message_ref.as_ref(), &Name::from(events::PHOENIX));
+        let message_ref = checked.message_ref.as_ref();
+        let topic = &Name::from(events::PHOENIX);
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
     }
 

@@ -125,7 +125,8 @@ impl OpenSocket<'_> {
         {
             return self.revoke_join(&topic, joining, done, reason, cx);
         }
-        let (instance, replaces) = (joining.instance, joining.replaces.take());
+        let instance = joining.instance;
+        let replaces = joining.replaces.take();
         let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
             self.end_questions(instance);
             return self.close_replaced(&topic, replaces, cx);
@@ -207,7 +208,8 @@ impl OpenSocket<'_> {
         let name = message.topic.as_str().filter(|name| !name.starts_with(Revocation::TOPIC_PREFIX));
         name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
-                let (topic, served) = (message.topic.as_json().map(shorten), routes.patterns());
+                let topic = message.topic.as_json().map(shorten);
+                let served = routes.patterns();
                 let text = "a client joins a topic that no channel serves; see Socket::channels";
                 let _client = self.client.name_in_log();
                 tracing::warn!(topic, served, suppressed, "{text}");
@@ -370,7 +372,8 @@ impl OpenSocket<'_> {
         };
         let name = &Name::from(topic.as_str());
         let mut answer = |status, payload: Option<&Payload>| {
-            let (join_ref, message_ref) = (joining.join_ref.given(), joining.message_ref.as_ref());
+            let join_ref = joining.join_ref.given();
+            let message_ref = joining.message_ref.as_ref();
             self.try_send(&Outgoing::Reply { join_ref, message_ref, topic: name, status, payload }, cx)
         };
         let Err(error) = answer(status, payload.as_ref()) else {

@@ -121,7 +121,8 @@ impl SocketState {
             let _client = client_span(peer, id.as_deref()).entered();
             online.sockets.count(id.as_deref()?)
         });
-        let (id, logged_out) = (id.map(Into::into), false.into());
+        let id = id.map(Into::into);
+        let logged_out = false.into();
         let checked = mounted.removals.up_to_now();
         let heartbeat_ms = 0.into();
         let client = Client { id, peer, serializer, transport, logged_out, checked, heartbeat_ms, connection, mounted };
@@ -164,7 +165,8 @@ impl OpenSocket<'_> {
 
     /// Handles a message according to the table in protocol.md, "Routing".
     pub(super) fn handle(&mut self, message: &Message<'_>, check: PayloadCheck, cx: &mut transport::Context<'_>) {
-        let (topic, event) = (message.topic.as_str(), message.event.as_str());
+        let topic = message.topic.as_str();
+        let event = message.event.as_str();
         if topic == Some(events::PHOENIX) {
             match event {
                 Some(events::HEARTBEAT) => {
@@ -223,7 +225,8 @@ impl OpenSocket<'_> {
     /// recent leave and other messages, the join waits, so that the pushes before the leave are not lost. If the
     /// callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
     pub(super) fn keep(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
-        let (has_space, options) = (self.has_space_for(message), &self.client.mounted.options);
+        let has_space = self.has_space_for(message);
+        let options = &self.client.mounted.options;
         let SlotStage::Busy(busy) = &mut self.slots[index].stage else { return };
         let is_rejoin =
             message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, TaskActivity::Handling(..));
@@ -321,7 +324,8 @@ impl OpenSocket<'_> {
     /// Ends every channel, because the connection is closed or about to be.
     pub(super) fn end(&mut self, reason: &Reason, queued: QueuedWorkPolicy, cx: &mut transport::Context<'_>) {
         self.has_ended = true;
-        let (deliveries, connection) = (Deliveries::of(cx.turn()), self.client.connection.id());
+        let deliveries = Deliveries::of(cx.turn());
+        let connection = self.client.connection.id();
         deliveries.forget_dismissals(connection);
         let id = self.client.id.as_deref().map(Topic::from);
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
@@ -379,14 +383,17 @@ impl OpenSocket<'_> {
         payload: Option<&Payload>,
         cx: &mut transport::Context<'_>,
     ) {
-        let (join_ref, message_ref) = (join_ref.clone(), message.message_ref.clone());
+        let join_ref = join_ref.clone();
+        let message_ref = message.message_ref.clone();
         self.send(&Outgoing::Reply { join_ref, message_ref, topic: &message.topic, status, payload }, cx);
     }
 
     /// Sends an error reply to a malformed message, whose refs and topic are unknown.
     pub(super) fn refuse_malformed(&self, cx: &mut transport::Context<'_>) {
         let refusal = Refusal::reason("malformed message");
-        let (topic, status, payload) = (&events::PHOENIX.into(), "error", refusal.payload());
+        let topic = &events::PHOENIX.into();
+        let status = "error";
+        let payload = refusal.payload();
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref: Ref::NULL, topic, status, payload }, cx);
     }
 

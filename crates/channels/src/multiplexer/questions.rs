@@ -150,7 +150,8 @@ impl OpenSocket<'_> {
         if let Some(route) = route.filter(|route| !route.has_asked.load(Ordering::Relaxed)) {
             route.has_asked.store(true, Ordering::Relaxed);
         }
-        let (join_ref, payload) = (join.join_ref.stamp().as_ref(), &Payload::json(&AskPayload { id, event, payload })?);
+        let join_ref = join.join_ref.stamp().as_ref();
+        let payload = &Payload::json(&AskPayload { id, event, payload })?;
         self.try_send(&Outgoing::Push { join_ref, topic: &slot.topic, event: events::ASK, payload }, cx)
     }
 
@@ -161,7 +162,8 @@ impl OpenSocket<'_> {
         let slot = &self.slots[self.find_slot(message.topic.as_str()?)?];
         let may_answer = self.lost_right(Some(&slot.topic)).is_none();
         let join = slot.join().filter(|join| may_answer && join.join_ref.accepts(&message.join_ref))?;
-        let (instance, join_ref) = (join.instance, join.join_ref.stamp().clone());
+        let instance = join.instance;
+        let join_ref = join.join_ref.stamp().clone();
         let ClientAnswer { id, status, response } = message.payload.parse().ok()?;
         let asker = self.questions()?.take_sent(id, instance)?;
         self.reply(&join_ref.as_ref(), message, "ok", None, cx);

@@ -25,7 +25,8 @@ impl OpenSocket<'_> {
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
-        let (instance, interest) = (self.new_instance(), self.add_interest(&topic));
+        let instance = self.new_instance();
+        let interest = self.add_interest(&topic);
         let request = RawJoin { topic: topic.clone(), instance };
         match join(self.socket, request, message, &mut |outgoing| self.send(outgoing, cx)) {
             Ok(Some(raw)) => {

@@ -52,10 +52,11 @@ impl OpenSocket<'_> {
             ReplayOutput { socket: self, channel, cx }.send_history(not_kept(request));
             return index;
         };
-        let (histories, serializers) =
-            (self.pubsub().histories().expect("the topic has a history"), &self.client.mounted.serializers);
+        let histories = self.pubsub().histories().expect("the topic has a history");
+        let serializers = &self.client.mounted.serializers;
         member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
-        let (feed, deliveries) = (histories.feed(), Deliveries::of(cx.turn()));
+        let feed = histories.feed();
+        let deliveries = Deliveries::of(cx.turn());
         deliveries.catch_up(feed, cx.turn());
         let replay = deliveries.replay(feed, topic, member);
         let mut client = ReplayOutput { socket: self, channel: HistoryChannel { topic, join_ref, member }, cx };
@@ -86,7 +87,8 @@ impl OpenSocket<'_> {
     /// The payload of the reply to a heartbeat: the position up to which the client has got all messages of its topics
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
-        let (feed, deliveries) = (self.feed()?, Deliveries::of(cx.turn()));
+        let feed = self.feed()?;
+        let deliveries = Deliveries::of(cx.turn());
         let members = self.positioned(&deliveries).map(|channel| (channel.topic.clone(), channel.member.id));
         let at = deliveries.catch_up(feed, cx.turn()).position(feed, members)?;
         Payload::json(&json!({ "at": at.to_string() })).ok()

@@ -177,7 +177,8 @@ impl LedgerReplica {
         peer.heard_at = now;
         match message {
             LedgerMessage::Status { version, is_reporting } => {
-                (peer.version, peer.is_reporting) = (version, is_reporting);
+                peer.version = version;
+                peer.is_reporting = is_reporting;
             }
             LedgerMessage::Update { from, to, entries } if from == self.version || planted!(IgnoresLostUpdate) => {
                 let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
@@ -234,7 +235,8 @@ impl LedgerReplica {
             output.notices.push(OnlineNotice::OtherLedger(missing.len()));
             output.send_arrivals(None, missing.iter().cloned());
         }
-        (self.ledger, self.version) = (ledger, version);
+        self.ledger = ledger;
+        self.version = version;
         LedgerEffect::Replaced { is_first, missing }
     }
 

@@ -102,7 +102,8 @@ impl SeenDots {
         // Merge the new range with all stored ranges that overlap it or are adjacent to it.
         while let Some((&before, &last)) = self.cloud.range(..=to).next_back().filter(|(_, last)| **last >= from) {
             self.cloud.remove(&before);
-            (from, to) = (from.min(before), to.max(last));
+            from = from.min(before);
+            to = to.max(last);
         }
         match from <= self.context {
             true => self.context = to,

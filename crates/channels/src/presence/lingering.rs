@@ -55,7 +55,8 @@ impl Lingering {
     /// Removes one presence of `key`: the first for whose owner `is_wanted` returns `true`, otherwise the oldest.
     pub(super) fn take(&mut self, key: &str, is_wanted: impl Fn(u64) -> bool) -> Option<(PresenceKey, u64)> {
         let (key, kept) = self.by_key.get_key_value(key)?;
-        let (key, index) = (key.clone(), kept.iter().position(|(_, owner)| is_wanted(*owner)).unwrap_or(0));
+        let key = key.clone();
+        let index = kept.iter().position(|(_, owner)| is_wanted(*owner)).unwrap_or(0);
         let kept = self.by_key.get_mut(&key).expect("it was found");
         let (_, owner) = kept.remove(index);
         if kept.is_empty() {

@@ -47,7 +47,8 @@ impl ListPace {
         if let Some(planned) = self.planned.upgrade().filter(|planned| now < planned.at) {
             return Some(planned);
         }
-        let (period, metas) = (window.min(MAX_PERIOD), metas.max(MIN_METAS));
+        let period = window.min(MAX_PERIOD);
+        let metas = metas.max(MIN_METAS);
         match self.period_ends_at.filter(|end| now < *end) {
             Some(end) if self.metas >= METAS_PER_PERIOD => {
                 // Make the client wait at most one period. `end` can be further away: planning a list extends the

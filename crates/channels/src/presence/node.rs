@@ -183,7 +183,8 @@ impl ReplicationTask {
     }
 
     fn greet(&mut self, service: &PresenceService) {
-        let (is_connected, now) = (self.pubsub.is_connected(), self.begun.elapsed());
+        let is_connected = self.pubsub.is_connected();
+        let now = self.begun.elapsed();
         let travel_time = self.pubsub.cluster().map_or(Duration::ZERO, |cluster| cluster.nodes().travel_time());
         let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, travel_time, now);
         output.messages.iter().for_each(|(to, message)| self.send(to, message));

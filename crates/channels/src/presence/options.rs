@@ -253,7 +253,8 @@ impl PresenceRules {
     pub(crate) fn add<P: Presence>(&self, pattern: &str, presence: P) {
         let adds_nothing = TypeId::of::<P>() == TypeId::of::<PresenceOptions>();
         let options = presence.options().clamped();
-        let (lists, diffs) = (Semaphore::new(options.max_fetches), Semaphore::new(options.max_fetches));
+        let lists = Semaphore::new(options.max_fetches);
+        let diffs = Semaphore::new(options.max_fetches);
         let presence = (!adds_nothing).then(|| LimitedFetch { presence: Box::new(presence), lists, diffs });
         let rule = (parse(pattern), Arc::new(PresenceRule { options, presence }));
         self.declared.write().rules.push(rule);

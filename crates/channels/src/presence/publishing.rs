@@ -54,7 +54,8 @@ impl PresenceService {
         if !self.rules.has_consumers() {
             return;
         }
-        let (service, workers) = (Arc::downgrade(self), workers.clone());
+        let service = Arc::downgrade(self);
+        let workers = workers.clone();
         self.spawn_guarded(0, async move {
             workers.closed().await;
             let Some(service) = service.upgrade() else { return };
@@ -101,7 +102,8 @@ impl DiffPublisher {
 
     /// Moves the publisher to a task on a worker, which awaits `publishing` and then publishes the remaining changes.
     fn go_on(self, publishing: impl Future<Output = ()> + Send + 'static) {
-        let (service, index) = (self.service.clone(), self.index);
+        let service = self.service.clone();
+        let index = self.index;
         service.spawn_guarded(index, async move {
             publishing.await;
             self.run(CallSite::Worker);

@@ -138,7 +138,8 @@ impl PresenceService {
         when: PublishWhen,
         change: impl FnOnce(&mut PresenceShard, ShardContext<'_>) -> R,
     ) -> R {
-        let (index, moment) = (self.shard_of(topic), self.moment());
+        let index = self.shard_of(topic);
+        let moment = self.moment();
         let (changed, must_publish) = {
             let mut shard = self.lock(index);
             let changed = change(&mut shard, moment);
@@ -171,7 +172,8 @@ impl PresenceService {
     /// Publishes the changes of `topic` after the current callback of `worker`.
     fn publish_later(self: &Arc<Self>, index: usize, topic: &Topic, worker: WorkerId) {
         let publish = {
-            let (service, topic) = (self.clone(), topic.clone());
+            let service = self.clone();
+            let topic = topic.clone();
             let guard = self.pubsub.workers().map(|workers| workers.task_guard(worker));
             move |_: &mut Turn| {
                 let begins = service.lock(index).handle_job(&topic, worker.index(), Instant::now());
@@ -261,7 +263,8 @@ impl PresenceService {
     /// Ends the presences of a channel early, while a running callback of the channel still holds their `Tracked`
     /// values.
     pub(crate) fn untrack_channel(self: &Arc<Self>, topic: &Topic, channel: MemberId) {
-        let (owner, when) = (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker()));
+        let owner = self.owner_of(channel);
+        let when = PublishWhen::AfterCallback(channel.connection.worker());
         self.change(topic, when, |shard, moment| shard.untrack_all(topic, owner, moment));
     }
 

@@ -176,7 +176,8 @@ impl PresenceShard {
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,
     /// because a key stands for one user: a new presence with the key means that the user has reconnected.
     fn take_lingering(&mut self, topic: &Topic, key: &str, object: &MetaObject) -> Option<(PresenceKey, u64)> {
-        let (active_topics, state) = (&mut self.active_topics, &self.state);
+        let active_topics = &mut self.active_topics;
+        let state = &self.state;
         let has_same_data = |owner| state.meta(topic, owner, key).is_some_and(|meta| meta.object() == *object);
         active_topics.get_mut(topic)?.lingering.take(key, has_same_data)
     }
@@ -538,7 +539,9 @@ impl ActiveTopic {
     }
 
     fn discard_changes(&mut self) {
-        (self.window, self.is_dirty, self.last_count) = (DiffWindow::default(), false, None);
+        self.window = DiffWindow::default();
+        self.is_dirty = false;
+        self.last_count = None;
     }
 
     fn window_of(&self, moment: ShardContext<'_>) -> Duration {

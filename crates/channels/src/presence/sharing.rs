@@ -55,7 +55,8 @@ impl PresenceService {
         let Some(guard) = bridge.share_presences(Box::new(sharing)) else { return };
         // `guard` must be dropped before `pubsub`: the bridge still needs the adapter when it ends, and the adapter
         // shuts down when its `PubSub` is dropped.
-        let (kept, mut alive) = ((guard, self.pubsub.clone()), self.alive.subscribe());
+        let kept = (guard, self.pubsub.clone());
+        let mut alive = self.alive.subscribe();
         self.spawn(0, async move {
             let _ = alive.changed().await;
             drop(kept);
@@ -83,8 +84,10 @@ impl SharedPresences for Sharing {
             for SentPresence { clock, topic, key, meta } in section.values {
                 if clock > cursor.clock && service.rules.of(&topic).options.mode == PresenceMode::Full {
                     cursor.shared.insert(clock);
-                    let (phx_ref, phx_ref_prev) = (meta.phx_ref().to_string(), meta.phx_ref_prev());
-                    let (phx_ref_prev, json) = (phx_ref_prev.map(|prev| prev.to_string()), meta.object().into_json());
+                    let phx_ref = meta.phx_ref().to_string();
+                    let phx_ref_prev = meta.phx_ref_prev();
+                    let phx_ref_prev = phx_ref_prev.map(|prev| prev.to_string());
+                    let json = meta.object().into_json();
                     changes.joins.push((id(clock), SharedPresence { topic, key, phx_ref, phx_ref_prev, json }));
                 }
             }

@@ -106,7 +106,9 @@ impl PubSub {
     /// that has ended since `check_queues`, and such a worker has no clients.
     fn deliver_always(&self, message: BatchMessage) {
         let history = self.history_keeping(&message.topic, &message.event);
-        let (topic, event, payload) = (message.topic, message.event, Payload::Json(message.payload));
+        let topic = message.topic;
+        let event = message.event;
+        let payload = Payload::Json(message.payload);
         self.telemetry().note_broadcast(&topic, &event, &payload);
         let _ = match history {
             Some((histories, history)) => {
@@ -125,7 +127,8 @@ impl PubSub {
         cluster: &Cluster,
         driver: &SharedLogDriver,
     ) -> Result<ConfirmReceiver, BatchError> {
-        let (adapter, sent_at) = (cluster.adapter(), SystemTime::now());
+        let adapter = cluster.adapter();
+        let sent_at = SystemTime::now();
         let to_message =
             |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;

@@ -88,7 +88,8 @@ impl ChannelTypes {
     /// The payload `Q` of the [question](crate::Context::ask) `event`, and its answer `A`. Default: any question with
     /// any payload and answer.
     pub fn with_question<Q: JsonSchema, A: JsonSchema>(mut self, event: &str) -> Self {
-        let (payload, answer) = (RustType::of::<Q>(), RustType::of::<A>());
+        let payload = RustType::of::<Q>();
+        let answer = RustType::of::<A>();
         self.questions.push(QuestionTypes { event: event.to_owned(), payload, answer });
         self
     }

@@ -97,7 +97,8 @@ impl Drainer {
         log: Option<Level>,
         telemetry: &Arc<Telemetry>,
     ) -> Arc<dyn wingbeat_transport::Drainer> {
-        let (drainer, telemetry) = (self.clone(), telemetry.clone());
+        let drainer = self.clone();
+        let telemetry = telemetry.clone();
         Arc::new(MountDrainer { drainer, socket, log, planned_log: OnceLock::new(), telemetry })
     }
 }
@@ -145,7 +146,8 @@ impl wingbeat_transport::Drainer for MountDrainer {
         self.telemetry.notify_observers(|observer| observer.handle_drain(self.socket, round));
         if let Some(level) = enabled(planned.unwrap_or(self.log)) {
             let DrainRound { count, total, index, rounds, interval, .. } = round;
-            let (socket, worker) = (self.socket, round.worker.index());
+            let socket = self.socket;
+            let worker = round.worker.index();
             log_at!(
                 level,
                 socket,

@@ -85,7 +85,8 @@ impl RouteOptions {
     /// Sets how many broadcasts of a topic may wait for one client before some are dropped, as a number of messages and
     /// bytes. Default: 256, and 256 KiB. All topics of a connection together have less than 1 MiB and 1,024 messages.
     pub fn with_max_unsent_broadcasts(&mut self, messages: usize, bytes: usize) -> &mut Self {
-        (self.slow.max_messages, self.slow.max_bytes) = (messages, bytes);
+        self.slow.max_messages = messages;
+        self.slow.max_bytes = bytes;
         self
     }
 
@@ -238,7 +239,8 @@ impl RouteTable {
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {
-        let (options, histograms) = (RouteOptions::default(), RouteHistograms::new(self.socket_name, pattern));
+        let options = RouteOptions::default();
+        let histograms = RouteHistograms::new(self.socket_name, pattern);
         let pattern = TopicPattern::parse(pattern).unwrap_or_else(|error| panic!("{error}"));
         let has_asked = AtomicBool::new(false);
         self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms, has_asked });

@@ -62,7 +62,8 @@ impl EventId {
     /// Sets the position of the topic with the index `topic`. Text that does not have the form of a position becomes
     /// [`UNKNOWN`], so that it cannot inject a field into the stream. Returns whether the id has changed.
     pub(super) fn set(&mut self, topic: usize, position: &str) -> bool {
-        let (old, new) = (&mut self.0[topic].position, if is_position(position) { position } else { UNKNOWN });
+        let old = &mut self.0[topic].position;
+        let new = if is_position(position) { position } else { UNKNOWN };
         let has_changed = old != new;
         old.clear();
         old.push_str(new);

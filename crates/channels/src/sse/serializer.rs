@@ -62,7 +62,8 @@ impl Serializer for OneLineJson {
                 write_event(topic, event, payload, position, output);
             }
             Outgoing::Reply { ref message_ref, topic, status, payload, .. } => {
-                let (topic, empty) = (topic.as_str().unwrap_or_default(), Payload::empty());
+                let topic = topic.as_str().unwrap_or_default();
+                let empty = Payload::empty();
                 write_reply(topic, &message_ref.to_text(), status, payload.unwrap_or(&empty), output);
             }
             Outgoing::Close { topic, .. } => write_event(topic, events::CLOSE, &Payload::empty(), position, output),

@@ -198,7 +198,8 @@ impl Translator {
         }
         let head = LineHead::read(bytes).expect("the serializer has written the head");
         self.handle_head(head);
-        (self.current, *input) = (Some(head.kind), &input[end + 1..]);
+        self.current = Some(head.kind);
+        *input = &input[end + 1..];
     }
 
     fn handle_head(&mut self, LineHead { kind, detail, topic }: LineHead<'_>) {
@@ -230,7 +231,8 @@ impl Translator {
     /// not get, the rest is only a line break, which is skipped.
     fn pass_on(&mut self, kind: LineKind, input: &mut &[u8]) {
         if !kind.is_shown() {
-            (self.current, *input) = (None, &input[1..]);
+            self.current = None;
+            *input = &input[1..];
             return;
         }
         let space = PIECE_BYTES - self.output.len();
@@ -272,7 +274,8 @@ impl Translator {
 /// Builds an error answer to a question. A client of server-sent events cannot answer, and the application should not
 /// wait for it. `topic` is a JSON string.
 fn refuse_question(join_ref: usize, topic: &str, id: &str) -> String {
-    let (event, response) = (events::ANSWER, json!({ "reason": "a client of server-sent events cannot answer" }));
+    let event = events::ANSWER;
+    let response = json!({ "reason": "a client of server-sent events cannot answer" });
     format!(r#"["{join_ref}","{event}",{topic},"{event}",{{"id":{id},"status":"error","response":{response}}}]"#)
 }
 

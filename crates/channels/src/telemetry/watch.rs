@@ -144,7 +144,8 @@ impl Watch {
     #[cold]
     fn begin_join(watched: WatchedChannel<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
         let WatchedChannel { channel, topic, .. } = watched;
-        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
+        let peer = watched.peer.field();
+        let socket_id = watched.socket_id.as_deref().map(logged_id);
         let span = |level| span_at!(level, "join", topic = topic.as_str(), channel, peer, socket_id);
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), CallbackKind::Join(timeout))
     }
@@ -182,7 +183,8 @@ impl Watch {
         payload: PayloadRef<'_>,
     ) -> Self {
         let WatchedChannel { channel, topic, .. } = watched;
-        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
+        let peer = watched.peer.field();
+        let socket_id = watched.socket_id.as_deref().map(logged_id);
         let span = |level| span_at!(level, "handle_in", topic = topic.as_str(), channel, event, peer, socket_id);
         let what = CallbackKind::HandleIn { event: event.into(), message_ref: message_ref.as_ref().as_json().into() };
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.to_payload(), what)
@@ -205,7 +207,9 @@ impl Watch {
         what: CallbackKind,
     ) -> Self {
         let WatchedChannel { telemetry, connection, channel, topic, .. } = watched;
-        let (telemetry, topic, begun) = (telemetry.clone(), topic.clone(), Instant::now());
+        let telemetry = telemetry.clone();
+        let topic = topic.clone();
+        let begun = Instant::now();
         Self(Some(Box::new(WatchedCallback {
             begun,
             level,
@@ -264,7 +268,8 @@ impl Drop for Watch {
 impl WatchedCallback {
     fn end(self, result: Verdict<'_>) {
         let Self { begun, level, span, telemetry, connection, channel, topic, payload, what } = &self;
-        let (connection, duration) = (*connection, begun.elapsed());
+        let connection = *connection;
+        let duration = begun.elapsed();
         telemetry.notify_observers(|observer| match what {
             CallbackKind::Join(_) => {
                 observer.handle_join(&ObservedJoin { connection, channel, topic, payload, duration, result });

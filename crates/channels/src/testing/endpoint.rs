@@ -75,7 +75,8 @@ impl TestEndpoint {
             Ok(started) => started,
             Err(error) => panic!("the endpoint cannot start: {error}"),
         };
-        let (worker, running) = (RefCell::new(Some(worker)), RwLock::new(running));
+        let worker = RefCell::new(Some(worker));
+        let running = RwLock::new(running);
         Self(Rc::new(Kit { worker, running, handle, recorder, heartbeats: Heartbeats::default(), waiters, sockets }))
     }
 

@@ -70,7 +70,8 @@ impl ServerMessage {
             (event, payload)
         };
         let payload = Payload::json(payload).ok()?;
-        let (join_ref, message_ref) = (join_ref.get().to_owned(), message_ref.get().to_owned());
+        let join_ref = join_ref.get().to_owned();
+        let message_ref = message_ref.get().to_owned();
         Some(Self { join_ref, message_ref, topic, event, is_reply, payload })
     }
 
@@ -96,7 +97,8 @@ impl ServerMessage {
         let as_ref = |text: String| if text.is_empty() { "null".to_owned() } else { format!("{text:?}") };
         let join_ref = if kind == 2 { "null".to_owned() } else { as_ref(next()) };
         let message_ref = if kind == 1 { as_ref(next()) } else { "null".to_owned() };
-        let (topic, event) = (next(), next());
+        let topic = next();
+        let event = next();
         Some(Self { join_ref, message_ref, topic, event, is_reply: kind == 1, payload })
     }
 
@@ -111,12 +113,15 @@ impl ServerMessage {
         let payload = if encoding == 0 {
             Payload::Binary([&[event_bytes, meta_bytes, encoding], content].concat().into())
         } else {
-            let (event, payload) = (str::from_utf8(event).ok()?, serde_json::from_slice(payload).ok()?);
+            let event = str::from_utf8(event).ok()?;
+            let payload = serde_json::from_slice(payload).ok()?;
             let meta = serde_json::from_slice(meta).ok();
             Payload::json(&SupabaseBroadcast { event, meta, payload, r#type: SUPABASE_BROADCAST }).ok()?
         };
-        let (topic, event) = (str::from_utf8(topic).ok()?.to_owned(), SUPABASE_BROADCAST.to_owned());
-        let (join_ref, message_ref) = ("null".to_owned(), "null".to_owned());
+        let topic = str::from_utf8(topic).ok()?.to_owned();
+        let event = SUPABASE_BROADCAST.to_owned();
+        let join_ref = "null".to_owned();
+        let message_ref = "null".to_owned();
         Some(Self { join_ref, message_ref, topic, event, is_reply: false, payload })
     }
 }
@@ -164,7 +169,9 @@ pub(super) fn write(
     }
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let join_ref = join_ref.map_or_else(|| "null".to_owned(), quoted);
-    let (message_ref, topic, event) = (quoted(message_ref), quoted(topic), quoted(event));
+    let message_ref = quoted(message_ref);
+    let topic = quoted(topic);
+    let event = quoted(event);
     let payload = payload.as_json().unwrap_or("{}");
     OwnedMessage::Text(format!("[{join_ref},{message_ref},{topic},{event},{payload}]"))
 }

@@ -149,7 +149,8 @@ impl TestSocket {
     /// # Panics
     /// If the connection ends before the reply, or `params` does not serialize to a map.
     pub async fn reauth(&self, params: impl Serialize, auth_token: Option<&str>) -> Result<(), Payload> {
-        let (topic, mut query) = (Topic::from(events::PHOENIX), query::VSN.to_owned());
+        let topic = Topic::from(events::PHOENIX);
+        let mut query = query::VSN.to_owned();
         query::push_params(params, &mut query);
         let credentials = json!({ "auth_query": query, "auth_token": auth_token });
         let message_ref = self.0.send(None, &topic, events::REAUTH, credentials);

@@ -52,7 +52,8 @@ impl Catalog {
     pub(super) fn new<'a>(
         declared: impl Iterator<Item = (&'a TopicPattern, &'a ChannelTypes)>,
     ) -> Result<Self, TypesError> {
-        let (mut input, mut output) = (Schemas::input(), Schemas::output());
+        let mut input = Schemas::input();
+        let mut output = Schemas::output();
         let routes = declared.map(|(pattern, types)| RouteShapes::new(pattern, types, &mut input, &mut output));
         let routes = routes.collect::<Result<_, _>>()?;
         let mut output = output.definitions();

@@ -42,7 +42,8 @@ use crate::socket::{Routes, Socket};
 /// A declared type does not suit its place in [`ChannelTypes`], or the file cannot be written. The function also
 /// refuses to overwrite a file that it has not generated.
 pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
-    let (path, wanted) = (path.as_ref(), source::print(&catalog::<S>()?));
+    let path = path.as_ref();
+    let wanted = source::print(&catalog::<S>()?);
     let failed = |error| TypesError::from(TypesFault::Write(path.to_owned(), error));
     match read(path) {
         Ok(found) if found == wanted => return Ok(()),
@@ -62,7 +63,8 @@ pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
 /// If the file is missing or differs. The message shows the first line that differs.
 #[track_caller]
 pub fn assert_current<S: Socket>(path: impl AsRef<Path>) {
-    let (path, socket) = (path.as_ref(), type_name::<S>());
+    let path = path.as_ref();
+    let socket = type_name::<S>();
     let wanted = match catalog::<S>() {
         Ok(catalog) => source::print(&catalog),
         Err(error) => panic!("{error}"),

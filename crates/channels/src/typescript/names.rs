@@ -81,7 +81,8 @@ fn payloads(events: Option<&ShapeFields>) -> impl Iterator<Item = &Shape> {
 
 /// The keys of the definitions that `shapes` refer to, directly or not.
 fn used<'a>(shapes: impl Iterator<Item = &'a Shape>, definitions: &'a Definitions) -> BTreeSet<&'a str> {
-    let (mut found, mut open) = (BTreeSet::new(), shapes.flat_map(Shape::names).collect::<Vec<_>>());
+    let mut found = BTreeSet::new();
+    let mut open = shapes.flat_map(Shape::names).collect::<Vec<_>>();
     while let Some(key) = open.pop() {
         if let Some(definition) = definitions.get(key).filter(|_| found.insert(key)) {
             open.extend(definition.shape.names());

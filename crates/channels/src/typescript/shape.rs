@@ -89,7 +89,9 @@ impl Shape {
 
     /// Lists the alternatives of this shape. Flattens unions, and replaces each named type with its definition.
     pub(super) fn alternatives<'a>(&'a self, definitions: &'a Definitions) -> Vec<&'a Self> {
-        let (mut found, mut open, mut followed) = (Vec::new(), vec![self], Vec::new());
+        let mut found = Vec::new();
+        let mut open = vec![self];
+        let mut followed = Vec::new();
         while let Some(shape) = open.pop() {
             match shape {
                 Self::Union(shapes) => open.extend(shapes.iter().rev()),

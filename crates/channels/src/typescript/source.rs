@@ -25,7 +25,8 @@ pub(super) fn print(catalog: &Catalog) -> String {
     let mut types = BTreeMap::new();
     for (definitions, names) in [(&catalog.input, &names.input), (&catalog.output, &names.output)] {
         for (key, name) in names {
-            let (doc, shape) = (comment(definitions[key].doc.as_deref()), shape(&definitions[key].shape, names));
+            let doc = comment(definitions[key].doc.as_deref());
+            let shape = shape(&definitions[key].shape, names);
             types.insert(name, format!("{doc}export type {name} = {shape};\n"));
         }
     }
@@ -76,7 +77,8 @@ fn topic(route: &RouteShapes, names: &TypeNames) -> String {
         format!("on: {};", route.events.as_ref().map_or("any".into(), events)),
     ];
     let question = |(event, QuestionShapes { payload, answer }): (&String, &QuestionShapes)| {
-        let (payload, answer) = (shape(payload, &names.output), shape(answer, &names.input));
+        let payload = shape(payload, &names.output);
+        let answer = shape(answer, &names.input);
         format!("{}: {};", key(event), block([format!("payload: {payload};"), format!("ok: {answer};")]))
     };
     let ask = (!route.questions.is_empty()).then(|| format!("ask: {};", block(route.questions.iter().map(question))));
@@ -113,7 +115,8 @@ fn shape(of: &Shape, names: &NameTable) -> String {
 }
 
 fn member(name: &str, field: &ShapeField, names: &NameTable) -> String {
-    let (doc, mark) = (comment(field.doc.as_deref()), if field.is_optional { "?" } else { "" });
+    let doc = comment(field.doc.as_deref());
+    let mark = if field.is_optional { "?" } else { "" };
     format!("{doc}{}{mark}: {};", key(name), shape(&field.shape, names))
 }
 

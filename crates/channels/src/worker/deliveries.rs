@@ -139,7 +139,8 @@ impl Deliveries {
     /// Returns how far the worker has delivered the messages of histories, after [moving
     /// past](WorkerProgress::catch_up) those for which it had no members.
     pub(crate) fn catch_up(&self, feed: &Feed, turn: &mut Turn) -> &WorkerProgress {
-        let (worker, registry) = (turn.worker().index(), &self.registry);
+        let worker = turn.worker().index();
+        let registry = &self.registry;
         self.progress.catch_up(feed, worker, &mut HistoryMembers { feed, registry, turn });
         &self.progress
     }
@@ -154,8 +155,9 @@ impl Deliveries {
     /// has joined with a replay.
     pub(crate) fn start_timer(&self, feed: &Arc<Feed>, turn: &Turn) {
         let Some(at) = self.progress.take_timer() else { return };
-        let (timeout, workers, worker) =
-            (WorkerEvent::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());
+        let timeout = WorkerEvent::HistoryTimeout(feed.clone());
+        let workers = turn.workers().clone();
+        let worker = turn.worker();
         tokio::spawn(OwnTask::new(async move {
             sleep_until(at.into()).await;
             // An error only means that the worker has ended.

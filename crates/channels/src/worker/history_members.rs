@@ -53,7 +53,8 @@ impl HistoryMembers<'_> {
         broadcast: &Broadcast,
         excluded: Option<&Excluded<'_>>,
     ) -> Vec<Member> {
-        let (registry, serializers) = (self.registry, &self.feed.context().serializers);
+        let registry = self.registry;
+        let serializers = &self.feed.context().serializers;
         if excluded.is_none() && registry.is_direct_for_all(members, broadcast.event()) {
             fastlane::send_to_all(broadcast, members, self.turn);
             return Vec::new();

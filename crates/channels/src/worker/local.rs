@@ -29,7 +29,8 @@ pub(crate) struct LocalDelivery {
 
 impl LocalDelivery {
     pub(crate) fn new(context: BroadcastContext) -> Self {
-        let (context, removals) = (Arc::new(context), Arc::new(Removals::new()));
+        let context = Arc::new(context);
+        let removals = Arc::new(Removals::new());
         let removal_bytes = Arc::new(context.memory.queue());
         Self { poster: OnceLock::new(), subscribers: Arc::default(), context, removals, removal_bytes }
     }

@@ -162,7 +162,8 @@ impl Poster {
 
     fn post_or_merge(&self, worker: WorkerId, feed: &Arc<Feed>, last: Serial) -> Result<(), SendError> {
         let histories = &self.histories[worker.index()];
-        let (mut newest, others) = (histories.newest.lock(), histories.others.load(Ordering::Acquire));
+        let mut newest = histories.newest.lock();
+        let others = histories.others.load(Ordering::Acquire);
         let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
         let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.1 == others);
         if may_merge && newest.0.upgrade().is_some_and(|waiting| waiting.extend(last)) {

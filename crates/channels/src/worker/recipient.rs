@@ -62,7 +62,8 @@ pub(super) enum RecipientEnding {
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
     pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId) -> Self {
-        let (stage, ending) = (Mutex::new(RecipientStage::Joining(Vec::new(), 0)), Mutex::new(None));
+        let stage = Mutex::new(RecipientStage::Joining(Vec::new(), 0));
+        let ending = Mutex::new(None);
         Self(Arc::new(RecipientState { local, topic, id, stage, ending }))
     }
 

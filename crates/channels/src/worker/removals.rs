@@ -191,7 +191,8 @@ impl Removals {
     /// Call this only after the socket's worker has registered for the socket's id, so that later removals reach the
     /// worker. Earlier kicks do not concern the socket, because it has no channel yet.
     pub(crate) fn check_login(&self, id: &str, login_time: Instant, checked: &CheckedUpTo) -> Result<(), StaleLogin> {
-        let (since, recent) = (nanos(login_time.saturating_duration_since(self.started_at)), self.recent.read());
+        let since = nanos(login_time.saturating_duration_since(self.started_at));
+        let recent = self.recent.read();
         checked.advance(self.changed_at.load(Ordering::Acquire));
         if recent.has_after(self.hasher.hash_one(RemovalKey::Logout { id }), since) {
             return Err(StaleLogin::LoggedOut);
@@ -226,7 +227,8 @@ impl Removals {
         checked: &CheckedUpTo,
         if_unknown: Option<&'static Reason>,
     ) -> Option<&'static Reason> {
-        let (since, recent) = (checked.get(), self.recent.read());
+        let since = checked.get();
+        let recent = self.recent.read();
         let has = |key: RemovalKey<'_>| recent.has_after(self.hasher.hash_one(key), since);
         if has(RemovalKey::Logout { id }) {
             return Some(&Reason::Closed);

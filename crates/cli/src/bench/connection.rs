@@ -64,7 +64,8 @@ impl BenchConnection {
         if let Trigger::Answered { .. } = trigger {
             self.send(Instant::now(), &measurements);
         }
-        let (mut is_sending, mut silence) = (true, Grace::default());
+        let mut is_sending = true;
+        let mut silence = Grace::default();
         while is_sending || !self.waiting.is_empty() {
             let give_up = (self.active + TIMEOUT).into();
             tokio::select! {

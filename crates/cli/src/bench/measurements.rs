@@ -34,7 +34,8 @@ pub(super) struct Measurements {
 impl Measurements {
     pub(super) fn new() -> Self {
         let histogram = || Histogram::new_with_bounds(1, MAX_NANOS, 3).expect("good bounds");
-        let (latency, lag) = (histogram(), histogram());
+        let latency = histogram();
+        let lag = histogram();
         Self { latency, lag, sent: 0, answered: 0, refused: 0, missing: 0, others: 0, lost: 0, end: String::new() }
     }
 

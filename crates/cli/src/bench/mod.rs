@@ -119,7 +119,9 @@ impl Bench {
         let url = if self.topic.is_some() { protocol::socket_url(&self.url) } else { self.url.clone() };
         let mut opening = JoinSet::new();
         for number in 0..self.connections {
-            let (options, permits, url) = (options.clone(), permits.clone(), url.clone());
+            let options = options.clone();
+            let permits = permits.clone();
+            let url = url.clone();
             let protocol = match &self.topic {
                 Some(topic) => {
                     BenchProtocol::channel(&topic.replace("{}", &number.to_string()), &self.event, self.size)

@@ -14,7 +14,8 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
     let mut outdated = Vec::new();
     let mut missing = Vec::new();
     for path in own.iter().map(String::as_str).chain(wanted.keys().copied()).collect::<BTreeSet<_>>() {
-        let (present, text) = (read(folder, path)?, wanted.get(path).map(String::as_bytes));
+        let present = read(folder, path)?;
+        let text = wanted.get(path).map(String::as_bytes);
         if present.as_deref() == text {
             continue;
         }

@@ -136,7 +136,9 @@ impl ConnectSession {
 
     /// Sends input and prints messages until the connection has ended, or nobody wants to wait for its end.
     pub(super) async fn run(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
-        (self.sent_code, self.is_closed, self.is_accepted) = (None, false, false);
+        self.sent_code = None;
+        self.is_closed = false;
+        self.is_accepted = false;
         let max_waiting_bytes = if self.pipe.sends_one_by_one { 1 } else { MAX_WAITING_BYTES };
         let mut linger = Grace::default();
         let mut quit_at = None;

@@ -88,7 +88,8 @@ impl<R: Read> StdinReader<R> {
     }
 
     fn read(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<bool> {
-        let (end, mut message) = (self.framing.end(), Vec::new());
+        let end = self.framing.end();
+        let mut message = Vec::new();
         self.input.by_ref().take(MAX_MESSAGE_BYTES as u64 + 1).read_until(end, &mut message)?;
         let is_whole = message.pop_if(|last| *last == end).is_some();
         if message.len() > MAX_MESSAGE_BYTES {

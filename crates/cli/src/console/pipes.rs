@@ -37,7 +37,8 @@ impl Pipes {
         let interrupts = Signals::new([Signal::Interrupt])?;
         let is_terminal = io::stdout().is_terminal();
         let end = if is_terminal { b'\n' } else { framing.end() };
-        let (ready, out) = (VecDeque::new(), BufWriter::new(io::stdout()));
+        let ready = VecDeque::new();
+        let out = BufWriter::new(io::stdout());
         Ok(Self { batches, ready, interrupts, has_ended: false, out, end, is_terminal, has_reader: true })
     }
 

@@ -22,7 +22,8 @@ pub(super) struct Printer {
 
 impl Printer {
     pub(super) fn json() -> Self {
-        let (out, is_terminal) = (BufWriter::new(io::stdout()), io::stdout().is_terminal());
+        let out = BufWriter::new(io::stdout());
+        let is_terminal = io::stdout().is_terminal();
         Self { transcript: None, out, is_terminal, has_reader: true }
     }
 

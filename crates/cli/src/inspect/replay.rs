@@ -37,7 +37,9 @@ impl ReplayArgs {
             let line = difference.to_string();
             output::print(if is_terminal { readable(&line) } else { line.as_str().into() })?;
         }
-        let (before, after, count) = (then.messages.len(), now.messages.len(), differences.len());
+        let before = then.messages.len();
+        let after = now.messages.len();
+        let count = differences.len();
         output::remark(format_args!("messages then: {before}, now: {after}; differences: {count}"));
         Ok(if differences.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }

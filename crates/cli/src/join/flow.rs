@@ -56,7 +56,8 @@ impl FlowControl {
     /// Records the reply to the event with this number.
     pub(super) fn handle_answer(&mut self, number: u64) {
         self.answered = self.answered.max(number);
-        (self.since, self.is_silent) = (Instant::now(), false);
+        self.since = Instant::now();
+        self.is_silent = false;
     }
 
     /// Whether to send a heartbeat now, whose reply shows that the server has read all pushes so far. Returns `true`
@@ -64,7 +65,8 @@ impl FlowControl {
     pub(super) fn take_question(&mut self) -> bool {
         let asks = self.unread_bytes >= MAX_UNREAD_BYTES && !self.is_asked;
         if asks {
-            (self.is_asked, self.since) = (true, Instant::now());
+            self.is_asked = true;
+            self.since = Instant::now();
         }
         asks
     }
@@ -77,7 +79,8 @@ impl FlowControl {
 
     /// Resets the count of unread bytes: the server has answered the heartbeat, or the connection is lost.
     pub(super) fn handle_read(&mut self) {
-        (self.unread_bytes, self.is_asked) = (0, false);
+        self.unread_bytes = 0;
+        self.is_asked = false;
     }
 
     /// Whether another event can be pushed while `waiting` events have no reply.

@@ -143,7 +143,8 @@ impl Join {
             return Err(Failure::usage("with --last or --since, --params must be a JSON object".to_owned()));
         }
         let mut options = HistoryOptions::default();
-        (options.last, options.since) = (self.last, self.since.clone());
+        options.last = self.last;
+        options.since = self.since.clone();
         Ok(Some(options))
     }
 

@@ -130,7 +130,9 @@ impl JoinSession {
         status: &mut Receiver<StatusChange>,
     ) -> Result<(), Failure> {
         let mut leaving_at = None;
-        let (mut silence, mut linger, mut patience) = (Grace::default(), Grace::default(), Grace::default());
+        let mut silence = Grace::default();
+        let mut linger = Grace::default();
+        let mut patience = Grace::default();
         loop {
             self.console.flush()?;
             let is_joined = channel.state() == ChannelState::Joined;

@@ -59,7 +59,8 @@ pub(super) fn subscribe(socket: &Socket, channel: &Channel, is_long_poll: bool) 
     socket.on_close(move |end| send(of_close(end, is_long_poll)));
     let send = new_sender();
     socket.on_error(move |error| send(of_error(error)));
-    let (send, topic) = (new_sender(), channel.topic().to_owned());
+    let send = new_sender();
+    let topic = channel.topic().to_owned();
     socket.on_message(move |message| {
         if message.event == events::ERROR && message.topic == topic {
             send(StatusChange::Crashed);

@@ -96,7 +96,8 @@ impl<C: Client> CallbackDriver<C> {
 
     /// Connects, and reconnects after each loss, until the client ends.
     async fn run_connections(&mut self) -> Reason {
-        let (mut attempt, mut attempts) = (0, ConnectAttempts::default());
+        let mut attempt = 0;
+        let mut attempts = ConnectAttempts::default();
         loop {
             let (reason, is_close_requested) = match self.connect().await {
                 Ok(mut socket) => {

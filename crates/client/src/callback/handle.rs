@@ -142,7 +142,9 @@ impl<I> Handle<I> {
 impl<I> Clone for Handle<I> {
     fn clone(&self) -> Self {
         let Self { id, commands, infos, end, runtime } = self;
-        let (commands, infos, end) = (commands.clone(), infos.clone(), end.clone());
+        let commands = commands.clone();
+        let infos = infos.clone();
+        let end = end.clone();
         Self { id: *id, commands, infos, end, runtime: runtime.clone() }
     }
 }

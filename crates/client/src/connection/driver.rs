@@ -91,7 +91,9 @@ impl ConnectionDriver {
 
     /// Runs one connection, and waits until the next attempt is due. Returns `None` if no attempt follows.
     async fn run_session(&mut self, OpenedLink { link, session, report }: OpenedLink) -> Option<()> {
-        let (inner, protocol, begin) = (self.inner.clone(), link.protocol, Instant::now());
+        let inner = self.inner.clone();
+        let protocol = link.protocol;
+        let begin = Instant::now();
         self.attempts.handle_open();
         inner.phase.send_replace(DriverPhase::Up(link.clone()));
         tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
@@ -173,7 +175,8 @@ impl Drop for ConnectionDriver {
 
 /// Connects to the server and starts HTTP on the stream.
 async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> {
-    let (options, begin) = (&inner.options, Instant::now());
+    let options = &inner.options;
+    let begin = Instant::now();
     let offered: &[&[u8]] = match options.protocols {
         Protocols::Negotiated => &[H2, HTTP_11],
         Protocols::Http1 => &[HTTP_11],
@@ -188,7 +191,8 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> 
     }
     let is_http2 = options.protocols == Protocols::Http2 || agreed == Some(H2);
     let (link, pings) = HttpLink::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.tcp);
-    let ((socket, receipts), (reporter, report)) = (SharedStream::new(dialed.stream), oneshot::channel());
+    let (socket, receipts) = SharedStream::new(dialed.stream);
+    let (reporter, report) = oneshot::channel();
     let session = if is_http2 {
         let opening = Http2Session::open(inner.clone(), link.clone(), pings, socket.clone(), receipts);
         let opening = opening.map(|opened| opened.map_err(|source| ConnectError::Io { step: Step::Handshake, source }));

@@ -65,7 +65,8 @@ pub enum Part {
 
 impl Exchange {
     pub(super) fn new(ticket: RequestTicket, pieces: Option<PieceSender>, framing: BodyFraming) -> Self {
-        let (grace, stage) = (Grace::default(), ResponseStage::Receiving);
+        let grace = Grace::default();
+        let stage = ResponseStage::Receiving;
         Self { ticket, pieces, framing, http2_body: None, waits_since: None, grace, head: None, stage }
     }
 
@@ -162,7 +163,8 @@ impl Exchange {
             let end = (UploadPiece::End(None), oneshot::channel().0);
             self.pieces.take_if(|pieces| !matches!(pieces.try_send(end), Err(TrySendError::Full(_))));
         }
-        let (mut body, max_bytes) = (BytesMut::new(), self.ticket.inner.options.max_body_bytes);
+        let mut body = BytesMut::new();
+        let max_bytes = self.ticket.inner.options.max_body_bytes;
         while let Some(part) = self.recv().await? {
             match part {
                 Part::Data(data) if body.len() + data.len() > max_bytes => {
@@ -205,7 +207,8 @@ impl Exchange {
     }
 
     async fn send_piece(&mut self, piece: UploadPiece) -> Result<(), RequestError> {
-        let (pieces, is_end) = (self.pieces.as_ref().ok_or_else(body_finished)?, matches!(piece, UploadPiece::End(_)));
+        let pieces = self.pieces.as_ref().ok_or_else(body_finished)?;
+        let is_end = matches!(piece, UploadPiece::End(_));
         let (receipt, passed_on) = oneshot::channel();
         let sending = async {
             // Add the piece to `framing` only after the queue has space for it. If this future were dropped between
@@ -245,7 +248,8 @@ impl Exchange {
     /// Cancels the request, keeps `error` for [`response`](Self::response), and returns it.
     fn fail(&mut self, error: RequestError) -> RequestError {
         self.ticket.cancel();
-        (self.pieces, self.http2_body) = (None, None);
+        self.pieces = None;
+        self.http2_body = None;
         if matches!(self.stage, ResponseStage::Receiving | ResponseStage::Uploading) {
             self.stage = ResponseStage::Failed(error.clone());
         }

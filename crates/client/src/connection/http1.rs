@@ -139,7 +139,8 @@ impl Http1Session {
 
     /// Runs one request until its response has ended and its body is written. Either can happen first.
     async fn exchange(&self, sender: &mut SendRequest<Http1Body>, job: &mut RequestJob) -> RequestOutcome {
-        let ((receipt, written), report) = (oneshot::channel(), job.upload_reporter());
+        let (receipt, written) = oneshot::channel();
+        let report = job.upload_reporter();
         let mut writing = written.map(|written| report(written.is_ok()));
         let outcome = {
             let mut asking = pin!(self.ask(sender, job, receipt));
@@ -163,9 +164,12 @@ impl Http1Session {
         job: &mut RequestJob,
         receipt: oneshot::Sender<()>,
     ) -> RequestOutcome {
-        let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
+        let replies = job.replies.clone();
+        let read_bytes = self.socket.read_bytes();
         let is_whole = matches!(job.upload, Upload::Whole(_));
-        let (id, link, is_http10) = (job.id, &self.link, self.link.lock().is_http10);
+        let id = job.id;
+        let link = &self.link;
+        let is_http10 = self.link.lock().is_http10;
         let started = job.start(&self.inner, Protocol::Http1, |mut request, upload| {
             if is_http10 {
                 remove_chunking(request.headers_mut(), upload)?;
@@ -178,7 +182,8 @@ impl Http1Session {
             let mut request = request.map(|()| Http1Body::new(upload, framing, receipt, self.receipts.clone()));
             hyper::ext::on_informational(&mut request, move |interim| {
                 let mut response = Response::new(());
-                (*response.status_mut(), *response.headers_mut()) = (interim.status(), interim.headers().clone());
+                *response.status_mut() = interim.status();
+                *response.headers_mut() = interim.headers().clone();
                 send_interim(&replies, response);
             });
             Ok((sender.try_send_request(request), link.open_stream(id)))
@@ -226,7 +231,8 @@ impl Http1Session {
     /// Gives the socket to the caller of `job`, and refuses other requests until the caller is done with it.
     async fn lend_socket(self, mut job: RequestJob, response: Response<()>, early: Bytes) -> Lost {
         let (end, mut ended) = oneshot::channel();
-        let (stream, open_stream) = (Box::new(self.socket), self.link.open_stream(job.id));
+        let stream = Box::new(self.socket);
+        let open_stream = self.link.open_stream(job.id);
         self.link.lock().is_taken = true;
         job.is_answered = true;
         let _ = job

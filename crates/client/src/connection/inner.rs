@@ -46,7 +46,8 @@ pub(super) enum DriverPhase {
 
 impl ConnectionInner {
     pub(super) fn new(origin: WebSocketUri, authorization: Option<HeaderValue>, options: ConnectionOptions) -> Self {
-        let (phase, closing) = (watch::Sender::new(DriverPhase::Step(Step::Lookup)), CancellationToken::new());
+        let phase = watch::Sender::new(DriverPhase::Step(Step::Lookup));
+        let closing = CancellationToken::new();
         Self {
             origin,
             authorization,
@@ -152,7 +153,8 @@ impl ConnectionInner {
                 info.protocol = Some(link.protocol);
                 info.peer_addr = link.tcp.map(|tcp| tcp.peer);
                 info.streams = state.streams.len();
-                (info.rtt, info.takes_websockets) = (state.rtt, state.takes_websockets);
+                info.rtt = state.rtt;
+                info.takes_websockets = state.takes_websockets;
                 if state.is_taken { State::Taken } else { State::Up }
             }
         };

@@ -152,8 +152,10 @@ pub(super) struct RequestTicket {
 impl RequestTicket {
     /// Puts a request into the queue.
     pub(super) fn submit(inner: &Arc<ConnectionInner>, head: PendingHead, upload: Upload) -> Self {
-        let (id, cookie_url) = (inner.next_id(), head.cookie_url(inner));
-        let ((sender, replies), status) = (mpsc::channel(MAX_REPLIES), watch::Sender::default());
+        let id = inner.next_id();
+        let cookie_url = head.cookie_url(inner);
+        let (sender, replies) = mpsc::channel(MAX_REPLIES);
+        let status = watch::Sender::default();
         let job =
             RequestJob { id, head, upload, replies: sender, refusals: 0, is_answered: false, status: status.clone() };
         inner.queue.push(job, inner.options.max_waiting_requests, inner.free_streams());
@@ -239,7 +241,8 @@ impl RequestTicket {
 /// Waits until the request has failed, and returns the error. If the request still waits for a connection after
 /// `deadline`, this function itself fails it with `NotUp`.
 async fn failure(status: &watch::Sender<RequestStatus>, deadline: Instant, inner: &ConnectionInner) -> RequestError {
-    let (mut changes, mut grace) = (status.subscribe(), Grace::default());
+    let mut changes = status.subscribe();
+    let mut grace = Grace::default();
     loop {
         let is_waiting = match &*changes.borrow_and_update() {
             RequestStatus { error: Some(error), .. } => return error.clone(),

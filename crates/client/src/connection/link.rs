@@ -51,7 +51,8 @@ pub(super) struct HttpLinkState {
 impl HttpLink {
     pub(super) fn new(protocol: Protocol, tcp: Option<TcpAddresses>) -> (Arc<Self>, PingRequests) {
         let (ping_requests, receiver) = mpsc::channel(MAX_PING_REQUESTS);
-        let (answered, stream_ended) = (CancellationToken::new(), AtomicWaker::new());
+        let answered = CancellationToken::new();
+        let stream_ended = AtomicWaker::new();
         (Arc::new(Self { protocol, tcp, answered, stream_ended, ping_requests, state: Mutex::default() }), receiver)
     }
 

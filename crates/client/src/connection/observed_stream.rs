@@ -22,7 +22,8 @@ pub(super) struct ObservedStream {
 impl ObservedStream {
     /// `early` are the bytes that followed the response to the handshake.
     pub(super) fn new(stream: Box<dyn Io>, id: StreamId, observer: Observer, early: &[u8]) -> Self {
-        let (received, sent) = (FrameFinder::default(), FrameFinder::default());
+        let received = FrameFinder::default();
+        let sent = FrameFinder::default();
         let mut observed = Self { stream, id, observer, received, sent };
         observed.handle_input(early);
         observed

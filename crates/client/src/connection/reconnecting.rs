@@ -75,7 +75,9 @@ impl ReconnectingWebSocket {
         loop {
             if let Some(reopening) = &mut self.reopening {
                 let (reopened, attempts, failures) = reopening.await;
-                (self.reopening, self.attempts, self.failures) = (None, attempts, failures);
+                self.reopening = None;
+                self.attempts = attempts;
+                self.failures = failures;
                 match reopened {
                     Ok(mut socket) => {
                         let lost = self.socket.outcome().expect("it has ended, or no other would be opened");
@@ -96,7 +98,9 @@ impl ReconnectingWebSocket {
             if is_over || !self.socket.outcome().is_some_and(is_lost) {
                 return None;
             }
-            let (inner, path, options) = (self.inner.clone(), self.path.clone(), self.options.clone());
+            let inner = self.inner.clone();
+            let path = self.path.clone();
+            let options = self.options.clone();
             self.reopening = Some(Box::pin(reopen(inner, path, options, self.attempts, self.failures)));
         }
     }
@@ -153,7 +157,8 @@ async fn reopen(
     mut attempts: ConnectAttempts,
     mut failures: u32,
 ) -> (Result<WebSocket, ConnectError>, ConnectAttempts, u32) {
-    let (retry, mut error) = (&inner.options.retry, None);
+    let retry = &inner.options.retry;
+    let mut error = None;
     let reopened = loop {
         let mut backoff = retry.backoff;
         // The last attempt timed out while it waited for the HTTP connection, which has a backoff of its own. Use the

@@ -45,7 +45,8 @@ const WRITE: usize = 1;
 
 impl SharedStream {
     pub(super) fn new(stream: Box<dyn Io>) -> (Self, Receipts) {
-        let (now, (sender, receipts)) = (Instant::now(), mpsc::unbounded_channel());
+        let now = Instant::now();
+        let (sender, receipts) = mpsc::unbounded_channel();
         let state = SharedStreamState {
             stream: Some(stream),
             wakers: [None, None],
@@ -163,10 +164,12 @@ pub(super) fn is_hang_up(error: &io::Error) -> bool {
 
 impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (mut state, before) = (self.lock(), buffer.filled().len());
+        let mut state = self.lock();
+        let before = buffer.filled().len();
         ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer)))?;
         if let count @ 1.. = buffer.filled().len() - before {
-            (state.read_bytes, state.last_read) = (state.read_bytes.wrapping_add(count), Instant::now());
+            state.read_bytes = state.read_bytes.wrapping_add(count);
+            state.last_read = Instant::now();
         }
         Poll::Ready(Ok(()))
     }

@@ -51,7 +51,8 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
 fn interleave(addresses: Vec<SocketAddr>) -> VecDeque<SocketAddr> {
     let Some(first) = addresses.first().map(SocketAddr::is_ipv6) else { return VecDeque::new() };
     let (one, other): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|address| address.is_ipv6() == first);
-    let (mut one, mut other) = (one.into_iter(), other.into_iter());
+    let mut one = one.into_iter();
+    let mut other = other.into_iter();
     let mut mixed = VecDeque::new();
     loop {
         let before = mixed.len();

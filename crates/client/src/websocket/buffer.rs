@@ -49,11 +49,13 @@ impl InputBuffer {
             let unread = self.filled - self.processed;
             let start = self.bytes.as_ptr().wrapping_add(unread).align_offset(ALIGNMENT).min(ALIGNMENT);
             self.bytes.copy_within(self.processed..self.filled, start);
-            (self.processed, self.filled) = (start, start + unread);
+            self.processed = start;
+            self.filled = start + unread;
         }
         let mut buffer = ReadBuf::new(&mut self.bytes[self.filled..]);
         ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;
-        let (count, is_full) = (buffer.filled().len(), buffer.remaining() == 0);
+        let count = buffer.filled().len();
+        let is_full = buffer.remaining() == 0;
         self.filled += count;
         self.needs_more = count == 0;
         // The read has filled the buffer, so more input probably waits: double the buffer. The unprocessed bytes keep
@@ -115,7 +117,9 @@ impl OutputBuffer {
     /// Drops the waiting output. `flushed_until` does not advance, so `has_written` stays false for the dropped bytes.
     fn discard(&mut self) {
         self.written_before += self.bytes.len() as u64;
-        (self.bytes, self.written, self.answer_bytes) = (Vec::new(), 0, 0);
+        self.bytes = Vec::new();
+        self.written = 0;
+        self.answer_bytes = 0;
     }
 
     /// The error that ended writing, if there was one.
@@ -143,7 +147,8 @@ impl OutputBuffer {
         if self.written > 0 {
             self.written_before += self.written as u64;
             self.bytes.clear();
-            (self.written, self.answer_bytes) = (0, 0);
+            self.written = 0;
+            self.answer_bytes = 0;
         }
         if self.flushed_until < self.written_before {
             match Pin::new(stream).poll_flush(cx) {

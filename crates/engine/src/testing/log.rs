@@ -41,7 +41,8 @@ async fn read(log: &Arc<dyn SharedLog>, mut after: u64, last: u64) -> Vec<(u64, 
 /// # Panics
 /// If an entry is lost, duplicated or out of order.
 pub async fn a_log_keeps_its_order<A: Adapter>(connect: impl Fn() -> A) {
-    let (one, other) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
+    let one = AdapterNode::start(connect());
+    let other = AdapterNode::start(connect());
     let [log, others] = [&one, &other].map(|node| node.adapter.log(limits(2 << 20)).expect("it has a log"));
     assert_eq!(bounds(&log).await, (1, 0), "a new log is empty");
     let entry = |n: u64| Bytes::from(format!("entry {n}"));
@@ -142,11 +143,13 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     let log = reader.adapter.log(LogLimits::new(Duration::from_secs(90_000), 1 << 30)).expect("it has a log");
     let (first, last) = bounds(&log).await;
     assert!(first > INBOXES as u64, "the log still has the entries from {first}");
-    let (mut after, mut largest) = (last - INBOXES as u64, 0);
+    let mut after = last - INBOXES as u64;
+    let mut largest = 0;
     while after < last {
         let entries = timeout(TIMEOUT, log.read(after)).await.expect("entries in time").expect("a connection");
         assert!(entries.iter().map(|entry| entry.offset).eq(after + 1..=after + entries.len() as u64));
-        (after, largest) = (after + entries.len() as u64, largest.max(entries.len()));
+        after = after + entries.len() as u64;
+        largest = largest.max(entries.len());
     }
     assert!(largest > 64, "no read has more than {largest} entries");
 }

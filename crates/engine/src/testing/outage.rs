@@ -25,7 +25,8 @@ pub(super) async fn recv(subscription: &mut Subscription) -> u64 {
 /// # Panics
 /// If a node stops serving, does not report that other nodes miss its broadcasts, or does not reconnect.
 pub async fn a_node_serves_alone_and_comes_back<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
-    let (one, other) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
+    let one = AdapterNode::start(connect());
+    let other = AdapterNode::start(connect());
     let mut subscriptions = [one.subscribe(TOPIC).await, other.subscribe(TOPIC).await];
     broadcast(&one.handle, 1).expect("a broadcast");
     for subscription in &mut subscriptions {

@@ -73,7 +73,8 @@ async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Adapt
 /// # Panics
 /// If a broadcast overtakes another.
 pub async fn topics_keep_their_order_with_other_broadcasts<A: Adapter>(connect: impl Fn() -> A) {
-    let (sender, receiver) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
+    let sender = AdapterNode::start(connect());
+    let receiver = AdapterNode::start(connect());
     let mut subscription = receiver.subscribe(TOPIC).await;
     for n in 0..500 {
         if n % 3 == 0 {
@@ -93,7 +94,8 @@ pub async fn topics_keep_their_order_with_other_broadcasts<A: Adapter>(connect: 
 /// # Panics
 /// If a join waits during the outage, or a topic is missing when the node says that it is connected.
 pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
-    let (sender, receiver) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
+    let sender = AdapterNode::start(connect());
+    let receiver = AdapterNode::start(connect());
     let topics = Vec::from_iter((0..2_500).map(|number| format!("routed:{number}")));
     let (early, late) = topics.split_at(2_400);
     let mut subscriptions = Vec::from_iter(early.iter().map(|topic| receiver.handle.subscribe(topic.as_str())));

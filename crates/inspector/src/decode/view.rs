@@ -137,9 +137,11 @@ fn compare(at: &str, before: Option<&Value>, after: Option<&Value>, changes: &mu
         (Some(Value::Array(before)), Some(Value::Array(after))) => {
             let same = |(one, other): &(&Value, &Value)| one == other;
             let start = before.iter().zip(after).take_while(same).count();
-            let (before, after) = (&before[start..], &after[start..]);
+            let before = &before[start..];
+            let after = &after[start..];
             let end = before.iter().rev().zip(after.iter().rev()).take_while(same).count();
-            let (before, after) = (&before[..before.len() - end], &after[..after.len() - end]);
+            let before = &before[..before.len() - end];
+            let after = &after[..after.len() - end];
             for index in 0..before.len().max(after.len()) {
                 compare(&format!("{at}/{}", start + index), before.get(index), after.get(index), changes);
             }

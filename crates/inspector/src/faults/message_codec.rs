@@ -60,7 +60,8 @@ impl MessageCodec {
     /// Encodes the message as one frame, compressed if it `was_compressed`.
     pub(super) fn write(&mut self, message: &DecodedMessage, was_compressed: bool) -> Vec<u8> {
         let compression = if was_compressed { Compression::Always } else { Compression::Never };
-        let (mut wire, pool) = (Vec::new(), &mut self.pool.lock());
+        let mut wire = Vec::new();
+        let pool = &mut self.pool.lock();
         let sent = match message.kind {
             MessageKind::Text => {
                 let text = String::from_utf8_lossy(&message.payload);

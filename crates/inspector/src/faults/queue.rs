@@ -107,7 +107,8 @@ impl StepQueue {
     pub(super) fn release_reordered(&mut self, due: Instant) {
         if let Some(at) = self.reordered() {
             let queued = &mut self.steps[at];
-            (queued.is_reordered, queued.due) = (false, due);
+            queued.is_reordered = false;
+            queued.due = due;
             self.has_reordered = false;
         }
     }
@@ -190,7 +191,8 @@ impl StepQueue {
         let is_it = |queued: &&mut QueuedStep| queued.held.as_ref().is_some_and(|held| held.id == id);
         let Some(queued) = self.steps.iter_mut().find(is_it) else { return };
         let Some(held) = queued.held.take() else { return };
-        (queued.due, self.has_changed) = (now, true);
+        queued.due = now;
+        self.has_changed = true;
         self.bytes -= queued.step.bytes();
         match (decision, &mut queued.step) {
             (Decision::Pass, _) => {}

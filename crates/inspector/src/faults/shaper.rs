@@ -217,7 +217,8 @@ impl Shaper {
     /// Checks the conditions `10%` and `every` of a rule for a message that matches its other conditions.
     fn passes_sampling(&mut self, index: usize) -> bool {
         let conditions = &self.rules.rules[index].conditions;
-        let (share, every) = (conditions.share, conditions.every);
+        let share = conditions.share;
+        let every = conditions.every;
         // Draw a random number only for rules with a percentage. If the user adds a rule without one, the same seed
         // then still gives the other rules the same random numbers.
         if share < 1.0 && self.random.fraction() >= share {
@@ -269,7 +270,8 @@ impl Shaper {
         let is_changed = effects.is_edited || effects.fragment_bytes.is_some();
         let origin = if is_changed { Origin::Edited } else { Origin::Wire };
         let mut queued = QueuedStep::new(FaultStep::Pass(wire, origin), now + effects.delay);
-        (queued.bytes_per_second, queued.is_reordered) = (effects.bytes_per_second, effects.is_reordered);
+        queued.bytes_per_second = effects.bytes_per_second;
+        queued.is_reordered = effects.is_reordered;
         if effects.is_reordered {
             queued.due += MAX_REORDER_DELAY;
         }

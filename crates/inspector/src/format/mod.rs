@@ -137,7 +137,8 @@ pub(crate) fn read_with_attached(bytes: &[u8], load: &mut har::LoadFile<'_>) -> 
 
 /// Reads all complete objects of a file.
 fn of_objects<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<(Vec<T>, Option<usize>), ReadError> {
-    let (mut objects, mut cut_in_line) = (Vec::new(), None);
+    let mut objects = Vec::new();
+    let mut cut_in_line = None;
     for object in Objects::new(text) {
         match object {
             Ok(LocatedJson { json, line }) => {

@@ -141,7 +141,8 @@ pub fn line(entry: &Entry) -> String {
 
 fn open(connection: &Connection) -> String {
     let Handshake { url, method, version, request, status, response, body, faults: _ } = connection.handshake.clone();
-    let (time, state) = (connection.opened_at.seconds(), ConnectionJson::new(connection));
+    let time = connection.opened_at.seconds();
+    let state = ConnectionJson::new(connection);
     let rest = OpenLine { time, url, method, version, request, status, response, body, state };
     json(&Line { kind: "open", connection: connection.id, rest })
 }
@@ -171,7 +172,9 @@ fn parse_entry(line: &str) -> Result<Entry, String> {
         }
         "violation" => {
             let Violation { time, from, what } = parse(line)?;
-            let (at, from, what) = (Timestamp::of_number(time), from.into(), what.into_owned());
+            let at = Timestamp::of_number(time);
+            let from = from.into();
+            let what = what.into_owned();
             Ok(Entry::Violation { connection, at, from, what })
         }
         "end" => Ok(Entry::End { connection, end: parse::<EndJson>(line)?.end() }),
@@ -192,7 +195,8 @@ fn parse<'l, T: Deserialize<'l>>(line: &'l str) -> Result<T, String> {
 impl<'f> FrameLine<'f> {
     fn new(frame: &'f Frame, opcode: u8) -> Self {
         let mut details = FrameJsonDetails::new(frame, opcode, complete_message_kind(opcode, frame.fin));
-        let (mut code, mut data) = (None, None);
+        let mut code = None;
+        let mut data = None;
         let content = frame.content().map_or(&b""[..], |content| content);
         let (is_text, text) = match (&frame.message, frame.opcode, content) {
             (Some(message), ..) => (message.kind == MessageKind::Text, content),

@@ -58,7 +58,8 @@ impl<'t> Iterator for Objects<'t> {
         if self.text.is_empty() {
             return None;
         }
-        let (text, line) = (self.text, self.line);
+        let text = self.text;
+        let line = self.line;
         let mut values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
         let value = values.next()?;
         let end = values.byte_offset();

@@ -39,7 +39,8 @@ impl Transcript {
     /// Writes new entries.
     pub fn write(&mut self, entries: &[Entry], mut out: impl io::Write) -> io::Result<()> {
         for entry in entries {
-            let (id, at) = (entry.connection(), entry.at());
+            let id = entry.connection();
+            let at = entry.at();
             let since = at.since(*self.opened.entry(id).or_insert(at)).as_secs_f64();
             match entry {
                 Entry::Open(connection) => {

@@ -89,7 +89,8 @@ impl TunnelDirection {
     /// Creates a direction. `early` is the bytes that were already read from the sender during the handshake.
     pub(super) fn new(observer: FrameObserver, shaper: Option<Box<Shaper>>, early: &[u8]) -> Self {
         let rules = shaper.map(|shaper| ActiveRules { shaper, timer: None });
-        let (stage, output) = (DirectionStage::Open, Vec::new());
+        let stage = DirectionStage::Open;
+        let output = Vec::new();
         let mut direction = Self { stage, observer, output, written: 0, is_flushed: true, rules };
         direction.handle_input(early);
         direction
@@ -107,7 +108,9 @@ impl TunnelDirection {
     /// The receiver is gone. Discards all output.
     pub(super) fn handle_receiver_lost(&mut self) {
         self.stage = DirectionStage::Over;
-        (self.output, self.is_flushed, self.rules) = (Vec::new(), true, None);
+        self.output = Vec::new();
+        self.is_flushed = true;
+        self.rules = None;
     }
 
     /// The sender has closed its connection.
@@ -128,7 +131,8 @@ impl TunnelDirection {
     ) -> Result<bool, DirectionEnd> {
         let mut has_moved = false;
         let broken = |side, error| Err(DirectionEnd::Broken(BrokenStream { side, error }));
-        let (reading, writing) = (self.observer.from, self.observer.from.peer());
+        let reading = self.observer.from;
+        let writing = self.observer.from.peer();
         loop {
             match self.poll_write(cx, to) {
                 Poll::Ready(Ok(())) => {}
@@ -188,7 +192,8 @@ impl TunnelDirection {
         let Self { observer, rules: Some(ActiveRules { shaper, timer }), .. } = self else {
             return Ok(RuleProgress::Idle);
         };
-        let (now, from) = (Instant::now(), observer.from);
+        let now = Instant::now();
+        let from = observer.from;
         for (held, decision) in observer.commands.take_decisions(from) {
             shaper.decide(now, held, decision);
         }

@@ -76,7 +76,8 @@ impl Forwarder {
         let target = &self.context.target;
         let field =
             |name| request.headers().get(name).map(|value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()));
-        let (host, origin) = (field(HOST), field(ORIGIN));
+        let host = field(HOST);
+        let origin = field(ORIGIN);
         let (status, text) = if let Some(host) = host.as_deref().filter(|host| !target.is_allowed_host(host, names)) {
             refused.call(Refused::Name(host));
             let text = "This host name is not allowed for this proxy. Use localhost or its address, or allow the name with \
@@ -138,7 +139,8 @@ impl Forwarder {
         };
         if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
             let (parts, body) = answer.into_parts();
-            let (context, head) = (self.context.clone(), parts.clone());
+            let context = self.context.clone();
+            let head = parts.clone();
             let record = move |recorded| requested.refused(&context, &head, recorded);
             let body = RecordedBody::new(body, self.context.options.max_refusal_bytes, record);
             return Response::from_parts(parts, body.boxed_unsync());

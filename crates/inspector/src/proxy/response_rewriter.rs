@@ -65,7 +65,8 @@ impl ResponseRewriter<'_> {
     /// URL of the target.
     fn urls(&self, value: &str) -> Option<String> {
         let is_between = |letter: char| letter.is_whitespace() || matches!(letter, ',' | ';' | '<' | '>' | '"' | '\'');
-        let (mut directed, mut has_changed) = (String::new(), false);
+        let mut directed = String::new();
+        let mut has_changed = false;
         for piece in value.split_inclusive(is_between) {
             let (word, between) = piece.split_at(piece.trim_end_matches(is_between).len());
             // Skip the prefix `url=` of a header such as `Refresh: 0; url=..`.

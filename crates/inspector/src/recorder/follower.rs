@@ -81,7 +81,8 @@ impl Follower {
             // The `Open` entry describes the connection as it was when it opened, without later counters, topics and
             // end.
             let Connection { opened_at, client, handshake, .. } = &content.connection;
-            let (client, handshake) = (*client, handshake.clone());
+            let client = *client;
+            let handshake = handshake.clone();
             entries.push(Entry::Open(Box::new(Connection {
                 id,
                 opened_at: *opened_at,

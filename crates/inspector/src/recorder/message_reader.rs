@@ -64,7 +64,8 @@ impl MessageReader {
             .with_max_message_bytes(max_message_bytes)
             .with_max_fragments(u32::MAX);
         let reads_all = checks_protocol || deflate.is_some();
-        let (has_failed, is_skipping) = (false, false);
+        let has_failed = false;
+        let is_skipping = false;
         Self {
             from,
             deflate,
@@ -85,7 +86,8 @@ impl MessageReader {
 
     /// Frees the window of the decompressor, and the fragments of a message that will not end.
     pub(super) fn end(&mut self) {
-        (self.reader, self.has_failed) = (None, true);
+        self.reader = None;
+        self.has_failed = true;
     }
 
     /// Whether the caller must skip `handle_frame` for `frame`: parsing has failed earlier, or the frame is neither a

@@ -144,7 +144,8 @@ impl Recorder {
         recorder.resources.connection_bytes.fetch_add(connection_bytes, Ordering::Relaxed);
         while recorder.resources.is_full() && recorder.free_largest(id, 0) {}
         let content = TapeContent::new(Connection { id, ..connection }, options.max_message_bytes, checks_protocol);
-        let (resources, bytes) = (recorder.resources.clone(), AtomicUsize::new(0));
+        let resources = recorder.resources.clone();
+        let bytes = AtomicUsize::new(0);
         let content = Mutex::new(content);
         let tape = Tape(Arc::new(TapeInner { id, resources, bytes, connection_bytes, content, remote }));
         recorder.tapes.write().insert(id, tape.clone());
@@ -293,7 +294,8 @@ impl Recorder {
 impl RecorderInner {
     /// Makes space for a connection by removing the oldest closed ones if needed. Returns false if all are open.
     fn has_space(&self) -> bool {
-        let (mut tapes, Resources { options, connection_bytes, .. }) = (self.tapes.write(), &*self.resources);
+        let mut tapes = self.tapes.write();
+        let Resources { options, connection_bytes, .. } = &*self.resources;
         let max_bytes = MIN_CONNECTION_BYTES.max(options.max_bytes / 2);
         while tapes.len() >= options.max_connections || connection_bytes.load(Ordering::Relaxed) > max_bytes {
             let is_closed = |tape: &&Tape| tape.0.content.try_lock().is_some_and(|content| content.is_over());

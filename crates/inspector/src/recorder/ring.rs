@@ -134,7 +134,8 @@ impl Ring {
         self.forgotten += 1;
         // Release the capacity that is left over from an earlier burst of frames.
         if self.frames.is_empty() {
-            (self.frames, self.payloads) = (VecDeque::new(), Payloads::default());
+            self.frames = VecDeque::new();
+            self.payloads = Payloads::default();
         } else if self.frames.capacity() > self.frames.len() * 3 / 2 + 4 {
             self.frames.shrink_to(self.frames.len() * 9 / 8);
         }
@@ -190,7 +191,9 @@ impl Ring {
 
 fn copied(connection: u64, number: u64, frame: &StoredFrame, payload: &[u8]) -> CopiedFrame {
     let payload = (!frame.is_withheld).then(|| payload.to_vec());
-    let (fin, reserved, opcode) = (frame.is_fin(), frame.first >> 4 & 7, frame.first & 15);
+    let fin = frame.is_fin();
+    let reserved = frame.first >> 4 & 7;
+    let opcode = frame.first & 15;
     let extra = frame.extra.as_deref();
     let frame = Frame {
         connection,

@@ -50,7 +50,8 @@ fn star(secret: &mut [u8]) -> bool {
 fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
     // Mask tokens such as JWTs first. The loop below pads numbers with spaces, which could split a token that is not in
     // double quotes, so that `mask_tokens` would no longer recognise it.
-    let (mut has_found, mut at) = (mask_tokens(tree), 0);
+    let mut has_found = mask_tokens(tree);
+    let mut at = 0;
     while at < tree.len() {
         match tree[at] {
             b'"' => {
@@ -176,7 +177,8 @@ fn end_of_string(inside: &[u8], quote: u8, slashes: usize) -> usize {
 /// The position of the bracket that closes the first bracket of `value`, or the end if there is none. `slashes` is the
 /// number of backslashes before each quote.
 fn end_of_tree(value: &[u8], slashes: usize) -> usize {
-    let (mut depth, mut at) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut at = 0;
     while at < value.len() {
         match value[at] {
             b'"' => at += 1 + end_of_string(&value[at + 1..], b'"', slashes) + slashes,

@@ -72,8 +72,12 @@ impl TapeContent {
         let readers = [Side::Client, Side::Server]
             .map(|from| MessageReader::new(from, extensions, max_message_bytes, checks_protocol));
         let membership = checks_protocol.then(JoinedTopics::default);
-        let (ring, violations, close, cause) = (Ring::default(), Vec::new(), None, None);
-        let (is_clean, is_loaded) = (false, false);
+        let ring = Ring::default();
+        let violations = Vec::new();
+        let close = None;
+        let cause = None;
+        let is_clean = false;
+        let is_loaded = false;
         Self { connection, ring, readers, membership, violations, close, is_clean, cause, is_loaded }
     }
 
@@ -279,8 +283,10 @@ impl Tape {
         let payload = frame.payload.clone().unwrap_or_default();
         let mut stored = StoredFrame::new(frame.from, frame.at, &frame.header());
         let is_piece = resources.options.redaction.is_some() && MessageReader::is_piece(&frame.header());
-        (stored.origin, stored.is_withheld) = (frame.origin, frame.payload.is_none() || is_piece);
-        let (is_whole, wire_bytes) = (unfragmented_kind(&frame).is_some(), frame.wire_bytes());
+        stored.origin = frame.origin;
+        stored.is_withheld = frame.payload.is_none() || is_piece;
+        let is_whole = unfragmented_kind(&frame).is_some();
+        let wire_bytes = frame.wire_bytes();
         // Show the payloads of a message's fragments only if the whole message was recorded and contains no secret.
         let mut released = None;
         let message = frame.message.filter(|_| !is_whole).map(|message| {

@@ -95,7 +95,8 @@ pub fn compare(first: &Session, second: &Session, ignored: &Ignored) -> Vec<Diff
         let subprotocol = session.handshake.subprotocol().map(|name| format!(" with {name}")).unwrap_or_default();
         format!("{}{subprotocol}", session.handshake.status)
     };
-    let (was, is) = (answer(first), answer(second));
+    let was = answer(first);
+    let is = answer(second);
     if was != is {
         differences.push(Difference::Handshake { was, is });
     }
@@ -119,13 +120,15 @@ fn compare_side(from: Side, sessions: [&Session; 2], ignored: &Ignored, differen
     let [first, second] = sessions.map(|session| session.messages_from(from).collect::<Vec<_>>());
     let [was, is] = [&first, &second]
         .map(|messages| messages.iter().map(|message| ComparedMessage::of(message, ignored)).collect::<Vec<_>>());
-    let (mut a, mut b) = (0, 0);
+    let mut a = 0;
+    let mut b = 0;
     while a < was.len() || b < is.len() {
         let (skipped, added, alike) = next_alike(&was[a..], &is[b..]);
         // Pair up the unmatched messages of both sessions, and report each pair as a changed message. The remaining
         // messages are missing or new.
         for index in 0..skipped.max(added) {
-            let (number, new_number) = (a + index, b + index);
+            let number = a + index;
+            let new_number = b + index;
             differences.push(match (index < skipped, index < added) {
                 (true, true) => {
                     let changes = was[number].changes(&is[new_number]);
@@ -135,7 +138,8 @@ fn compare_side(from: Side, sessions: [&Session; 2], ignored: &Ignored, differen
                 (false, _) => Difference::New { from, number: new_number + 1, said: second[new_number].clone() },
             });
         }
-        (a, b) = (a + skipped + alike, b + added + alike);
+        a = a + skipped + alike;
+        b = b + added + alike;
     }
 }
 

@@ -278,8 +278,11 @@ impl Replaying {
             wingbeat_client::EndCause::Local => Some(Side::Client),
             _ => None,
         };
-        let (at, cause) = (Timestamp::now(), Some(closed.to_string()));
-        let (code, reason, is_clean) = (closed.code.value(), closed.reason.clone(), by.is_some());
+        let at = Timestamp::now();
+        let cause = Some(closed.to_string());
+        let code = closed.code.value();
+        let reason = closed.reason.clone();
+        let is_clean = by.is_some();
         self.now.end = Some(End { at, by, code, reason, is_clean, cause });
         Ok(self.now)
     }

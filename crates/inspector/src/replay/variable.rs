@@ -51,7 +51,8 @@ impl FromStr for Variable {
         let member = format!(r#"("{written}"\s*:\s*)("(?:[^"\\]|\\.)*"|[^\s,\[\]{{}}"]+)"#);
         let parameter = format!("([?&]{written}=)[^&]*");
         let regex = |source: &str| Regex::new(source).map_err(|_| InvalidVariable);
-        let (member, parameter) = (regex(&member)?, regex(&parameter)?);
+        let member = regex(&member)?;
+        let parameter = regex(&parameter)?;
         Ok(Self { name: name.trim().to_owned(), value: value.map(str::to_owned), member, parameter })
     }
 }

@@ -161,7 +161,8 @@ pub fn drawing(fields: &[Field]) -> Vec<String> {
 /// The part of `field` in the line that begins at bit `start`: its bits, and its name, cut to their width.
 fn piece(field: &Field, start: u32) -> Option<(String, String)> {
     let ends = field.at + field.bits.len() as u32;
-    let (from, to) = (field.at.max(start), ends.min(start + LINE));
+    let from = field.at.max(start);
+    let to = ends.min(start + LINE);
     let bits = field.bits.get((from.checked_sub(field.at)?) as usize..(to.checked_sub(field.at)?) as usize)?;
     if bits.is_empty() {
         return None;

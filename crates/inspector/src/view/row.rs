@@ -147,7 +147,9 @@ impl Row {
 
     /// The row for a violation that belongs to no frame.
     pub(super) fn of_violation(connection: u64, at: Timestamp, from: Side, what: String) -> Self {
-        let (from, preview, violation) = (Some(from.name()), what.clone(), Some(what));
+        let from = Some(from.name());
+        let preview = what.clone();
+        let violation = Some(what);
         let row = Self { connection, kind: "violation", from, at: at.seconds(), preview, violation, ..Self::default() };
         Self { is_error: true, ..row }
     }

@@ -84,7 +84,8 @@ impl Watcher {
     }
 
     fn row(&mut self, entry: Entry) -> Option<Row> {
-        let (id, at) = (entry.connection(), entry.at());
+        let id = entry.connection();
+        let at = entry.at();
         let is_wanted = self.only.is_none_or(|only| only == id);
         let takes_everything = self.query.takes_everything();
         let watched = self.connections.get_mut(&id)?;

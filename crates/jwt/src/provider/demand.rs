@@ -41,7 +41,8 @@ impl FetchLimiter {
 
     /// Records that a fetch begins, and returns its number.
     pub(super) fn handle_begin(&mut self) -> u64 {
-        (self.begun, self.is_asked) = (self.next(), false);
+        self.begun = self.next();
+        self.is_asked = false;
         self.begun
     }
 
@@ -55,7 +56,8 @@ impl FetchLimiter {
         if !wait.is_zero() {
             return FetchDecision::TooSoon(wait);
         }
-        (self.is_asked, self.rested_at) = (true, self.rested_at.max(now) + PERIOD);
+        self.is_asked = true;
+        self.rested_at = self.rested_at.max(now) + PERIOD;
         FetchDecision::Fetch
     }
 }

@@ -60,7 +60,8 @@ impl Provider {
     /// since.
     pub(crate) async fn fetch_until(&self, are_enough: impl Fn(&[Key]) -> bool) -> Result<Arc<[Key]>, Cause> {
         let unavailable = |why, retry_after| Cause::Unavailable { why, retry_after };
-        let (mut fetched, fresh) = (self.fetched.clone(), self.demand.lock().next());
+        let mut fetched = self.fetched.clone();
+        let fresh = self.demand.lock().next();
         let mut has_waited = false;
         loop {
             let FetchResult { number, keys, failure } = fetched.borrow_and_update().clone();
@@ -136,7 +137,8 @@ impl FetchThread {
     }
 
     fn fetch(&mut self, number: u64) -> FetchResult {
-        let (url, last) = (self.jwks.shown(), self.results.borrow().clone());
+        let url = self.jwks.shown();
+        let last = self.results.borrow().clone();
         match self.jwks.fetch().and_then(|body| published::read(&body)) {
             Ok(published) => {
                 if last.failure.is_some() {

@@ -170,7 +170,8 @@ fn write<const REPAIRS: bool>(
 ) -> Result<(), encode::Error> {
     let mut serializer = rmp_serde::Serializer::new(output);
     let mut five = |join_ref: &Ref<'_>, message_ref: &Ref<'_>, topic, event, payload: MsgpackItem<'_, REPAIRS>| {
-        let (join_ref, message_ref) = (MsgpackItem::Json(join_ref.as_json()), MsgpackItem::Json(message_ref.as_json()));
+        let join_ref = MsgpackItem::Json(join_ref.as_json());
+        let message_ref = MsgpackItem::Json(message_ref.as_json());
         [join_ref, message_ref, topic, MsgpackItem::Text(event), payload].serialize(&mut serializer)
     };
     match outgoing {
@@ -205,8 +206,8 @@ fn write_five<const REPAIRS: bool>(message: &Message<'_>, output: &mut Vec<u8>) 
         PayloadRef::Json(json) => MsgpackItem::<REPAIRS>::Json(json.get()),
         PayloadRef::Binary(bytes) => MsgpackItem::Bytes(bytes),
     };
-    let (join_ref, message_ref) =
-        (MsgpackItem::Json(message.join_ref.as_json()), MsgpackItem::Json(message.message_ref.as_json()));
+    let join_ref = MsgpackItem::Json(message.join_ref.as_json());
+    let message_ref = MsgpackItem::Json(message.message_ref.as_json());
     let five = [join_ref, message_ref, MsgpackItem::name(&message.topic), MsgpackItem::name(&message.event), payload];
     five.serialize(&mut rmp_serde::Serializer::new(output))
 }

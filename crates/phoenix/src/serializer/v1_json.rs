@@ -110,7 +110,11 @@ impl<'de> Visitor<'de> for MessageObjectVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Message<'de>, A::Error> {
-        let (mut topic, mut event, mut payload, mut message_ref, mut join_ref) = (None, None, None, None, None);
+        let mut topic = None;
+        let mut event = None;
+        let mut payload = None;
+        let mut message_ref = None;
+        let mut join_ref = None;
         while let Some(key) = entries.next_key()? {
             let value: &mut Option<&RawValue> = match key {
                 ObjectKey::Topic => &mut topic,

@@ -87,7 +87,8 @@ pub(super) fn encode_reply(
     payload: &[u8],
 ) -> Result<(), EncodeError> {
     let topic = topic.as_str().or(topic.as_json()).unwrap_or_default();
-    let (join_ref, message_ref) = (join_ref.to_text(), message_ref.to_text());
+    let join_ref = join_ref.to_text();
+    let message_ref = message_ref.to_text();
     let names = [("join_ref", &*join_ref), ("ref", &*message_ref), ("topic", topic), ("status", status)];
     encode(output, REPLY, names, payload)
 }

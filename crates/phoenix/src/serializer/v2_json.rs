@@ -174,7 +174,11 @@ impl<'de> Visitor<'de> for JsonArrayVisitor {
         let mut next = |index| {
             items.next_element::<&RawValue>()?.ok_or_else(|| de::Error::invalid_length(index, &JsonArrayVisitor))
         };
-        let (join_ref, message_ref, topic, event, payload) = (next(0)?, next(1)?, next(2)?, next(3)?, next(4)?);
+        let join_ref = next(0)?;
+        let message_ref = next(1)?;
+        let topic = next(2)?;
+        let event = next(3)?;
+        let payload = next(4)?;
         while items.next_element::<IgnoredAny>()?.is_some() {}
         Ok(Message {
             join_ref: Ref::from_raw(join_ref),

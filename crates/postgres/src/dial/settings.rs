@@ -66,7 +66,8 @@ pub(super) enum Roots {
 
 impl ConnectionSettings {
     pub(super) fn new(parameters: &ConnectionParameters, default_host: &str) -> Result<Self, String> {
-        let (config, tls) = (config(parameters)?, tls(parameters)?);
+        let config = config(parameters)?;
+        let tls = tls(parameters)?;
         if config.get_ssl_negotiation() == SslNegotiation::Direct && tls.mode < TlsMode::Require {
             return Err("sslnegotiation=direct needs sslmode=require, verify-ca or verify-full".to_owned());
         }
@@ -95,7 +96,8 @@ fn hosts(parameters: &ConnectionParameters, default_host: &str) -> Result<Vec<Da
         if !folder.starts_with('/') {
             return Err(expected("an absolute path", "socket_dir"));
         }
-        (names, addresses) = (vec![folder], Vec::new());
+        names = vec![folder];
+        addresses = Vec::new();
     }
     let count = names.len().max(addresses.len()).max(1);
     if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {

@@ -57,7 +57,8 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
     let mut rest = text.trim_ascii_start();
     while !rest.is_empty() {
         let (name, after) = rest.split_once('=').ok_or(NO_FORM)?;
-        let (name, after) = (name.trim_ascii_end(), after.trim_ascii_start());
+        let name = name.trim_ascii_end();
+        let after = after.trim_ascii_start();
         if !is_name(name) {
             return Err(NO_FORM);
         }
@@ -89,7 +90,8 @@ fn split_url(dialect: UrlDialect, text: &str) -> Result<Pairs, &'static str> {
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (addresses, database) = place.split_once('/').unwrap_or((place, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = addresses.split(',').map(split_address).collect::<Result<_, _>>()?;
-    let (host, port) = (hosts.join(","), ports.join(","));
+    let host = hosts.join(",");
+    let port = ports.join(",");
 
     let mut pairs = Pairs::new();
     for (name, value) in
@@ -145,7 +147,8 @@ fn join_hosts(dialect: UrlDialect, query: &mut Pairs) -> Result<(), &'static str
         return Err("expected either host=a:1&host=b:2 or host=a,b&port=1,2, but found a port in both forms");
     }
     if has_ports || (dialect != UrlDialect::Libpq && hosts.len() > 1) {
-        let (host, port) = (hosts.join(","), ports.join(","));
+        let host = hosts.join(",");
+        let port = ports.join(",");
         query.retain(|(name, _)| name != "host");
         query.push(("host".to_owned(), host));
         query.extend(has_ports.then(|| ("port".to_owned(), port)));

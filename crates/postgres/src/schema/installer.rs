@@ -87,7 +87,8 @@ impl Installer {
         let inspection = client.simple_query(&batch).await.map_err(classify)?.into_iter().find_map(|message| {
             let SimpleQueryMessage::Row(row) = message else { return None };
             let [version, distrust, strangers] = ["version", "distrust", "strangers"].map(|name| row.get(name));
-            let (distrust, strangers) = (distrust.map(String::from), strangers.map(String::from));
+            let distrust = distrust.map(String::from);
+            let strangers = strangers.map(String::from);
             Some(Inspection { version: version.and_then(|version| version.parse().ok()), distrust, strangers })
         });
         Ok(inspection.unwrap_or_default())

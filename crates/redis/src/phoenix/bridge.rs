@@ -105,7 +105,8 @@ impl PhoenixBridge {
     pub(crate) fn packet(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Option<Bytes> {
         let warn = |error: &BridgeError| {
             let Some(times) = self.dropped_out.admit(error, Instant::now()) else { return };
-            let (topic, event) = (shown(topic), shown(event));
+            let topic = shown(topic);
+            let event = shown(event);
             tracing::warn!(error = error.to_string(), topic, event, times, "a broadcast is not sent to Phoenix");
         };
         let packet = tracker::check_topic(topic).and_then(|()| encode_broadcast(&self.name, topic, event, payload));
@@ -147,7 +148,8 @@ impl PhoenixBridge {
 
     fn deliver(&self, packet: &PhoenixPacket<'_>, inbound: &Inbound) -> Result<(), BridgeError> {
         let Some(broadcast) = PhoenixBroadcast::read(packet)? else { return Ok(()) };
-        let (topic, event) = (&packet.topic, &broadcast.event);
+        let topic = &packet.topic;
+        let event = &broadcast.event;
         // Phoenix applications also broadcast to their LiveViews, with any struct. So a broadcast that nothing on this
         // node receives is not converted, and causes no warning.
         if !inbound.needs(topic, event) {

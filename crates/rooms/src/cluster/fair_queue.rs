@@ -98,7 +98,8 @@ impl FairQueue {
     /// Queues a message, or returns `false` if its lane is full. A message without a body is always accepted, but is
     /// not queued again if it equals the last message of the lane, unless the receiver adds such messages up.
     pub(super) fn push(&mut self, lane: SendLane, piece: MessagePiece) -> bool {
-        let (bytes, is_short) = (piece.bytes(), piece.body.len() <= self.part_bytes);
+        let bytes = piece.bytes();
+        let is_short = piece.body.len() <= self.part_bytes;
         let is_idempotent = piece.kind.is_none() && !matches!(piece.message, WireMessage::Taken { .. });
         let fits = match self.lanes.get(&lane) {
             Some(queue) if is_idempotent && queue.pieces.back() == Some(&piece) => return true,

@@ -102,9 +102,11 @@ impl Guest {
         member: &Member,
         recipient: Recipient,
     ) -> RoomAnswer {
-        let (id, socket_id) = (member.id, member.socket_id().map(Into::into));
+        let id = member.id;
+        let socket_id = member.socket_id().map(Into::into);
         let join = WireMessage::Join { id, topic: topic.as_str().into(), socket_id };
-        let (lane, joiner) = (SendLane::of(topic), Some((topic.clone(), recipient)));
+        let lane = SendLane::of(topic);
+        let joiner = Some((topic.clone(), recipient));
         match self.request(session, id, joiner, || self.wire.send(session, lane, &join, Some(&member.meta))).await {
             RoomAnswer::Entered(kind, bytes) => {
                 let snapshot = self.fetch(session, lane, id, bytes).await;

@@ -57,7 +57,8 @@ impl Snapshots {
     /// Keeps a snapshot. Returns its size; `None` if there is no space for it.
     pub(crate) fn keep(&self, member: u64, snapshot: &Payload, is_held: bool) -> Option<usize> {
         let snapshot = Bytes::copy_from_slice(message::body(Some(snapshot)).1);
-        let (mut waiting, bytes) = (self.0.lock(), snapshot.len());
+        let mut waiting = self.0.lock();
+        let bytes = snapshot.len();
         (bytes <= MAX_SMALL_BYTES || !waiting.account.is_full()).then(|| {
             waiting.account.add(bytes);
             waiting.rests.insert(member, snapshot);
@@ -105,7 +106,8 @@ impl Snapshots {
 
     /// Drops the snapshots whose grace period is over.
     pub(crate) fn forget_expired(&self) {
-        let (mut waiting, now) = (self.0.lock(), Instant::now());
+        let mut waiting = self.0.lock();
+        let now = Instant::now();
         while let Some(&(_, member)) = waiting.dismissed.front().filter(|(at, _)| *at <= now) {
             waiting.dismissed.pop_front();
             waiting.forget(member);

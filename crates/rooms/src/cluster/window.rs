@@ -85,7 +85,8 @@ impl SendWindow {
         self.unacked_bytes += bytes;
         self.unmarked += bytes;
         if has_asked {
-            let (bytes, has_filled) = (std::mem::take(&mut self.unmarked), !self.is_open());
+            let bytes = std::mem::take(&mut self.unmarked);
+            let has_filled = !self.is_open();
             self.marks.push_back(AckRequest { number, bytes, sent_at: now(), has_filled, is_current: true });
         }
     }

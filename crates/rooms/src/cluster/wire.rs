@@ -211,9 +211,13 @@ impl Wire {
         message: &WireMessage<'_>,
         body: &Payload,
     ) -> Vec<SessionId> {
-        let (is_routed, is_large) = (self.adapter.routes_by_topic(), body.borrow().len() > self.max_body_bytes());
-        let (mut sessions, lane) = (self.sessions.lock(), LazyCell::new(|| SendLane::of(topic)));
-        let (mut together, mut apart, mut missed) = (Vec::new(), Vec::new(), Vec::new());
+        let is_routed = self.adapter.routes_by_topic();
+        let is_large = body.borrow().len() > self.max_body_bytes();
+        let mut sessions = self.sessions.lock();
+        let lane = LazyCell::new(|| SendLane::of(topic));
+        let mut together = Vec::new();
+        let mut apart = Vec::new();
+        let mut missed = Vec::new();
         for id in ids {
             let Some(session) = sessions.get_mut(&id) else { continue };
             let must_wait = |it: &Pacing| !it.queue.is_empty() && it.queue.has(*lane) && !planted!(BroadcastOvertakes);
@@ -293,7 +297,8 @@ impl Wire {
         body: Option<&Payload>,
         mut transmit: impl FnMut(WireHead<&WireMessage<'_>>, &[u8]) -> bool,
     ) -> bool {
-        let ((kind, mut rest), max_bytes) = (message::body(body), self.max_body_bytes());
+        let (kind, mut rest) = message::body(body);
+        let max_bytes = self.max_body_bytes();
         let split = rest.len() > max_bytes;
         while rest.len() > max_bytes {
             if !transmit(WireHead::new(Vec::new(), &WireMessage::Part), &rest[..max_bytes]) {
@@ -314,7 +319,8 @@ impl Wire {
         body: &[u8],
     ) -> bool {
         session.sent += 1;
-        let (window, bytes) = (session.pacing.as_mut().map(|pacing| &mut pacing.window), HEAD_BYTES + body.len());
+        let window = session.pacing.as_mut().map(|pacing| &mut pacing.window);
+        let bytes = HEAD_BYTES + body.len();
         let ack = window.as_ref().is_some_and(|window| window.wants_ack(bytes));
         let head = WireHead { to: vec![(id, session.sent)], ack, ..head };
         let is_sent = self.transmit(EnvelopeTarget::Node(&session.node), &head, body);
@@ -339,7 +345,8 @@ impl Wire {
     /// Passes one envelope to the adapter, and returns whether the adapter has accepted it. The adapter logs its own
     /// errors.
     fn transmit(&self, to: EnvelopeTarget<'_>, head: &WireHead<&WireMessage<'_>>, body: &[u8]) -> bool {
-        let (adapter, topic) = (&self.adapter, &self.topic);
+        let adapter = &self.adapter;
+        let topic = &self.topic;
         let payload = message::encode(head, body);
         let envelope = Envelope::encode(
             adapter.node_name(),
@@ -438,7 +445,8 @@ impl Wire {
 impl Wire {
     /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
     pub(crate) fn receive(&self, envelope: &Envelope) -> DecodedEnvelope {
-        let (node, mut received) = (envelope.origin(), DecodedEnvelope::default());
+        let node = envelope.origin();
+        let mut received = DecodedEnvelope::default();
         let (mut head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
             Ok(decoded) => decoded,
             Err(error) => {

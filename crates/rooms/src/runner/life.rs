@@ -61,8 +61,10 @@ impl Runner {
         {
             return Err(NotOpened::NotNeeded);
         }
-        let (kind, topic) = (&self.slot.kind, self.slot.topic.as_str());
-        let (room, max_rooms) = (kind.type_name, kind.options.max_rooms);
+        let kind = &self.slot.kind;
+        let topic = self.slot.topic.as_str();
+        let room = kind.type_name;
+        let max_rooms = kind.options.max_rooms;
         self.phase = RunnerPhase::Loading;
         if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
             if self.node.unload_empty_rooms(kind) {
@@ -88,8 +90,8 @@ impl Runner {
         report!(self.node.summary, Loaded, info, room, topic, generation = audience.generation, "{text}");
         metrics::count("wingbeat_rooms_loads_total", "result", "ok");
         metrics::add_loaded(1);
-        (self.phase, self.schedule) =
-            (RunnerPhase::Loaded(RoomEnd::Cancelled), Schedule::new(kind.options.tick, now()));
+        self.phase = RunnerPhase::Loaded(RoomEnd::Cancelled);
+        self.schedule = Schedule::new(kind.options.tick, now());
         Ok(())
     }
 
@@ -113,8 +115,8 @@ impl Runner {
         self.slot.generation.store(tenure.generation, Ordering::Relaxed);
         cluster.guest.end_mirror(&self.slot.topic, |_| true);
         let audience = self.instance.audience();
-        (audience.generation, audience.cluster) =
-            (tenure.generation, Some((tenure.lease.clone(), cluster.wire.clone())));
+        audience.generation = tenure.generation;
+        audience.cluster = Some((tenure.lease.clone(), cluster.wire.clone()));
         self.tenure = Some(tenure);
         Ok(())
     }
@@ -129,7 +131,8 @@ impl Runner {
         self.instance.audience().failed_saves += u32::from(saved.is_err());
         let refusal = if saved.is_ok() { self.refusal_without_lease() } else { Some(ServerRefusal::NotSaved) };
         self.send_unsaved(refusal);
-        let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
+        let room = self.slot.kind.type_name;
+        let topic = self.slot.topic.as_str();
         metrics::count("wingbeat_rooms_saves_total", "result", if saved.is_ok() { "ok" } else { "failed" });
         let Err(error) = saved else {
             tracing::debug!(room, topic, "a room is saved");
@@ -138,7 +141,8 @@ impl Runner {
             return Ok(None);
         };
         let delay = self.schedule.note_failed_save(now());
-        let (error, text) = (Sentence(&*error).to_string(), "a room cannot be saved; it stays in memory, trying again");
+        let error = Sentence(&*error).to_string();
+        let text = "a room cannot be saved; it stays in memory, trying again";
         report!(self.node.summary, NotSaved, error, room, topic, error, "{text}");
         Ok(Some(delay))
     }
@@ -157,7 +161,8 @@ impl Runner {
         }
         let audience = self.instance.audience();
         if end == RoomEnd::Drain && audience.has_tasks() {
-            let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
+            let room = self.slot.kind.type_name;
+            let topic = self.slot.topic.as_str();
             let text = "the drain cannot wait longer for the tasks of a room; they are cancelled";
             report!(self.node.summary, TasksCancelled, warn, room, topic, "{text}");
         }
@@ -206,7 +211,9 @@ impl Runner {
     }
 
     fn report(&self, end: RoomEnd) {
-        let (summary, room, topic) = (&self.node.summary, self.slot.kind.type_name, self.slot.topic.as_str());
+        let summary = &self.node.summary;
+        let room = self.slot.kind.type_name;
+        let topic = self.slot.topic.as_str();
         let cause = match end {
             RoomEnd::Idle => "idle",
             RoomEnd::Finished => "ended",

@@ -97,7 +97,9 @@ impl From<Interruption> for RoomEnd {
 impl Runner {
     pub(crate) fn new(node: Arc<NodeRooms>, slot: Arc<RoomSlot>, guard: TaskGuard) -> Box<Self> {
         let instance = (slot.kind.new)(Audience::new(node.endpoint.clone(), slot.clone()));
-        let (phase, schedule, unsaved) = (RunnerPhase::Claiming, Schedule::default(), Vec::new());
+        let phase = RunnerPhase::Claiming;
+        let schedule = Schedule::default();
+        let unsaved = Vec::new();
         Box::new(Self { node, slot, instance, phase, tenure: None, schedule, alarm: None, unsaved, guard })
     }
 
@@ -114,7 +116,8 @@ impl Runner {
     /// Runs the room as a task of its worker. The room must not run directly in the posted job, because broadcasts from
     /// a job would overtake those of the worker's current callback.
     pub(crate) fn start_on_worker(self: Box<Self>, work: Work) {
-        let (node, worker) = (self.node.clone(), self.slot.worker);
+        let node = self.node.clone();
+        let worker = self.slot.worker;
         if let Some(workers) = node.endpoint.workers() {
             // If the worker has ended, the runner is dropped.
             let _ = hooks::post_job(workers, worker, move |_| self.guard.clone().spawn(Box::pin(self.run(work))));

@@ -100,7 +100,8 @@ impl Runner {
 
     /// Makes the snapshot for `member`. That callback cannot change the room, so its panic refuses only this join.
     async fn snapshot(&mut self, member: &Member) -> Result<Payload, Refusal> {
-        let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
+        let room = self.slot.kind.type_name;
+        let topic = self.slot.topic.as_str();
         let max_bytes = self.slot.kind.options.max_snapshot_bytes;
         let error = match callback::run_at_once(self.instance.snapshot(member)).await {
             Ok(Ok(snapshot)) if snapshot.borrow().len() <= max_bytes => return Ok(snapshot),

@@ -126,7 +126,8 @@ impl Webhook {
             "timestamp": OffsetDateTime::from(change.time()).format(&Rfc3339)?,
             "data": { "id": change.id() },
         });
-        let (id, now) = (change.key(), SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs());
+        let id = change.key();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         let signatures = Vec::from_iter(self.keys.iter().map(|key| key.sign(&format!("{id}.{now}.{body}"))));
         let request = Request::post(&self.target)
             .header(CONTENT_TYPE, "application/json")
@@ -140,7 +141,8 @@ impl Webhook {
     /// Posts one event within `TIMEOUT`, and adjusts the limit of concurrent requests. Returns the head of the
     /// response.
     async fn post(&self, change: &Change) -> Result<Response<()>, WebhookError> {
-        let (_running, started_at) = (RunningRequest::start(&self.window), Instant::now());
+        let _running = RunningRequest::start(&self.window);
+        let started_at = Instant::now();
         let posted = timeout(TIMEOUT, self.connect_and_post(change)).await.inspect_err(|_| {
             self.window.lock().handle_timeout();
             // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.

@@ -102,7 +102,8 @@ impl<'a> TermInput<'a> {
 
     /// Passes over one term of any kind and depth, and returns its bytes. This needs no memory and no recursion.
     pub(super) fn skip(&mut self) -> Result<&'a [u8], DecodeError> {
-        let (start, mut pending) = (*self, 1_usize);
+        let start = *self;
+        let mut pending = 1_usize;
         while pending > 0 {
             let (bytes, terms) = self.head()?;
             self.take(bytes)?;

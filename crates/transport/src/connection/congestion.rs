@@ -57,7 +57,8 @@ impl ConnectionMut<'_> {
     /// Whether to notify the handler of dropped messages although the connection is still congested. Waiting for the
     /// end of the congestion is not enough: it never ends if broadcasts arrive faster than the peer reads.
     fn reports_while_congested(&mut self) -> bool {
-        let (connection, deadlines) = (&mut *self.connection, &self.turn.deadlines);
+        let connection = &mut *self.connection;
+        let deadlines = &self.turn.deadlines;
         let most = connection.options.congested_bytes / 2;
         let Some(rare) = &mut connection.rare else { return false };
         if rare.missed.is_empty()

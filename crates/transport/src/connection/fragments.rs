@@ -69,7 +69,8 @@ impl ConnectionMut<'_> {
         }
         // A fragment of any size fits if little output is queued.
         self.make_space_in_message(|connection| {
-            let (waiting, most) = (connection.output.len(), connection.options.max_output_bytes);
+            let waiting = connection.output.len();
+            let most = connection.options.max_output_bytes;
             waiting <= PAUSE_OUTPUT_BYTES.min(most) || waiting + bytes <= most
         })
     }

@@ -62,7 +62,8 @@ impl LargeBuffers {
     /// Frees all buffers if none was used since the last call. Returns whether some are left.
     pub(crate) fn release_unused(&mut self) -> bool {
         if !std::mem::take(&mut self.was_used) {
-            (self.buffers, self.kept_bytes) = (Vec::new(), 0);
+            self.buffers = Vec::new();
+            self.kept_bytes = 0;
         }
         !self.buffers.is_empty()
     }

@@ -150,7 +150,8 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn note_limit(&mut self, limit: &'static str) {
         if let Some(suppressed) = count_limit(limit) {
-            let (id, peer) = (self.id(), self.peer_addr());
+            let id = self.id();
+            let peer = self.peer_addr();
             self.turn.reached_limits.push(ReachedLimit { id, peer, limit, suppressed });
         }
     }
@@ -235,7 +236,8 @@ impl Connection {
         if !self.output.is_blocked {
             return true;
         }
-        let (length, most) = (self.output.len(), PAUSE_OUTPUT_BYTES.min(self.options.max_output_bytes));
+        let length = self.output.len();
+        let most = PAUSE_OUTPUT_BYTES.min(self.options.max_output_bytes);
         length <= most || self.output.undroppable_bytes() <= most
     }
 

@@ -246,7 +246,8 @@ impl ConnectionMut<'_> {
     #[inline(always)]
     fn takes_at_once(&self, bytes: usize, sender: SenderKind<'_>) -> bool {
         let connection = &*self.connection;
-        let (output, limits) = (&connection.output, connection.options.output_limits());
+        let output = &connection.output;
+        let limits = connection.options.output_limits();
         connection.life.is_open()
             && !connection.is_streaming
             && match sender {
@@ -262,7 +263,8 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             return Err(SendError::MessageNotFinished);
         }
-        let (output, limits) = (&self.connection.output, self.connection.output_limits());
+        let output = &self.connection.output;
+        let limits = self.connection.output_limits();
         // Try a write first. If the socket is blocked, a write sends nothing: it only copies the output out of the
         // turn's shared buffer and checks for congestion. So skip the write then, if the message fits anyway or may be
         // dropped under a `Shedding`.
@@ -273,7 +275,8 @@ impl ConnectionMut<'_> {
         if !self.connection.output.is_blocked {
             return Ok(());
         }
-        let (policy, mut dropped) = (sender.policy(self.connection), Vec::new());
+        let policy = sender.policy(self.connection);
+        let mut dropped = Vec::new();
         let mut verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
         if verdict == SpaceVerdict::Full && self.begin_burst() {
             verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
@@ -317,7 +320,9 @@ impl ConnectionMut<'_> {
     /// Sends a message. The caller must have made space for it in the output. `compression` applies if compression was
     /// negotiated.
     pub(crate) fn send_compressed(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
-        let (start, cork, protocol) = (self.turn.cork.len(), &mut self.turn.cork, &mut self.connection.protocol);
+        let start = self.turn.cork.len();
+        let cork = &mut self.turn.cork;
+        let protocol = &mut self.connection.protocol;
         match (self.connection.pool, message) {
             (None, _) => encode_server_frame(message.kind().into(), message.as_bytes(), cork),
             (Some(pool), Message::Text(text)) => {
@@ -345,7 +350,8 @@ impl ConnectionMut<'_> {
             connection.output.push_owned(frame, 1, &mut self.turn.store);
             return self.touch();
         }
-        let (pieces, length) = ([&frame[..], payload].into_iter(), frame.len() + payload.len());
+        let pieces = [&frame[..], payload].into_iter();
+        let length = frame.len() + payload.len();
         let written =
             connection.output.write_through(&mut connection.stream, &mut self.turn.store, pieces, length, |_| 1);
         self.note_written(written, length, 1);

@@ -88,7 +88,8 @@ impl ConnectionMut<'_> {
             return self.settle_answers(input);
         }
         let mut answers = std::mem::take(&mut self.turn.answers);
-        let (length, messages) = (answers.len(&self.turn.cork), answers.messages() as usize);
+        let length = answers.len(&self.turn.cork);
+        let messages = answers.messages() as usize;
         let pieces = answers.pieces(&self.turn.cork, input);
         let kept = |written| answers.messages_after(written);
         let written = self.connection.output.write_through(
@@ -154,7 +155,8 @@ impl ConnectionMut<'_> {
             return self.note_blocked(0);
         }
         if !connection.output.is_empty() || connection.stream.has_unsent() {
-            let (bytes, messages) = (connection.output.len(), connection.output.messages());
+            let bytes = connection.output.len();
+            let messages = connection.output.messages();
             let written = connection.output.write(&mut connection.stream, &self.turn.cork, &mut self.turn.store);
             self.note_written(written, bytes, messages);
         }
@@ -197,8 +199,8 @@ impl ConnectionMut<'_> {
             Ok(WriteOutcome::All) => self.turn.stats.count_written(bytes, messages),
             Ok(WriteOutcome::Blocked) => {
                 let output = &mut self.connection.output;
-                let (bytes, messages) =
-                    (bytes.saturating_sub(output.len()), messages.saturating_sub(output.messages()));
+                let bytes = bytes.saturating_sub(output.len());
+                let messages = messages.saturating_sub(output.messages());
                 self.turn.stats.count_written(bytes, messages);
                 self.turn.stalled.push(self.index);
                 self.note_blocked(bytes);

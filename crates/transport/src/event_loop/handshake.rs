@@ -125,7 +125,8 @@ impl Handshakes {
         };
         let workers = cx.turn.workers.clone();
         let mut connection = cx.connection();
-        let (peer_addr, scheme) = (connection.peer_addr(), scheme(connection.stream.is_encrypted()));
+        let peer_addr = connection.peer_addr();
+        let scheme = scheme(connection.stream.is_encrypted());
         // An open connection saves the memory for an address that its socket can tell.
         if self.server.listener(connection.listener).proxies.is_none() {
             connection.forget_peer_addr();

@@ -89,7 +89,8 @@ impl EventLoop {
         if id.index() == 0 {
             server.listeners.iter().filter_map(|listener| listener.tls.as_ref()).for_each(TlsConfig::report);
         }
-        let (config, deadlines) = (&server.config, DeadlineQueue::new(clock::now()));
+        let config = &server.config;
+        let deadlines = DeadlineQueue::new(clock::now());
         let state = TurnState::new(
             id,
             deadlines,

@@ -44,7 +44,8 @@ pub(crate) fn handle_answer(cx: &mut Context<'_>, answer: Answer) {
 }
 
 fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
-    let (to, inbox) = (cx.id(), cx.turn.workers.inbox(cx.turn.worker()).clone());
+    let to = cx.id();
+    let inbox = cx.turn.workers.inbox(cx.turn.worker()).clone();
     tokio::spawn(async move {
         let answer = poll_fn(|cx| poll_answer(&mut future, cx)).await;
         let _ = inbox.post_always(Command::RunLater(Box::new(move |turn| {

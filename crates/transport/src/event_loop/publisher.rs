@@ -52,7 +52,8 @@ impl StatsPublisher {
         if is_time_to_count || !turn.state.stalled.is_empty() && turn.state.stats.output_bytes == 0 {
             count_output(turn);
         }
-        let (inbox, stats) = (turn.workers.inbox(turn.state.worker), &mut turn.state.stats);
+        let inbox = turn.workers.inbox(turn.state.worker);
+        let stats = &mut turn.state.stats;
         stats.inbox_commands = inbox.waiting() as u64;
         stats.http_connections = inbox.http().publish();
         inbox.publish(stats);

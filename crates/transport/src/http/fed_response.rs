@@ -52,7 +52,8 @@ impl FedResponse {
     /// Takes the [`BodyFeed`] out of `response`, if it has one, and encodes the response head. `version` is the HTTP
     /// version of the request.
     pub(super) fn take(response: &mut MountResponse, version: Version) -> Option<Self> {
-        let (feed, is_chunked) = (response.body_mut().feed.take()?, version >= Version::HTTP_11);
+        let feed = response.body_mut().feed.take()?;
+        let is_chunked = version >= Version::HTTP_11;
         let headers = response.headers_mut();
         headers.insert(DATE, httpdate::fmt_http_date(SystemTime::now()).try_into().expect("a date is text"));
         headers.insert(CONNECTION, HeaderValue::from_static("close"));

@@ -57,7 +57,8 @@ impl HttpContext {
             if self.server.quota.has_space_for_idle() { self.max_idle_timeout(&permit) } else { FULL_IDLE_TIMEOUT };
         let idle_timeout = self.server.config.http2.idle_timeout.min(max_idle_timeout);
         let Self { application, server, worker, mut stop } = self;
-        let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
+        let config = server.config.http2;
+        let max_head_bytes = server.config.max_head_bytes;
         let counts = Arc::new(StreamCounts::default());
         let is_in_reserve = source.reserve_cause.is_some();
         let stream_counts = counts.clone();

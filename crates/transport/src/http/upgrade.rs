@@ -259,7 +259,8 @@ fn answer_http(
         }
         if let Some(status) = response.body().refusal {
             let mut refusal = http::Response::new(response.body().bytes.clone());
-            (*refusal.status_mut(), *refusal.headers_mut()) = (status, response.headers().clone());
+            *refusal.status_mut() = status;
+            *refusal.headers_mut() = response.headers().clone();
             server.note_refusal(request_head.as_deref(), &refusal);
         }
         response

@@ -95,7 +95,8 @@ impl TrustedProxies {
             let entries = items(headers, name, split_plainly);
             entries.get(entries.len().saturating_sub(hops.max(1))).cloned()
         };
-        (forwarded.proto, forwarded.host) = (nth_last(&FORWARDED_PROTO), nth_last(&FORWARDED_HOST));
+        forwarded.proto = nth_last(&FORWARDED_PROTO);
+        forwarded.host = nth_last(&FORWARDED_HOST);
         forwarded
     }
 
@@ -158,7 +159,8 @@ fn split_plainly(text: &str) -> Vec<&str> {
 /// Splits at each `separator` outside quotes. If a quote is not closed, the whole field counts as unreadable: a client
 /// may have opened the quote to hide what the proxies append.
 fn split_outside_quotes(text: &str, separator: char) -> Vec<&str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let pieces = text
         .split(|char| {
             match char {

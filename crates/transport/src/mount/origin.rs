@@ -13,7 +13,8 @@ impl CheckOrigin {
     /// host that the origin was compared with.
     #[must_use]
     pub fn allows(&self, request: &Request) -> bool {
-        let (headers, host) = (&request.head.headers, request.host());
+        let headers = &request.head.headers;
+        let host = request.host();
         let is_allowed = self.allows_headers(headers, request.scheme.as_str(), host.unwrap_or_default());
         if !is_allowed {
             let origin = headers.get(ORIGIN).cloned().unwrap_or(HeaderValue::from_static(""));

@@ -84,8 +84,10 @@ fn parse_line(input: &[u8]) -> Result<Option<ProxyHeader>, ProxyError> {
 fn client_of<A: FromStr + Into<IpAddr>>(mut words: std::str::Split<'_, char>) -> Result<SocketAddr, ProxyError> {
     let mut next = || words.next().ok_or(ProxyError::BadLine);
     let address = |word: &str| word.parse::<A>().map_err(|_| ProxyError::BadLine);
-    let (source, _) = (address(next()?)?, address(next()?)?);
-    let (port, _) = (port(next()?)?, port(next()?)?);
+    let source = address(next()?)?;
+    let _ = address(next()?)?;
+    let port = port(next()?)?;
+    let _ = port(next()?)?;
     if words.next().is_some() {
         return Err(ProxyError::BadLine);
     }

@@ -54,7 +54,8 @@ impl ReporterState {
 impl FrameReporter {
     pub(crate) fn new(observer: Option<Arc<dyn Observer>>) -> Self {
         Self(observer.map(|observer| {
-            let (came_at, is_taken) = (Instant::now(), true);
+            let came_at = Instant::now();
+            let is_taken = true;
             Box::new(ReporterState {
                 observer,
                 open: Vec::new(),
@@ -88,7 +89,8 @@ impl FrameReporter {
     /// A connection opens. The first `head_bytes` of its output are the handshake response.
     pub(crate) fn open(&mut self, id: ConnectionId, head_bytes: usize, exchange: &Exchange<'_>) {
         self.with(|watch| {
-            let (received, sent) = (FrameFinder::default(), FrameFinder::default());
+            let received = FrameFinder::default();
+            let sent = FrameFinder::default();
             let index = id.index as usize;
             if watch.open.len() <= index {
                 watch.open.resize_with(index + 1, || None);
@@ -131,7 +133,8 @@ impl FrameReporter {
                 *unmasked = Vec::new();
             }
             *is_taken = found.is_none_or(|found| found == input.len());
-            (end, *untaken) = (found.unwrap_or(end), found);
+            end = found.unwrap_or(end);
+            *untaken = found;
         });
         end
     }

@@ -183,7 +183,9 @@ impl AnswerBuffer {
     /// high: this buffer knows only where the borrowed payloads end, so all messages after the last completely written
     /// such payload count as unwritten.
     pub(crate) fn messages_after(&self, written: usize) -> u32 {
-        let (mut end, mut begun, mut messages) = (0, self.start, self.messages);
+        let mut end = 0;
+        let mut begun = self.start;
+        let mut messages = self.messages;
         for lent in &self.lent {
             end += lent.at - begun + lent.payload.len();
             begun = lent.at;
@@ -202,7 +204,9 @@ impl AnswerBuffer {
 
     fn clear(&mut self) {
         self.lent.clear();
-        (self.space, self.low, self.messages) = (0, 1, 0);
+        self.space = 0;
+        self.low = 1;
+        self.messages = 0;
     }
 }
 
@@ -214,7 +218,8 @@ pub(crate) fn try_append_frame<E>(
     cork: &mut Vec<u8>,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (mut guard, mut written) = (TruncateOnDrop { len: cork.len(), cork }, Ok(()));
+    let mut guard = TruncateOnDrop { len: cork.len(), cork };
+    let mut written = Ok(());
     encode_server_frame_with(kind.into(), guard.cork, |output| written = write(output));
     written.map(|()| guard.len = guard.cork.len())
 }

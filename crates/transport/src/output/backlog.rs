@@ -201,14 +201,16 @@ impl Backlog {
         if !self.may_free(excess) {
             return false;
         }
-        let (mut freed, mut count) = (0, 0);
+        let mut freed = 0;
+        let mut count = 0;
         let goes_last = |segment: &Segment| segment.tag.is_some_and(|tag| tag.order == DropOrder::NewestFirst);
         let goes_first = |segment: &Segment| segment.tag.is_some() && !goes_last(segment);
         while freed < excess.bytes || count < excess.messages {
             let found = self.segments.iter().position(goes_first);
             let found = found.or_else(|| self.segments.iter().rposition(goes_last));
             let Some(Segment { data, tag: Some(tag), .. }) = found.and_then(|index| self.remove(index)) else { break };
-            (freed, count) = (freed + data.len(), count + 1);
+            freed = freed + data.len();
+            count = count + 1;
             dropped.push(DroppedMessages { group: tag.group, messages: 1 });
         }
         true
@@ -217,10 +219,12 @@ impl Backlog {
     /// Drops the oldest messages of `group` until this many bytes and messages are gone. Returns the number of dropped
     /// messages.
     pub(super) fn drop_oldest_of(&mut self, group: u32, excess: Excess) -> u64 {
-        let (mut freed, mut count) = (0, 0);
+        let mut freed = 0;
+        let mut count = 0;
         while freed < excess.bytes || count < excess.messages {
             let Some(segment) = self.remove_where(|tag| tag.group == group) else { break };
-            (freed, count) = (freed + segment.data.len(), count + 1);
+            freed = freed + segment.data.len();
+            count = count + 1;
         }
         count as u64
     }
@@ -255,14 +259,16 @@ impl Backlog {
             self.droppable.len() - 1
         });
         let one = &mut self.droppable[place];
-        (one.messages, one.bytes) = (one.messages + 1, one.bytes + bytes);
+        one.messages = one.messages + 1;
+        one.bytes = one.bytes + bytes;
     }
 
     /// Stops counting a message of `group`, because it is gone or partly written.
     fn uncount(&mut self, group: u32, bytes: usize) {
         let Some(place) = self.droppable.iter().position(|one| one.group == group) else { return };
         let one = &mut self.droppable[place];
-        (one.messages, one.bytes) = (one.messages - 1, one.bytes - bytes);
+        one.messages = one.messages - 1;
+        one.bytes = one.bytes - bytes;
         if one.messages == 0 {
             self.droppable.swap_remove(place);
         }

@@ -331,9 +331,11 @@ impl Output {
     ) -> io::Result<WriteOutcome> {
         if self.backlog.is_none() {
             let range = self.corked.start as usize..self.corked.end as usize;
-            let (length, written) = (range.len(), write(|| stream.write(&cork[range.clone()]))?);
+            let length = range.len();
+            let written = write(|| stream.write(&cork[range.clone()]))?;
             if written == length {
-                (self.corked, self.corked_messages) = (0..0, 0);
+                self.corked = 0..0;
+                self.corked_messages = 0;
                 return Ok(self.note(stream.has_unsent()));
             }
             self.corked.start += written as u32;
@@ -375,10 +377,12 @@ impl Output {
         let mut total = 0;
         loop {
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];
-            let (mut count, mut asked) = (0, 0);
+            let mut count = 0;
+            let mut asked = 0;
             for (slot, piece) in slices.iter_mut().zip(&mut pieces) {
                 *slot = IoSlice::new(piece);
-                (count, asked) = (count + 1, asked + piece.len());
+                count = count + 1;
+                asked = asked + piece.len();
             }
             if count == 0 {
                 return Ok(self.note(stream.has_unsent()));

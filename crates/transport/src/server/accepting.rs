@@ -161,7 +161,8 @@ impl Arrival {
             Err(QuotaExceeded::Server) => (turn_away(server, socket, FULL_HEAD), None),
             Err(QuotaExceeded::Address) => (turn_away(server, socket, too_many_response().as_bytes()), None),
         };
-        let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
+        let options = server.default_options.clone();
+        let handshake_timeout = server.config.handshake_timeout;
         let handshake_timeout = if is_in_reserve { RESERVE_TIME.min(handshake_timeout) } else { handshake_timeout };
         Self { stream, listener: index, peer, step, options, handshake_timeout }
     }

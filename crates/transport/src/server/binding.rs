@@ -73,7 +73,8 @@ mod tests {
     #[test]
     fn a_port_is_shared_among_workers_but_not_taken_from_others() {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let (alone, shared) = (Config::default(), Config::default().with_shared_port(true));
+        let alone = Config::default();
+        let shared = Config::default().with_shared_port(true);
         let workers = if crate::system::balances_listeners() { 3 } else { 1 };
         let (listeners, local) = bind_tcp(any, workers, &alone).expect("a loopback port");
         assert_eq!(listeners.len(), workers);

@@ -48,7 +48,8 @@ impl LastTask {
     pub(crate) fn handle_worker_end(&self, workers: usize) -> Option<impl Future<Output = ()>> {
         let is_last = self.ended_workers.fetch_add(1, Ordering::AcqRel) + 1 == workers;
         let mut task = self.task.lock().take_if(|_| is_last)?;
-        let (mut deadline, earliest_end) = (self.deadline.subscribe(), clock::now() + MIN_TIME);
+        let mut deadline = self.deadline.subscribe();
+        let earliest_end = clock::now() + MIN_TIME;
         Some(async move {
             loop {
                 let end = deadline.borrow_and_update().map_or(earliest_end, |end| end.max(earliest_end));

@@ -48,7 +48,8 @@ impl Server {
         let worker = EventLoop::new(id, handshakes, Vec::new(), receiver, Watchdog::default());
         let mut worker = worker.map_err(Error::Worker)?;
         worker.pauses = None;
-        let (run, state) = (worker.run(), server.clone());
+        let run = worker.run();
+        let state = server.clone();
         let run = async move {
             let _done = done;
             run.await?;
@@ -78,7 +79,8 @@ impl Running {
         peer_addr: Option<SocketAddr>,
         limits: MemoryLimits,
     ) -> Result<(ConnectionId, MemoryClient), http::Response<Bytes>> {
-        let (server, workers) = (&self.server, self.workers().clone());
+        let server = &self.server;
+        let workers = self.workers().clone();
         let Some((AnyMount::Socket(mount), path_params)) = server.routes.find(head.uri.path()) else {
             return Err(refuse(StatusCode::NOT_FOUND, "not found"));
         };

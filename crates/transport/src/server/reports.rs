@@ -55,7 +55,8 @@ impl ServerState {
         }
         let Some(observer) = &self.observer else { return };
         let headers = &self.config.redaction.headers(response.headers(), None);
-        let (at, body) = (Instant::now(), response.body());
+        let at = Instant::now();
+        let body = response.body();
         let exchange = Exchange { connection: None, at, request, status, headers, body };
         if catch_unwind(AssertUnwindSafe(|| observer.handle_refusal(&exchange))).is_err() {
             tracing::error!("the observer panicked");
@@ -99,7 +100,8 @@ impl ConnectionMut<'_> {
     /// Reports that the request was refused.
     pub(crate) fn note_refusal(&mut self, status: StatusCode, headers: &HeaderMap, body: &[u8]) {
         self.turn.stats.count_handshake(status);
-        let (id, request) = (self.id(), self.take_request());
+        let id = self.id();
+        let request = self.take_request();
         log_refusal(Some(id), request.as_deref(), status);
         if self.turn.watcher.is_on() {
             let headers = self.turn.redaction.headers(headers, None);

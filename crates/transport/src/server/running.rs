@@ -173,7 +173,9 @@ impl Running {
                 () = self.wait() => return,
             }
             tracing::info!(connections = self.connections(), "shutting down: closing all connections");
-            let (code, reason, within) = (drain.code, drain.reason.clone(), drain.within);
+            let code = drain.code;
+            let reason = drain.reason.clone();
+            let within = drain.within;
             if let Some(runtimes) = &self.server.kept_runtimes {
                 runtimes.keep(within);
             }

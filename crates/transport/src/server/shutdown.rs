@@ -311,7 +311,8 @@ fn drop_without_request(turn: &mut Turn) {
 fn groups(turn: &Turn, asked: &Drain, listening: &Arc<AtomicUsize>, now: Instant) -> Vec<DrainGroup> {
     let workers = turn.workers.len();
     let group = |drainer, plan: Drain| {
-        let (batch, within) = (plan.batch.div_ceil(workers).max(1), plan.within.min(asked.within));
+        let batch = plan.batch.div_ceil(workers).max(1);
+        let within = plan.within.min(asked.within);
         let plan = Drain { batch, within, ..plan };
         DrainGroup::new(drainer, plan, listening.clone(), now)
     };
@@ -395,7 +396,9 @@ impl DrainGroup {
         // `closed` may exceed `total`, which lacks the connections that were still opening when the drain began.
         self.total = self.total.max(self.closed);
         let Some(drainer) = &self.drainer else { return };
-        let (total, index, interval) = (self.total, self.round, self.plan.interval);
+        let total = self.total;
+        let index = self.round;
+        let interval = self.plan.interval;
         let rounds = total.div_ceil(self.plan.batch).max(index);
         let round = DrainRound { worker, count, total, index, rounds, interval };
         if catch_unwind(AssertUnwindSafe(|| drainer.handle_round(&round))).is_err() {

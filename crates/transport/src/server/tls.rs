@@ -96,7 +96,8 @@ impl TlsConfig {
     /// the old one is valid. The old certificate and key stay in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let Some(files) = &self.inner.files else { return Ok(false) };
-        let (new, now) = (files.load()?, SystemTime::now());
+        let new = files.load()?;
+        let now = SystemTime::now();
         if let Some(fault) = new.fault(now).filter(|_| self.inner.current.read().fault(now).is_none()) {
             return Err(TlsError::OutOfDate { path: files.certificates.clone(), fault });
         }
@@ -146,7 +147,8 @@ fn tickets() -> Result<Arc<dyn ProducesTickets>, TlsError> {
 impl PemFiles {
     fn load(&self) -> Result<LoadedTls, TlsError> {
         let read = |path: &PathBuf| std::fs::read(path).map_err(|source| TlsError::File { path: path.clone(), source });
-        let (certificates, key) = (read(&self.certificates)?, read(&self.key)?);
+        let certificates = read(&self.certificates)?;
+        let key = read(&self.key)?;
         let chain = Pem { place: &name(&self.certificates), text: &certificates };
         LoadedTls::from_pem(chain, Pem { place: &name(&self.key), text: &key }, self.tickets.clone())
     }
@@ -161,7 +163,8 @@ struct Pem<'a> {
 
 impl LoadedTls {
     fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Arc<dyn ProducesTickets>) -> Result<Self, TlsError> {
-        let (chain, key) = (parse_chain(chain.place, chain.text)?, parse_key(key.place, key.text)?);
+        let chain = parse_chain(chain.place, chain.text)?;
+        let key = parse_key(key.place, key.text)?;
         let validity = chain.first().and_then(|own| Validity::of(own));
         let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
         let builder = ServerConfig::builder_with_provider(provider);

@@ -131,7 +131,8 @@ impl PolledStream {
         &mut self,
         poll: impl FnOnce(Pin<&mut dyn PollableIo>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
-        let (io, waker) = (self.io.as_mut(), &self.waker);
+        let io = self.io.as_mut();
+        let waker = &self.waker;
         catch_unwind(AssertUnwindSafe(|| poll(io, &mut Context::from_waker(waker)))).unwrap_or_else(|_| {
             tracing::error!("a stream panicked; its connection is lost");
             Poll::Ready(Err(io::Error::other("the stream panicked")))

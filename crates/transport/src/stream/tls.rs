@@ -227,7 +227,8 @@ impl TlsStream {
     #[cold]
     fn fail(&mut self, error: &rustls::Error) -> io::Error {
         tracing::debug!(peer = ?self.socket.peer_addr(), %error, "TLS failed");
-        (self.is_failed, self.is_behind) = (true, false);
+        self.is_failed = true;
+        self.is_behind = false;
         // The session has queued an alert, and returns it before any other state or error.
         let mut incoming = std::mem::take(&mut self.incoming);
         if let UnbufferedStatus { state: Ok(ConnectionState::EncodeTlsData(data)), .. } =
@@ -270,7 +271,9 @@ impl TlsStream {
     pub(crate) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.flush()?;
         SCRATCH.with_borrow_mut(|scratch| {
-            let (mut taken, mut slice, mut at) = (0, 0, 0);
+            let mut taken = 0;
+            let mut slice = 0;
+            let mut at = 0;
             while !self.has_unsent() {
                 // Small slices are copied together into one record. A large slice is encrypted without a copy.
                 scratch.plain.clear();
@@ -337,7 +340,8 @@ impl TlsStream {
         let (used, result) = self.drive(&mut incoming, take, write);
         self.plain = plain;
         incoming.drain(..used);
-        (self.incoming, self.is_behind) = (incoming, false);
+        self.incoming = incoming;
+        self.is_behind = false;
         result.map_err(|error| self.fail(&error))
     }
 

@@ -23,7 +23,8 @@ fn number_after(name: &str, lines: &str) -> Option<u64> {
 }
 
 fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let (cgroups, mounts) = (read("/proc/self/cgroup".as_ref())?, read("/proc/self/mountinfo".as_ref())?);
+    let cgroups = read("/proc/self/cgroup".as_ref())?;
+    let mounts = read("/proc/self/mountinfo".as_ref())?;
     let files = mounts.lines().filter_map(|mount| limit_files(mount, &cgroups)).flatten();
     // Version 2 of cgroups writes "no limit" as `max`, which is skipped because it is not a number.
     let limit = |text: String| text.trim().parse().ok().or_else(|| number_after("hierarchical_memory_limit ", &text));
@@ -35,7 +36,8 @@ fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let (place, file_system) = mount.split_once(" - ")?;
     let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
-    let (root, mount_point) = (paths.next()?, paths.next()?);
+    let root = paths.next()?;
+    let mount_point = paths.next()?;
     let has = |list: &str, name| list.split(',').any(|entry| entry == name);
     // For version 2 of cgroups, the line in `/proc/self/cgroup` has an empty list of controllers.
     let (controller, names) = match file_system.split(' ').collect::<Vec<_>>()[..] {

@@ -58,7 +58,8 @@ impl Turn {
     /// Cleans up the list of connections whose socket has refused data: removes duplicates, and connections that are
     /// gone or whose socket accepts data again.
     pub(crate) fn prune_stalled(&mut self) {
-        let (stalled, slots) = (&mut self.state.stalled, &self.slots);
+        let stalled = &mut self.state.stalled;
+        let slots = &self.slots;
         stalled.sort_unstable();
         stalled.dedup();
         stalled.retain(|index| slots.get(*index as usize).is_some_and(|slot| slot.connection.output.is_blocked));

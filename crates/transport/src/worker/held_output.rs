@@ -44,7 +44,9 @@ impl Holds {
         if self.new.borrow().is_empty() {
             return;
         }
-        let (held, workers, worker) = (self.new.take(), turn.workers.clone(), turn.worker());
+        let held = self.new.take();
+        let workers = turn.workers.clone();
+        let worker = turn.worker();
         tokio::spawn(async move {
             for _ in 0..MORE_PASSES {
                 tokio::task::yield_now().await;

@@ -264,7 +264,8 @@ impl Context<'_> {
         if self.holds_close(input) {
             return Some(RunEnd::Over);
         }
-        let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
+        let connection = &mut self.turn.slots[self.index as usize].connection;
+        let state = &mut self.turn.state;
         let start = state.cork.len();
         let taken = match connection.pool {
             None => {
@@ -367,8 +368,10 @@ impl Context<'_> {
             if !self.connection_ref().receives_messages() || self.holds_close(&input[*used..]) {
                 break;
             }
-            let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
-            let (start, rest) = (state.cork.len(), &mut input[*used..]);
+            let connection = &mut self.turn.slots[self.index as usize].connection;
+            let state = &mut self.turn.state;
+            let start = state.cork.len();
+            let rest = &mut input[*used..];
             let taken = match connection.pool {
                 None => connection.protocol.handle_fragment(options.checks_text, rest, &mut state.cork),
                 Some(pool) => {

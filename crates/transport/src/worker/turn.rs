@@ -115,7 +115,8 @@ impl Turn {
     pub fn handlers<H: Handler>(&self) -> impl Iterator<Item = (ConnectionId, &H)> {
         self.slots.iter().filter_map(|(index, slot)| {
             let handler: &dyn Any = &**slot.handler.as_ref()?;
-            let (index, generation) = (index as u32, slot.connection.generation);
+            let index = index as u32;
+            let generation = slot.connection.generation;
             Some((ConnectionId { index, generation, worker: self.state.worker }, handler.downcast_ref()?))
         })
     }
@@ -161,7 +162,8 @@ impl Turn {
     /// same way.
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
-        let (mut corked, mut sent) = (CorkedFrames::default(), 0);
+        let mut corked = CorkedFrames::default();
+        let mut sent = 0;
         for id in ids {
             let Some(mut connection) = self.find(id) else { continue };
             sent += usize::from(connection.send_encoded(message, SenderKind::Other, &mut corked).is_ok());
@@ -183,7 +185,8 @@ impl Turn {
         self.prepare();
         let asked = LazyCell::new(shedding);
         let shedding = || *asked;
-        let (mut corked, mut sent) = (CorkedFrames::default(), 0);
+        let mut corked = CorkedFrames::default();
+        let mut sent = 0;
         for (id, number) in to {
             let Some(mut connection) = self.find(id) else { continue };
             let group = MessageGroup { number, shedding: &shedding };
@@ -332,7 +335,8 @@ impl Turn {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
         let mut left = most;
         while let taken @ 1.. = left.min(self.state.touched.len()).min(WRITES_PER_GROUP) {
-            let (mut group, mut count) = ([0; WRITES_PER_GROUP], 0);
+            let mut group = [0; WRITES_PER_GROUP];
+            let mut count = 0;
             for index in self.state.touched.drain(..taken) {
                 let slot = self.slots.get_mut(index as usize);
                 if slot.is_some_and(|slot| std::mem::take(&mut slot.connection.touched)) {

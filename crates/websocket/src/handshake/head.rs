@@ -131,7 +131,8 @@ pub fn parse_head_lazily(
             return if bytes.len() < limits.max_bytes { Ok(None) } else { Err(HeadError::TooLarge) };
         }
     };
-    let (method, target) = (parsed.method.unwrap_or_default(), parsed.path.unwrap_or_default());
+    let method = parsed.method.unwrap_or_default();
+    let target = parsed.path.unwrap_or_default();
     check_target(target.len(), limits)?;
     let mut request = Request::new(());
     *request.method_mut() = Method::from_bytes(method.as_bytes()).map_err(|_| HeadError::Malformed)?;

@@ -63,9 +63,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let credentials = Credentials::new(&format!("{name}-id"), &format!("{name}-secret"));
         start(GossipSocket::new(game, credentials), url.clone(), Options::default())
     };
-    let (tavern, castle) = (connect("Tavern", "Ann").await?, connect("Castle", "Bob").await?);
+    let tavern = connect("Tavern", "Ann").await?;
+    let castle = connect("Castle", "Bob").await?;
     let [ann, bob, cid] = ["Ann", "Bob", "Cid"].map(str::to_owned);
-    let (channel, message) = ("gossip".to_owned(), "Is anybody there?".to_owned());
+    let channel = "gossip".to_owned();
+    let message = "Is anybody there?".to_owned();
     tavern.info(Command::Broadcast { channel, name: ann.clone(), message })?;
     castle.info(Command::SignIn { name: cid.clone() })?;
     castle.info(Command::AskPlayers)?;

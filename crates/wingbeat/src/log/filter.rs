@@ -9,7 +9,8 @@ const QUIET_LIBRARIES: [&str; 2] = ["async_nats=off", "tokio_postgres=off"];
 
 /// Returns the filter, and a sentence for each mistake in `text`.
 pub(super) fn parse(text: &str) -> (EnvFilter, Vec<String>) {
-    let (mut directives, mut mistakes) = (Vec::new(), Vec::new());
+    let mut directives = Vec::new();
+    let mut mistakes = Vec::new();
     for directive in text.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
         match directive.parse::<Directive>() {
             Ok(_) => directives.push(directive),

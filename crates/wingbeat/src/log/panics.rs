@@ -15,7 +15,8 @@ use super::queue::LogQueue;
 pub(super) fn send_to(queue: &'static LogQueue) {
     // The first `take_hook` installs the default hook, so the second one returns the default for comparison. If the
     // comparison ever fails to recognize the default hook, the only effect is that the default hook stays.
-    let (current, default) = (panic::take_hook(), panic::take_hook());
+    let current = panic::take_hook();
+    let default = panic::take_hook();
     if !ptr::eq(&*current, &*default) {
         return panic::set_hook(current);
     }

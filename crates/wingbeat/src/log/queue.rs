@@ -80,7 +80,8 @@ impl LogQueue {
 
     /// Writes the lines until the process ends.
     pub(super) fn write_to(&self, output: impl Write) {
-        let (mut output, mut lost) = (BlockingWriter(output), 0);
+        let mut output = BlockingWriter(output);
+        let mut lost = 0;
         loop {
             let (lines, dropped) = self.take();
             lost = write(&mut output, &lines, lost + dropped);

@@ -78,7 +78,8 @@ fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
     let waiting = u32_at(answer, HEADER_BYTES + 60)?;
     let mut attributes = answer.get(HEADER_BYTES + MESSAGE_BYTES..)?;
     loop {
-        let (length, kind) = (usize::from(u16_at(attributes, 0)?), u16_at(attributes, 2)?);
+        let length = usize::from(u16_at(attributes, 0)?);
+        let kind = u16_at(attributes, 2)?;
         if kind == INET_DIAG_INFO {
             return parse_info(attributes.get(4..length)?, waiting);
         }

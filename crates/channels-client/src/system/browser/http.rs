@@ -47,7 +47,8 @@ impl HttpClient {
     ) -> Result<HttpResponse, BoxError> {
         let abort = AbortOnDrop(AbortController::new().map_err(to_error)?);
         let headers = Headers::new_with_headers(&self.headers).map_err(to_error)?;
-        let (init, mut head_limit) = (RequestInit::new(), limit);
+        let init = RequestInit::new();
+        let mut head_limit = limit;
         if let Some(HttpPost { content_type, accept, body, upload_time }) = post {
             headers.set("content-type", content_type).map_err(to_error)?;
             headers.set("accept", &accept).map_err(to_error)?;

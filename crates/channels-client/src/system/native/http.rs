@@ -55,7 +55,8 @@ impl HttpClient {
         limit: Duration,
         note_progress: impl Fn(),
     ) -> Result<HttpResponse, BoxError> {
-        let (mut request, mut head_limit) = (Request::new(Full::default()), limit);
+        let mut request = Request::new(Full::default());
+        let mut head_limit = limit;
         *request.uri_mut() = format!("{}{query}", self.target).parse()?;
         *request.headers_mut() = self.headers.clone();
         if let Some(HttpPost { content_type, accept, body, upload_time }) = post {
@@ -112,7 +113,8 @@ impl HttpClient {
     /// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
     async fn read_body(&self, body: Incoming, limit: Duration, note_progress: impl Fn()) -> Result<Vec<u8>, BoxError> {
         let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
-        let (mut body, mut bytes) = (Limited::new(body, max_bytes), Vec::new());
+        let mut body = Limited::new(body, max_bytes);
+        let mut bytes = Vec::new();
         while let Some(frame) = timeout(limit, body.frame()).await? {
             note_progress();
             bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());

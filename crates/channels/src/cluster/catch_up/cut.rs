@@ -48,7 +48,9 @@ impl BrokerCutoff {
             let since = now - self.take_pause(now);
             self.since = Some(since);
             if self.witnesses.is_empty() {
-                (self.witnesses, self.witnesses_lost_at, self.listened_for) = (alive.collect(), since, 0);
+                self.witnesses = alive.collect();
+                self.witnesses_lost_at = since;
+                self.listened_for = 0;
             }
         }
     }

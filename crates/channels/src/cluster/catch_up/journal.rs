@@ -277,7 +277,8 @@ impl Journal {
     /// Records a removal of the node process `run` that another node has sent. Returns it if it is new, and may concern
     /// a client of this node.
     fn add_record(&mut self, run: NodeRunId, record: RemovalRecord, now: Time) -> Option<Removal> {
-        let (at, removal) = (DatedNumber::of(record.at, now), record.into_removal());
+        let at = DatedNumber::of(record.at, now);
+        let removal = record.into_removal();
         (self.add_dated(run, at, &removal, now) && at.time >= 0).then_some(removal)
     }
 
@@ -301,11 +302,13 @@ impl Journal {
 
     fn change<R>(&mut self, run: NodeRunId, change: impl FnOnce(&mut RemovalSeries) -> R) -> Option<R> {
         let RunRemovals { series, has_asked, waited, .. } = self.sources.get_mut(&run)?;
-        let (bytes, complete) = (series.bytes, series.complete.number);
+        let bytes = series.bytes;
+        let complete = series.complete.number;
         let result = change(series);
         self.account.set(self.account.bytes() + series.bytes - bytes);
         if series.complete.number > complete {
-            (*has_asked, *waited) = (false, 0);
+            *has_asked = false;
+            *waited = 0;
         }
         Some(result)
     }

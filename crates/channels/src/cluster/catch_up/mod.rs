@@ -68,7 +68,8 @@ pub(super) struct CatchUp {
 
 impl CatchUp {
     pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
-        let (run, (sending, ticked_at, has_messages)) = (random_u64(), Default::default());
+        let run = random_u64();
+        let (sending, ticked_at, has_messages) = Default::default();
         Self {
             journal: Journal::new(run, &local.context.memory).into(),
             local,
@@ -144,9 +145,11 @@ impl Cluster {
     /// Sends a removal to all nodes. Even a node without sockets of this id needs it, because such a socket may be
     /// connecting.
     pub(crate) fn send_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
-        let (adapter, catch_up) = (self.adapter(), &self.nodes().catch_up);
+        let adapter = self.adapter();
+        let catch_up = &self.nodes().catch_up;
         let _sending = catch_up.sending.lock();
-        let (label, was_connected) = (catch_up.journal.lock().next_label(), adapter.is_connected());
+        let label = catch_up.journal.lock().next_label();
+        let was_connected = adapter.is_connected();
         let envelope = self.labelled_envelope(label, removal, payload)?;
         // Route a kick like the broadcasts of its topic, so that no later broadcast overtakes the kick.
         let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));

@@ -117,7 +117,9 @@ impl SharedLogDriver {
         chosen_bytes: Option<usize>,
         telemetry: Arc<Telemetry>,
     ) -> Option<Arc<Self>> {
-        let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
+        let adapter = cluster.adapter();
+        let nodes = cluster.nodes().clone();
+        let filled = Arc::<Notify>::default();
         let log = adapter.log(feed.log_limits(0, now()))?;
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());

@@ -16,7 +16,8 @@ impl SharedLogDriver {
     /// Reads the log into the feed, until the adapter is closed.
     pub(super) async fn read(&self, destination: &impl Destination) {
         let Some(mut reader) = self.with_outbox(|outbox, now| SharedLogReader::new(outbox, now)) else { return };
-        let (feed, behind_warnings) = (&*self.feed, LogThrottle::new(WARN_EVERY));
+        let feed = &*self.feed;
+        let behind_warnings = LogThrottle::new(WARN_EVERY);
         loop {
             let step = reader.poll_step(feed, Instant::now());
             for loss in reader.take_losses() {

@@ -61,7 +61,8 @@ impl HubLeases {
             if !self.is_connected.load(Ordering::Relaxed) {
                 return Err(AdapterError::Closed);
             }
-            let (mut owners, now) = (self.owners.lock(), Instant::now());
+            let mut owners = self.owners.lock();
+            let now = Instant::now();
             owners.leases.retain(|_, (_, end)| *end > now);
             Ok(answer(&mut owners))
         })

@@ -127,12 +127,15 @@ impl Adapter for HubNode {
 
     /// The hub's log applies the limit of size, but not the limit of age.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        let (entries, is_connected) = (self.hub.log.clone(), self.is_connected.clone());
+        let entries = self.hub.log.clone();
+        let is_connected = self.is_connected.clone();
         Some(Arc::new(HubLog { entries, is_connected, max_bytes: limits.max_bytes.into() }))
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        let (owners, node, is_connected) = (self.hub.owners.clone(), self.name.clone(), self.is_connected.clone());
+        let owners = self.hub.owners.clone();
+        let node = self.name.clone();
+        let is_connected = self.is_connected.clone();
         Some(Arc::new(HubLeases { owners, node, duration, is_connected }))
     }
 }

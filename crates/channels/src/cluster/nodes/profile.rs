@@ -58,7 +58,8 @@ impl Profile {
             ),
         ];
         let warning = |(name, describe, advice): Setting| {
-            let (own, other) = (describe(self), describe(other));
+            let own = describe(self);
+            let other = describe(other);
             (own != other)
                 .then(|| format!("nodes differ in their {name}: this node has {own}, another has {other}. {advice}"))
         };

@@ -32,7 +32,8 @@ pub(super) struct MalformedCheckpoint;
 
 impl CheckpointLoader {
     pub(super) fn new(memory: &HistoryMemory) -> Self {
-        let (start, older) = (memory.start(), memory.for_older_messages());
+        let start = memory.start();
+        let older = memory.for_older_messages();
         Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
     }
 

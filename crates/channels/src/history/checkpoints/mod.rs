@@ -361,8 +361,8 @@ impl CheckpointKeeper {
         };
         // Load a checkpoint even if its messages have expired: it validates positions from before the log's start.
         let gains = |index: &usize| {
-            let (CheckpointedHistory { own, loaded, .. }, start) =
-                (&self.histories[*index], memories[*index].start().offset);
+            let CheckpointedHistory { own, loaded, .. } = &self.histories[*index];
+            let start = memories[*index].start().offset;
             let is_better = Some(rank(of, &own.history)) > *loaded;
             is_better && of.history.includes(&own.history) && of.lacks < start
         };

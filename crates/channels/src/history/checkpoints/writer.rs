@@ -94,7 +94,8 @@ impl CheckpointWriter {
 
     fn split_part(&mut self, max_bytes: usize) -> Option<CheckpointPart> {
         let bytes = self.output.split_to(max_bytes.min(self.output.len())).freeze();
-        let (number, is_last) = (self.parts, self.next.is_none() && self.output.is_empty());
+        let number = self.parts;
+        let is_last = self.next.is_none() && self.output.is_empty();
         self.parts += 1;
         self.taken_bytes += bytes.len() as u64;
         (!bytes.is_empty()).then_some(CheckpointPart { id: self.id, number, is_last, bytes })

@@ -33,7 +33,8 @@ impl Feed {
     /// new messages](crate::history::SharedLogReader::is_live), call this after each read and at the returned time.
     /// Then call [`poll_note`](Self::poll_note).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
-        let (state, since) = (self.state(), *self.live_since.get_or_init(|| now));
+        let state = self.state();
+        let since = *self.live_since.get_or_init(|| now);
         if !self.is_settled() && !state.checkpoints.awaits_checkpoint(since, now) {
             self.is_settled.store(true, Ordering::Release);
         }

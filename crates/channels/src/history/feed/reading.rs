@@ -138,7 +138,9 @@ impl Feed {
         is_live: bool,
     ) -> Option<Broadcast> {
         let except = author.and_then(|author| self.senders.lock().get(author));
-        let (topic, event, payload) = (Topic::from(envelope.topic()), envelope.event(), envelope.payload().clone());
+        let topic = Topic::from(envelope.topic());
+        let event = envelope.event();
+        let payload = envelope.payload().clone();
         let history = self.patterns.find_keeping(&topic, event);
         let stamp = Stamp { position, author, sent_at };
         let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);

@@ -168,7 +168,8 @@ impl HistoryMemory {
     /// The position just before the last `count` messages of `topic` up to `upto`. `None` if there are none.
     pub(crate) fn before_last(&self, topic: &str, count: usize, upto: LogPlace) -> Option<Position> {
         let recent = self.recent(topic)?;
-        let (start, end) = (recent.count_upto(self.dropped_of(topic, Some(recent))), recent.count_upto(upto));
+        let start = recent.count_upto(self.dropped_of(topic, Some(recent)));
+        let end = recent.count_upto(upto);
         let first = start.max(end.saturating_sub(count));
         recent.get(first).filter(|_| first < end).map(|record| record.position().just_before())
     }
@@ -191,7 +192,8 @@ impl HistoryMemory {
 
     /// Adds the newest message of `topic`, within the limit of messages.
     fn push(&mut self, topic: &str, record: KeptRecord) {
-        let (place, max_messages) = (record.place(), self.limits.max_messages);
+        let place = record.place();
+        let max_messages = self.limits.max_messages;
         match self.slot(topic) {
             Some(slot) => self.change(slot, |recent| recent.push(record, max_messages)),
             None if max_messages == 0 => self.dropped.add(Losses::key(topic), place),

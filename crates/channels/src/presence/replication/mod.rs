@@ -279,7 +279,8 @@ impl<M: WireMeta> Replication<M> {
         let (parts, left_out) = parts::split(sections, max_bytes);
         output.too_long += left_out;
         self.last_id += 1;
-        let (id, last) = (self.last_id, parts.len() - 1);
+        let id = self.last_id;
+        let last = parts.len() - 1;
         let numbered = parts.into_iter().enumerate();
         numbered
             .map(|(index, sections)| (MessagePart { id, index: index as u64, is_last: index == last }, sections))

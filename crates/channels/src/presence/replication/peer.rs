@@ -142,7 +142,8 @@ impl<M: WireMeta> PeerNode<M> {
             return;
         };
         pending.since = now;
-        (self.did_not_answer, self.missed) = (false, 0);
+        self.did_not_answer = false;
+        self.missed = 0;
         if part.index > pending.parts.next && pending.early.len() < MAX_EARLY {
             pending.early.insert(part.index, (part, sections));
             return;

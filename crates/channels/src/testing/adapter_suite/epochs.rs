@@ -52,7 +52,8 @@ pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A,
     }
     begun_again.expect_refusals("after its node has begun another lease").await;
 
-    let (leases, lease) = (&begun_again.claims.leases, next_lease(&begun_again.claims));
+    let leases = &begun_again.claims.leases;
+    let lease = next_lease(&begun_again.claims);
     expect_eq("`renew` of a lease of the new epoch", true, answer_with_retries("renew", || leases.renew(lease)).await);
     match answer_with_retries("claim", || leases.claim(lease, TOPIC)).await {
         Claim::Granted { generation } => expect_greater(generation, old_generation, "after a loss of data"),

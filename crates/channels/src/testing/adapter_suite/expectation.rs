@@ -53,7 +53,8 @@ pub(super) async fn answer<T>(method: &str, request: BrokerRequest<'_, T>) -> T 
 
 /// As [`answer`], but repeats the call after an error, as a node does.
 pub(super) async fn answer_with_retries<'a, T>(method: &str, request: impl Fn() -> BrokerRequest<'a, T>) -> T {
-    let (expected, deadline) = (format!("an answer to `{method}`"), Instant::now() + TIMEOUT);
+    let expected = format!("an answer to `{method}`");
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match in_time(&expected, request()).await {
             Err(_) if Instant::now() < deadline => sleep(RETRY_AFTER).await,

@@ -35,7 +35,8 @@ impl<A: Adapter> LeaseHolder<A> {
     pub(super) async fn start(adapter: A, duration: Duration) -> Self {
         let name = adapter.node_name().to_owned();
         let leases = adapter.leases(duration).expect("expected leases from `Adapter::leases`, got `None`");
-        let (node, lease) = (SuiteNode::start(adapter, &name, 1), random_u64());
+        let node = SuiteNode::start(adapter, &name, 1);
+        let lease = random_u64();
         let begun = Instant::now();
         let epoch = answer("begin", leases.begin(lease)).await;
         Self { node, leases, lease, epoch, begun }
@@ -134,7 +135,9 @@ async fn one_of_several_claims_is_granted<A: Adapter>(holders: [&LeaseHolder<A>;
     let mut claims = JoinSet::new();
     for number in 0..50 {
         for (index, holder) in holders.into_iter().enumerate() {
-            let (leases, lease, topic) = (holder.leases.clone(), holder.lease, format!("{prefix}:{number}"));
+            let leases = holder.leases.clone();
+            let lease = holder.lease;
+            let topic = format!("{prefix}:{number}");
             claims.spawn(async move { (number, index, answer("claim", leases.claim(lease, &topic)).await) });
         }
     }
@@ -142,7 +145,8 @@ async fn one_of_several_claims_is_granted<A: Adapter>(holders: [&LeaseHolder<A>;
     claims.sort_by_key(|(number, _, claim)| (*number, !matches!(claim, Claim::Granted { .. })));
     for claims in claims.chunks(3) {
         let (number, winner, first) = &claims[0];
-        let (held, answers) = (holders[*winner].held(), Vec::from_iter(claims.iter().map(|(_, _, claim)| claim)));
+        let held = holders[*winner].held();
+        let answers = Vec::from_iter(claims.iter().map(|(_, _, claim)| claim));
         assert!(
             matches!(first, Claim::Granted { .. }) && answers[1..] == [&held; 2],
             "three nodes claim \"{prefix}:{number}\" at once: expected one Granted, and two Held that name its node, \
@@ -217,8 +221,10 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &LeaseHolder<A>,
 /// Broadcasts keep their order, although each is sent from a new thread, and every second one is a direct broadcast to
 /// one node.
 pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &SuiteCluster<A>) {
-    let (mut heard, sender) = (cluster.b.subscribe(TOPIC).await, &cluster.a.adapter);
-    let (numbers, receiver) = (Vec::from_iter(0..200), cluster.b.adapter.node_name());
+    let mut heard = cluster.b.subscribe(TOPIC).await;
+    let sender = &cluster.a.adapter;
+    let numbers = Vec::from_iter(0..200);
+    let receiver = cluster.b.adapter.node_name();
     for n in &numbers {
         let payload = Payload::json(&json!({ "n": n })).expect("JSON");
         let envelope =

@@ -25,7 +25,8 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
         let log = adapter.log(LOG_LIMITS).expect("expected a shared log from `Adapter::log`, got `None`");
         (log, SuiteNode::start(adapter, name, 1))
     };
-    let ((a, _node_a), (b, _node_b)) = (start("a").await, start("b").await);
+    let (a, _node_a) = start("a").await;
+    let (b, _node_b) = start("b").await;
     let mut reader = SuiteLogReader { log: &*a, after: answer_with_retries("bounds", || a.bounds()).await.last };
 
     let first = random_u64();
@@ -88,7 +89,8 @@ impl SuiteLogReader<'_> {
     async fn read_to_end(&mut self) -> Vec<String> {
         let mut texts = Vec::new();
         loop {
-            let (log, after) = (self.log, self.after);
+            let log = self.log;
+            let after = self.after;
             for read in answer_with_retries("read", || log.read(after)).await {
                 self.after += 1;
                 expect_eq("the next offset in the shared log, also after a repeated `append`", self.after, read.offset);

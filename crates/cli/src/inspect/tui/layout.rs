@@ -44,7 +44,8 @@ impl Layout {
             let top = top.min(above.height);
             Rect { y: above.y + top, height: height.min(above.height - top), ..above }
         };
-        let (title, filter) = (rows(0, 1), rows(1, 1));
+        let title = rows(0, 1);
+        let filter = rows(1, 1);
         if open == OpenDetails::Nothing {
             let list = rows(2, u16::MAX);
             let is_cut = area.width <= MAX_NARROW && area.height >= 16;
@@ -55,7 +56,8 @@ impl Layout {
             true => (title, filter, rows(2, area.height * 2 / 5 - 2), area.height * 2 / 5),
             false => (Rect::default(), Rect::default(), Rect::default(), 0),
         };
-        let (heading, pane) = (rows(top, 2), rows(top + 2, u16::MAX));
+        let heading = rows(top, 2);
+        let pane = rows(top + 2, u16::MAX);
         let is_wide = open == OpenDetails::Frame && area.width >= MIN_WIDE;
         let header = is_wide.then_some(Rect { width: HEADER_WIDTH - 2, ..pane });
         let beside = if is_wide { HEADER_WIDTH } else { 0 };

@@ -50,7 +50,8 @@ pub(crate) async fn run(recorder: Recorder, title: &str) -> Result<(), Failure> 
     let mut screen = Screen::open().map_err(failed)?;
     let mut events = EventStream::new();
     let mut session = TuiSession::new(recorder, title, Theme::of_terminal());
-    let (mut is_stale, mut shown_at) = (true, Instant::now());
+    let mut is_stale = true;
+    let mut shown_at = Instant::now();
     loop {
         tokio::select! {
             biased;
@@ -70,7 +71,8 @@ pub(crate) async fn run(recorder: Recorder, title: &str) -> Result<(), Failure> 
             _ = terminated.recv() => return Ok(()),
             () = sleep_until(shown_at + REDRAW_INTERVAL), if is_stale => {
                 screen.show(&mut session.app).map_err(failed)?;
-                (is_stale, shown_at) = (false, Instant::now());
+                is_stale = false;
+                shown_at = Instant::now();
             }
             () = session.ready() => is_stale |= session.read(),
         }

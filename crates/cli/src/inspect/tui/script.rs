@@ -22,7 +22,8 @@ pub(super) fn open(recorder: &Recorder, at: u64, url: &str, status: u16, port: u
         response: fields(&[("Upgrade", "websocket"), ("Sec-WebSocket-Extensions", "permessage-deflate")]),
         ..Handshake::default()
     };
-    let (opened_at, client) = (Timestamp::from_micros(START + at), Some(([127, 0, 0, 1], port).into()));
+    let opened_at = Timestamp::from_micros(START + at);
+    let client = Some(([127, 0, 0, 1], port).into());
     let connection = Connection { opened_at, client, handshake, ..Connection::default() };
     // With `true`, the recorder checks the frames for protocol violations.
     recorder.open(connection, true, None).expect("there is space")

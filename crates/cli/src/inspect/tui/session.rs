@@ -136,7 +136,8 @@ impl TuiSession {
                 None => std::future::pending().await,
             }
         };
-        let (read_at, watcher) = (self.read_at, &mut self.watcher);
+        let read_at = self.read_at;
+        let watcher = &mut self.watcher;
         let is_paused = self.app.is_paused && !self.is_behind;
         let frames = async move {
             if is_paused {
@@ -157,7 +158,8 @@ impl TuiSession {
         let mut is_new = false;
         if self.connections_at.is_some_and(|at| at <= began) {
             self.app.update_connections(self.recorder.connections());
-            (self.connections_at, self.last_connections) = (None, Some(began));
+            self.connections_at = None;
+            self.last_connections = Some(began);
             is_new = true;
         }
         if self.app.is_paused && !self.is_behind {

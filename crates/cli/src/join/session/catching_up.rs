@@ -27,7 +27,8 @@ impl JoinSession {
         while has_heard {
             has_heard = false;
             let mut pending = pin!(socket.ping());
-            let (mut silence, mut heard) = (Grace::default(), Instant::now());
+            let mut silence = Grace::default();
+            let mut heard = Instant::now();
             loop {
                 // `biased`: handle all events that have arrived before looking at the heartbeat's reply, which ends
                 // this loop.

@@ -75,7 +75,9 @@ impl JoinSession {
             self.handle_status(status);
         }
         let mut leaving = channel.leave();
-        let (mut has_left, mut is_unanswered, mut heard) = (false, false, Instant::now());
+        let mut has_left = false;
+        let mut is_unanswered = false;
+        let mut heard = Instant::now();
         let mut silence = Grace::default();
         while !has_left || !self.pending.is_empty() {
             tokio::select! {

@@ -97,7 +97,9 @@ impl BodySender<'_> {
         is_whole: bool,
         mut poll: impl FnMut(&mut SendStream<OutputChunk>, &mut Context<'_>) -> Poll<Result<T, RequestError>>,
     ) -> Result<T, RequestError> {
-        let (begin, limit, link) = (Instant::now(), self.options.write_timeout, self.link);
+        let begin = Instant::now();
+        let limit = self.options.write_timeout;
+        let link = self.link;
         let end = deadline_after(begin, self.options.response_timeout);
         let latest = || link.lock().uploaded_at.filter(|_| is_whole).unwrap_or(begin).clamp(begin, end);
         let waited = idle_timeout(limit, latest, poll_fn(|cx| poll(self.output, cx))).await;

@@ -36,7 +36,9 @@ pub(super) struct Http2Bytes {
 
 impl Http2Bytes {
     pub(super) fn new(input: RecvStream, output: SendStream<OutputChunk>, receipts: Receipts) -> Self {
-        let (input, rest, runtime) = (Some(input), Bytes::new(), Handle::current());
+        let input = Some(input);
+        let rest = Bytes::new();
+        let runtime = Handle::current();
         Self { input, rest, output, receipts, written: None, has_lost_output: false, runtime }
     }
 

@@ -66,7 +66,8 @@ impl Http2Session {
         socket: SharedStream,
         receipts: Receipts,
     ) -> io::Result<Self> {
-        let (options, mut builder) = (&inner.options, h2::client::Builder::new());
+        let options = &inner.options;
+        let mut builder = h2::client::Builder::new();
         let window = options.max_unread_bytes.clamp(1, MAX_WINDOW_BYTES);
         // The window of the connection covers the windows of all streams, so that an unread stream does not block the
         // others.
@@ -145,7 +146,8 @@ impl Http2Session {
             // The server sends its settings before it answers the first Ping (RFC 9113 §3.4). So once there is a
             // round-trip time, h2 knows whether the server supports WebSockets.
             state.takes_websockets = state.rtt.map(|_| requests.is_extended_connect_protocol_enabled());
-            let (takes_websockets, is_free) = (state.takes_websockets, is_ready && state.streams.len() < max_streams);
+            let takes_websockets = state.takes_websockets;
+            let is_free = is_ready && state.streams.len() < max_streams;
             drop(state);
             let can_start =
                 |job: &RequestJob| takes_websockets.is_some() || !matches!(job.head.kind, RequestKind::WebSocket(_));
@@ -163,13 +165,16 @@ impl Http2Session {
             return;
         }
         let Some(requests) = &mut self.requests else { return };
-        let (id, is_request) = (job.id, matches!(job.head.kind, RequestKind::Request));
+        let id = job.id;
+        let is_request = matches!(job.head.kind, RequestKind::Request);
         let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
             let sent = requests.send_request(request, is_request && upload.is_empty());
             Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))
         });
         if let Some(((response, output), open_stream)) = started {
-            let (inner, link, receipts) = (self.inner.clone(), self.link.clone(), self.receipts.clone());
+            let inner = self.inner.clone();
+            let link = self.link.clone();
+            let receipts = self.receipts.clone();
             self.streams.push(Http2Stream { inner, link, receipts, output, open_stream }.run(job, response).boxed());
         }
     }

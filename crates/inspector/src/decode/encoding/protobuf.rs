@@ -17,7 +17,8 @@ fn fields(bytes: &[u8], depth: usize) -> Option<Value> {
     let mut fields = Vec::new();
     while !input.is_empty() {
         let key = input.varint(5)?;
-        let (number, wire) = (key >> 3, key & 7);
+        let number = key >> 3;
+        let wire = key & 7;
         let value = match wire {
             0 => input.varint(10)?.into(),
             1 => fixed64(input.take(8)?.try_into().ok()?),

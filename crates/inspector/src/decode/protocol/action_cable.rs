@@ -39,7 +39,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         body,
         ..Decoded::of(PROTOCOL, event)
     };
-    let (reason, reconnect) = (name(object.get("reason")), name(object.get("reconnect")));
+    let reason = name(object.get("reason"));
+    let reconnect = name(object.get("reconnect"));
     Some(
         decoded
             .part("identifier", identifier)

@@ -12,7 +12,8 @@ pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Deco
     if of_kind(&kind).is_none() && kind != "ping" && kind != "pong" {
         return None;
     }
-    let (id, body) = (name(object.get("id")), object.remove("payload"));
+    let id = name(object.get("id"));
+    let body = object.remove("payload");
     let connection = Some("connection".to_owned());
     let ping = Some("ping".to_owned());
     let has_errors = body.as_ref().is_some_and(|body| body.get("errors").is_some());

@@ -257,7 +257,9 @@ fn ends_with_one_of(path: &str, mounts: &[&str]) -> bool {
 /// Whether this is the path of a SockJS URL: `…/server/session/websocket`, where `server` has three digits.
 fn is_sockjs(path: &str) -> bool {
     let mut parts = path.rsplit('/');
-    let (last, _session, server) = (parts.next(), parts.next(), parts.next());
+    let last = parts.next();
+    let _session = parts.next();
+    let server = parts.next();
     let is_server = |server: &str| server.len() == 3 && server.bytes().all(|byte| byte.is_ascii_digit());
     last == Some("websocket") && server.is_some_and(is_server)
 }

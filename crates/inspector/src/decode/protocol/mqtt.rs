@@ -63,7 +63,8 @@ pub(super) fn is_connect(raw: RawMessage<'_>) -> bool {
 
 fn packet(input: &mut ByteCursor<'_>) -> Option<Decoded> {
     let first = input.byte()?;
-    let (kind, flags) = (first >> 4, first & 0xf);
+    let kind = first >> 4;
+    let flags = first & 0xf;
     let length = input.varint(4)?;
     let mut body = ByteCursor(input.take(usize::try_from(length).ok()?)?);
     // Every type except PUBLISH has fixed flags (§2.1.3). Checking them rejects bytes from the middle of a packet that
@@ -132,7 +133,9 @@ fn with_request_id(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decode
 
 /// Decodes CONNECT. Everything after the client identifier (§3.1) may be secret and is left out.
 fn connect(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decoded> {
-    let (name, level, flags) = (long_text(body)?, body.byte()?, body.byte()?);
+    let name = long_text(body)?;
+    let level = body.byte()?;
+    let flags = body.byte()?;
     let keep_alive = body.number(2)?;
     if level == 5 {
         let length = body.varint(4)?;
@@ -154,7 +157,8 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
     let qos = flags >> 1 & 3;
     let topic = long_text(&mut body).filter(|_| qos < 3)?;
     let id = if qos > 0 { Some(body.number(2)?.to_string()) } else { None };
-    let (mut ahead, mut parts) = (body, Vec::new());
+    let mut ahead = body;
+    let mut parts = Vec::new();
     if properties(&mut ahead, &mut parts).is_some() {
         body = ahead;
     } else {

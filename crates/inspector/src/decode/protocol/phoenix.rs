@@ -84,7 +84,8 @@ impl PhoenixFields {
 
 /// Decodes a client's message as a server would, and a server's message as a client would.
 fn read(wire: &(impl Serializer + ClientSerializer), raw: RawMessage<'_>) -> Option<Decoded> {
-    let (text, mut scratch) = (raw.text(), Vec::new());
+    let text = raw.text();
+    let mut scratch = Vec::new();
     match (raw.from, text) {
         (Side::Client, Some(text)) => of_client(wire.decode_text(text, &mut scratch).ok()?, raw.bytes),
         (Side::Client, None) => of_client(wire.decode_binary(raw.bytes, &mut scratch).ok()?, raw.bytes),
@@ -134,9 +135,12 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     let mut names = lengths.iter().map(|length| input.text((*length).into())).collect::<Option<Vec<_>>>()?.into_iter();
     let mut reference = || names.next().filter(|name| !name.is_empty()).map(str::to_owned);
     let (join_ref, message_ref) = if of_client { (reference(), reference()) } else { (None, None) };
-    let (topic, event, metadata) = (names.next()?, names.next()?, names.next()?);
+    let topic = names.next()?;
+    let event = names.next()?;
+    let metadata = names.next()?;
     let body = if is_json { serde_json::from_slice(input.0).ok()? } else { encoding::content(input.0) };
-    let (topic, body) = (topic.to_owned(), Some(body));
+    let topic = topic.to_owned();
+    let body = Some(body);
     let parts = PhoenixFields { join_ref, message_ref, topic, event: "broadcast".to_owned(), status: None, body };
     let metadata = Some(metadata.to_owned()).filter(|metadata| !metadata.is_empty());
     Some(parts.decoded(raw.from, input.0).part("user_event", Some(event.to_owned())).part("metadata", metadata))
@@ -163,8 +167,10 @@ fn decode_items(from: Side, message: Value) -> Option<Decoded> {
         status = name(reply.get("status"));
         body = reply.remove("response");
     }
-    let (join_ref, message_ref) = (name(Some(join_ref)), name(Some(message_ref)));
-    let (topic, event) = (topic.clone(), event.clone());
+    let join_ref = name(Some(join_ref));
+    let message_ref = name(Some(message_ref));
+    let topic = topic.clone();
+    let event = event.clone();
     Some(PhoenixFields { join_ref, message_ref, topic, event, status, body }.decoded(from, b""))
 }
 

@@ -41,7 +41,8 @@ fn of_list(raw: RawMessage<'_>) -> Option<Protocol> {
 fn of_object(members: &UnparsedFields<'_>) -> Option<Protocol> {
     let has = |name: &str| members.contains_key(name);
     let text = |name: &str| text(members, name);
-    let (event, kind) = (text("event"), text("type"));
+    let event = text("event");
+    let kind = text("type");
     if has("jsonrpc") {
         Some(Protocol::JsonRpc)
     } else if has("topic") && has("event") && has("payload") && has("ref") {

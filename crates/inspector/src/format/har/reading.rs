@@ -125,7 +125,8 @@ pub(in crate::format) fn read_incomplete(text: &str, load: &mut LoadFile<'_>) ->
 fn websockets_before_cut(text: &str) -> Option<(Vec<HarEntry>, Option<usize>)> {
     let (log, rest) = text.split_once("\"entries\"").filter(|(log, _)| log.contains("\"log\""))?;
     let rest = rest.trim_start().strip_prefix(':')?;
-    let (mut websockets, mut cut_in_line) = (Vec::new(), None);
+    let mut websockets = Vec::new();
+    let mut cut_in_line = None;
     for object in Objects::new(rest) {
         match object {
             Ok(LocatedJson { json, .. }) => websockets.push(leniently(json, |json| serde_json::from_str(json)).ok()?),

@@ -38,7 +38,8 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
         Entry::Frame(_) | Entry::Violation { .. } | Entry::End { .. } => None,
     });
     let connection = opened.unwrap_or_else(|| {
-        let (method, version) = ("GET".to_owned(), "HTTP/1.1".to_owned());
+        let method = "GET".to_owned();
+        let version = "HTTP/1.1".to_owned();
         let handshake = Handshake { method, version, status: 101, ..Handshake::default() };
         let opened_at = entries.iter().map(|entry| entry.at()).min().unwrap_or_default();
         Cow::Owned(Connection { id, opened_at, handshake, ..Connection::default() })
@@ -81,7 +82,8 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
 
 /// The messages, and all other frames and violations.
 fn split_entries<'e>(entries: &[&'e Entry]) -> (Vec<HarMessage<'e>>, Vec<Box<RawValue>>) {
-    let (mut messages, mut frames) = (Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut frames = Vec::new();
     // RSV1 is set only on the first frame of a message (RFC 7692 §6).
     let mut is_compressed = [false; 2];
     for entry in entries {

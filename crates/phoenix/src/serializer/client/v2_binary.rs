@@ -33,7 +33,8 @@ pub(super) fn read(bytes: &[u8]) -> Result<Incoming<'_>, DecodeError> {
 }
 
 pub(super) fn write(message: &Message<'_>, payload: &[u8], output: &mut Vec<u8>) -> Result<(), EncodeError> {
-    let (join_ref, message_ref) = (message.join_ref.to_text(), message.message_ref.to_text());
+    let join_ref = message.join_ref.to_text();
+    let message_ref = message.message_ref.to_text();
     let topic = message.topic.as_str().unwrap_or_default();
     let event = message.event.as_str().unwrap_or_default();
     let names = [("join_ref", &*join_ref), ("ref", &*message_ref), ("topic", topic), ("event", event)];

@@ -82,10 +82,12 @@ impl<'a> PhoenixBroadcast<'a> {
 impl<'a> BroadcastFields<'a> {
     /// Returns `None` if `message` is not a map.
     fn read(message: &'a [u8]) -> Option<Self> {
-        let (mut reader, mut fields) = (Reader::new(message, NAMES), Self::default());
+        let mut reader = Reader::new(message, NAMES);
+        let mut fields = Self::default();
         let name = |bytes| Reader::new(bytes, NAMES).term().ok();
         for _ in 0..reader.enter_map()? {
-            let (key, value) = (name(reader.skip().ok()?), reader.skip().ok()?);
+            let key = name(reader.skip().ok()?);
+            let value = reader.skip().ok()?;
             match key.as_ref().and_then(Term::as_atom) {
                 Some("__struct__") => fields.module = name(value),
                 Some("topic") => fields.topic = name(value),

@@ -18,7 +18,8 @@ pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, BridgeError> 
         let mut carry = digits.iter().fold(0, |value, digit| value * 10 + u64::from(digit - b'0'));
         for byte in &mut magnitude {
             carry += u64::from(*byte) * STEP;
-            (*byte, carry) = (carry as u8, carry >> 8);
+            *byte = carry as u8;
+            carry = carry >> 8;
         }
         while carry > 0 {
             magnitude.push(carry as u8);
@@ -39,7 +40,8 @@ pub(super) fn format(magnitude: &[u8]) -> Result<String, BridgeError> {
         let mut carry = u64::from(*byte);
         for step in &mut steps {
             carry += *step << 8;
-            (*step, carry) = (carry % STEP, carry / STEP);
+            *step = carry % STEP;
+            carry = carry / STEP;
         }
         steps.extend((carry > 0).then_some(carry));
     }

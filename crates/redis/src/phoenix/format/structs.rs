@@ -57,7 +57,8 @@ fn check_calendar(term: &Term) -> Result<(), BridgeError> {
 fn date(term: &Term) -> Result<String, BridgeError> {
     check_calendar(term)?;
     let year: i64 = field(term, "year", integer)?;
-    let (month, day): (u8, u8) = (field(term, "month", integer)?, field(term, "day", integer)?);
+    let month: u8 = field(term, "month", integer)?;
+    let day: u8 = field(term, "day", integer)?;
     Ok(format!("{}{:04}-{month:02}-{day:02}", if year < 0 { "-" } else { "" }, year.unsigned_abs()))
 }
 

@@ -50,8 +50,8 @@ fn read_presence(topic: &str, entry: &TrackerEntry<'_>, structs: &StructFields) 
     };
     let mut meta = decode(entry.meta)?;
     let text = |name| meta.field(name).and_then(Term::as_text).map(String::from);
-    let (phx_ref, phx_ref_prev) =
-        (text(PHX_REF).ok_or("expected a map with a phx_ref as the meta")?, text(PHX_REF_PREV));
+    let phx_ref = text(PHX_REF).ok_or("expected a map with a phx_ref as the meta")?;
+    let phx_ref_prev = text(PHX_REF_PREV);
     if let Term::Map(entries) = &mut meta {
         entries.retain(|(key, _)| !matches!(key.as_atom(), Some(PHX_REF | PHX_REF_PREV)));
     }

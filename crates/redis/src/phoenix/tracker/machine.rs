@@ -137,7 +137,8 @@ impl TrackerMachine {
     pub(super) fn handle_connected(&mut self, now: Duration) -> TrackerOutput {
         self.run(now, |machine| {
             machine.peers.iter_mut().for_each(RemoteReplica::handle_outage);
-            (machine.heartbeat_at, machine.connected_at) = (now, Some(now));
+            machine.heartbeat_at = now;
+            machine.connected_at = Some(now);
             machine
                 .output
                 .messages
@@ -279,7 +280,8 @@ impl TrackerMachine {
             self.output.messages.push((TrackerDestination::All, heartbeat));
             // The next Tracker heartbeat follows after one `PERIOD`. It carries this node's counter of changes, so the
             // other Trackers soon notice if the message with these changes is lost.
-            (self.delta_at, self.heartbeat_at) = (now + PERIOD, now + PERIOD);
+            self.delta_at = now + PERIOD;
+            self.heartbeat_at = now + PERIOD;
             self.last_heartbeat_at = now;
         }
         self.output.warnings.extend(left_out.into_iter().map(TrackerWarning::NotSent));
@@ -289,7 +291,8 @@ impl TrackerMachine {
         let TrackerOutput { messages, warnings, .. } = &mut self.output;
         if now >= self.heartbeat_at {
             messages.push((TrackerDestination::All, self.own.heartbeat()));
-            (self.last_heartbeat_at, self.heartbeat_at) = (now, now + IDLE_PERIOD);
+            self.last_heartbeat_at = now;
+            self.heartbeat_at = now + IDLE_PERIOD;
         }
         if let Some((to, reference)) = self.answer.take_if(|_| now >= self.answer_at) {
             messages.push((to, self.own.answer(reference)));

@@ -101,7 +101,8 @@ impl<'a> TrackerMessage<'a> {
     /// replica.
     pub(super) fn read(bytes: &'a [u8], receiver: &TrackerReplica) -> Result<Self> {
         const EXPECTED: &str = "a heartbeat, transfer_req, transfer_ack or graceful_permdown";
-        let (term, mut reader) = (EncodedTerm(bytes), Reader::new(bytes, SCALAR));
+        let term = EncodedTerm(bytes);
+        let mut reader = Reader::new(bytes, SCALAR);
         let kind = match (reader.enter_tuple(), reader.skip(), reader.skip()) {
             (Some(2..), Ok(first), Ok(kind)) if EncodedTerm(first).is_atom("pub") => EncodedTerm(kind),
             _ => return Err(term.unknown(EXPECTED)),
@@ -238,7 +239,8 @@ impl EncodedTerm<'_> {
     }
 
     fn tuple<const N: usize>(self, expected: &'static str) -> Result<[Self; N]> {
-        let (mut reader, mut items) = (Reader::new(self.0, SCALAR), [self; N]);
+        let mut reader = Reader::new(self.0, SCALAR);
+        let mut items = [self; N];
         reader.enter_tuple().filter(|size| *size == N).ok_or_else(|| self.unknown(expected))?;
         for item in &mut items {
             *item = Self(reader.skip().map_err(|_| missing(expected))?);

@@ -46,7 +46,8 @@ pub(super) struct OwnReplica {
 impl OwnReplica {
     pub(super) fn new(replica: TrackerReplica, atom_keys: AtomKeys, random: u32) -> Self {
         let tag_bytes = encode(&tag(&replica, HIGHEST_COUNTER)).len();
-        let (values, counters) = (BTreeMap::new(), HashMap::new());
+        let values = BTreeMap::new();
+        let counters = HashMap::new();
         // Erlang reserves the value 0 for the field `creation` of a pid.
         Self { replica, atom_keys, creation: random.max(1), counter: 0, values, counters, tag_bytes, bytes: 0 }
     }
@@ -105,7 +106,8 @@ impl OwnReplica {
             return Err(format!("the presences of this node take more than {MAX_STATE_BYTES} bytes"));
         }
         value.shrink_to_fit();
-        (self.counter, self.bytes) = (counter, bytes);
+        self.counter = counter;
+        self.bytes = bytes;
         self.values.insert(counter, value);
         self.counters.insert(id, counter);
         Ok(())
@@ -180,8 +182,10 @@ impl OwnReplica {
 
     fn state(&self, mode: &str, fields: [(&'static str, Term); 4]) -> Term {
         let [context, clouds, values, range] = fields;
-        let (replica, mode) = (("replica", replica(&self.replica)), ("mode", Term::atom(mode)));
-        let (pids, delta) = (("pids", Term::atom("nil")), ("delta", Term::atom("unset")));
+        let replica = ("replica", replica(&self.replica));
+        let mode = ("mode", Term::atom(mode));
+        let pids = ("pids", Term::atom("nil"));
+        let delta = ("delta", Term::atom("unset"));
         let replicas = ("replicas", Term::Map(Vec::new()));
         Term::structure(STATE, [replica, mode, context, clouds, values, range, pids, delta, replicas])
     }

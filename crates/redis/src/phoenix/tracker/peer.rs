@@ -70,13 +70,15 @@ pub(super) struct RemotePresences {
 
 impl RemoteReplica {
     pub(super) fn new(replica: TrackerReplica, now: Duration) -> Self {
-        let (repair, probes) = (Some(RetryTimer::default()), RetryTimer::default());
+        let repair = Some(RetryTimer::default());
+        let probes = RetryTimer::default();
         Self { replica, seen: 0, entries: BTreeMap::new(), repair, heard_at: now, last_heartbeat_at: now, probes }
     }
 
     /// Records that a message from this Tracker has arrived, so that it counts as alive.
     pub(super) fn handle_heard(&mut self, now: Duration) {
-        (self.heard_at, self.probes) = (now, RetryTimer::default());
+        self.heard_at = now;
+        self.probes = RetryTimer::default();
     }
 
     /// Records a heartbeat, and returns the time since the one before.
@@ -161,7 +163,8 @@ impl RetryTimer {
 
 impl RemotePresences {
     pub(super) fn new(structs: StructFields) -> Self {
-        let (changes, left_out) = (SharedChanges::default(), Vec::new());
+        let changes = SharedChanges::default();
+        let left_out = Vec::new();
         Self { structs, last_id: 0, bytes: 0, max_bytes: usize::MAX, changes, left_out }
     }
 

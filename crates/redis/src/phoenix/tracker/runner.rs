@@ -74,7 +74,8 @@ pub(super) fn start<E: Engine>(
 
 impl<E: Engine> TrackerThread<E> {
     fn run(mut self) {
-        let (sender, begun) = (self.goodbye.0.clone(), Instant::now());
+        let sender = self.goodbye.0.clone();
+        let begun = Instant::now();
         let mut tick_at = Duration::ZERO;
         while !self.machine.is_off() && !sender.has_said_goodbye() {
             let now = begun.elapsed();

@@ -70,7 +70,8 @@ impl MemoryClient {
             }
             let ping = state.pings + 1;
             let sent = state.send_frame(woken, |protocol, output| protocol.send_ping(&ping.to_be_bytes(), output));
-            (state.pings, state.has_news) = (ping, false);
+            state.pings = ping;
+            state.has_news = false;
             sent.map(|()| ping)
         })
     }
@@ -192,8 +193,13 @@ impl MemoryClient {
     /// Ends the connection without a Close, and drops the messages of both directions.
     pub fn abort(&self) {
         change(&self.0, |state, woken| {
-            (state.has_hung_up, state.is_over, state.charges) = (true, true, None);
-            (state.messages, state.waiting_bytes, state.unread, state.read) = (VecDeque::new(), 0, Vec::new(), 0);
+            state.has_hung_up = true;
+            state.is_over = true;
+            state.charges = None;
+            state.messages = VecDeque::new();
+            state.waiting_bytes = 0;
+            state.unread = Vec::new();
+            state.read = 0;
             let MemoryState { receiver, sender, worker, .. } = state;
             *woken = PendingWakers { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
@@ -243,7 +249,8 @@ impl Drop for MemoryClient {
         change(&self.0, |state, woken| {
             state.has_hung_up = true;
             woken.worker = state.worker.take();
-            (state.messages, state.waiting_bytes) = (VecDeque::new(), 0);
+            state.messages = VecDeque::new();
+            state.waiting_bytes = 0;
             state.charges = None;
         });
     }

@@ -188,7 +188,8 @@ impl MemoryState {
     pub(super) fn handle_bytes(&mut self, bytes: &[u8]) {
         let mut input = mem::take(&mut self.unfinished);
         input.extend_from_slice(bytes);
-        let (mut used, mut lines) = (0, Vec::with_capacity(if self.takes_lines { input.len() + 1 } else { 0 }));
+        let mut used = 0;
+        let mut lines = Vec::with_capacity(if self.takes_lines { input.len() + 1 } else { 0 });
         while used < input.len() {
             match self.decode(&mut input[used..], &mut lines) {
                 Ok(0) => break,

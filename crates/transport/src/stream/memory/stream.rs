@@ -63,7 +63,8 @@ impl AsyncRead for MemoryStream {
             buffer.put_slice(&state.unread[state.read..state.read + count]);
             state.read += count;
             if state.read == state.unread.len() {
-                (state.unread, state.read) = (Vec::new(), 0);
+                state.unread = Vec::new();
+                state.read = 0;
             }
             woken.sender = state.sender.take();
             Poll::Ready(Ok(()))

@@ -59,7 +59,8 @@ impl Acceptor {
         if file.path != path {
             file.take_over(path)?;
         }
-        let (listener, file) = (UnixListener::from(socket), Arc::new(file));
+        let listener = UnixListener::from(socket);
+        let file = Arc::new(file);
         let acceptor = |_| {
             let listener = mio::net::UnixListener::from_std(listener.try_clone()?);
             Ok(Self::Unix(listener, file.clone()))

@@ -18,7 +18,8 @@ pub(super) fn len(socket: BorrowedFd<'_>) -> Option<u32> {
 
 #[cfg(target_vendor = "apple")]
 pub(super) fn len(socket: BorrowedFd<'_>) -> Option<u32> {
-    let (mut bytes, mut size): (libc::c_int, _) = (0, size_of::<libc::c_int>() as libc::socklen_t);
+    let mut bytes: libc::c_int = 0;
+    let mut size: _ = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: the descriptor is open, and the call writes at most `size` bytes to the pointer.
     let result = unsafe {
         libc::getsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_NWRITE, (&raw mut bytes).cast(), &raw mut size)

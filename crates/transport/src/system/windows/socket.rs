@@ -65,7 +65,8 @@ impl Socket {
     }
 
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
-        let (socket, mut count) = (self.socket()?, 0);
+        let socket = self.socket()?;
+        let mut count = 0;
         while count < buffer.len() {
             match (&*socket).read(&mut buffer[count..]) {
                 Ok(0) => break,
@@ -89,14 +90,17 @@ impl Socket {
     }
 
     pub(crate) fn send_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        let (socket, mut written) = (self.socket()?, 0);
+        let socket = self.socket()?;
+        let mut written = 0;
         // The slices that are not written completely, and the number of written bytes at their beginning.
-        let (mut rest, mut skipped) = (slices, 0);
+        let mut rest = slices;
+        let mut skipped = 0;
         loop {
             while let Some((first, others)) = rest.split_first()
                 && skipped >= first.len()
             {
-                (rest, skipped) = (others, skipped - first.len());
+                rest = others;
+                skipped = skipped - first.len();
             }
             let Some(first) = rest.first() else { return Ok(written) };
             let sent = match count_fitting(rest) {

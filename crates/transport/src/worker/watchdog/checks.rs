@@ -25,7 +25,8 @@ const STUCK: Duration = Duration::from_secs(5);
 /// server runs on, but does not report the code that blocks a worker.
 pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
     let shared = Arc::new(WatchdogThread::default());
-    let (own, watched) = (shared.clone(), workers.clone());
+    let own = shared.clone();
+    let watched = workers.clone();
     match std::thread::Builder::new().name("wingbeat-watchdog".to_owned()).spawn(move || own.run(&watched)) {
         Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
         Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
@@ -155,7 +156,8 @@ struct WorkerSample {
 
 impl WorkerSample {
     fn check(&mut self, observed: &WorkerStatus) -> Finding {
-        let (batch, wakes) = (observed.batch.load(Ordering::Relaxed), observed.wakes.load(Ordering::Relaxed));
+        let batch = observed.batch.load(Ordering::Relaxed);
+        let wakes = observed.wakes.load(Ordering::Relaxed);
         let is_in_batch = batch % 2 == 1;
         if (batch, wakes) != (self.batch, self.wakes) {
             let before = std::mem::replace(self, Self { batch, wakes, ..Self::default() });

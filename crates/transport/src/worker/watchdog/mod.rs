@@ -76,7 +76,8 @@ impl Watchdog {
     /// Makes the worker's runtime report when it sleeps and wakes. Tasks run outside of turns, so the watchdog thread
     /// could not otherwise distinguish a blocked task from an idle worker.
     pub(crate) fn observe(&self, runtime: &mut tokio::runtime::Builder) {
-        let (observed, thread) = (self.observed.clone(), self.thread.clone());
+        let observed = self.observed.clone();
+        let thread = self.thread.clone();
         let count = move || {
             // `SeqCst` ensures that the watchdog thread misses no wake-up; see `WatchdogThread::sleep`.
             if observed.wakes.fetch_add(1, Ordering::SeqCst).is_multiple_of(2) {

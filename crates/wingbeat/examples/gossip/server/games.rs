@@ -86,7 +86,9 @@ impl Games {
 
     pub(super) fn update(&mut self, game: usize, presence: Presence, now: Instant) {
         let game = &mut self.0[game];
-        (game.presence, game.updated_at, game.left_at) = (presence, Some(now), None);
+        game.presence = presence;
+        game.updated_at = Some(now);
+        game.left_at = None;
     }
 
     /// The last socket of the game has closed.

@@ -330,7 +330,9 @@ impl Network {
     /// Copies the socket's state to its game, where other games see it.
     fn update(&mut self, socket: SocketId, game: usize, now: Instant) {
         let Some(Session { players, supports, channels, .. }) = self.sessions.get(&socket) else { return };
-        let (players, supports, channels) = (players.clone(), supports.clone(), channels.clone());
+        let players = players.clone();
+        let supports = supports.clone();
+        let channels = channels.clone();
         self.games.update(game, Presence { players, supports, channels }, now);
     }
 

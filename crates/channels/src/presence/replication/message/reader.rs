@@ -95,7 +95,8 @@ impl<'a> ReplicationReader<'a> {
     }
 
     fn part(&mut self) -> Result<MessagePart, MessageError> {
-        let (id, index) = (self.number("part")?, self.number("part")?);
+        let id = self.number("part")?;
+        let index = self.number("part")?;
         match self.byte("part")? {
             last @ 0..=1 => Ok(MessagePart { id, index, is_last: last == 1 }),
             _ => Err(MessageError::Range("part")),

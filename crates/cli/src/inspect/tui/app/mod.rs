@@ -162,7 +162,8 @@ impl App {
             (_, KeyAction::Redraw) => return Some(AppRequest::Redraw),
             (_, KeyAction::Keys) => self.shows_keys = true,
             (_, KeyAction::Filter) => {
-                (self.opened, self.lists_connections) = (None, false);
+                self.opened = None;
+                self.lists_connections = false;
                 self.filter.edit();
             }
             (_, KeyAction::Pause) => self.is_paused = !self.is_paused,

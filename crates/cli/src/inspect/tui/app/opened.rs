@@ -49,7 +49,8 @@ impl DetailsPane {
     /// Fits the details into their areas of the screen. Formats the text again only if the content, the view or a width
     /// has changed.
     pub(in super::super) fn fit(&mut self, view: DetailsView, layout: &Layout, theme: Theme) {
-        let (width, header_width) = (layout.pane.width, layout.header.map(|header| header.width));
+        let width = layout.pane.width;
+        let header_width = layout.header.map(|header| header.width);
         if self.written.replace((view, width, header_width)) != Some((view, width, header_width)) {
             let lines = match &self.subject {
                 DetailsSubject::Frame(details) => view.lines(details, width.into(), theme),

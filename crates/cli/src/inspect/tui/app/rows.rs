@@ -41,7 +41,9 @@ impl Rows {
         for row in &mut new {
             // Drop these fields to bound the memory of a row: a peer can make them very long. The row's preview, whose
             // length is limited, already shows them.
-            (row.topic, row.event, row.status) = (None, None, None);
+            row.topic = None;
+            row.event = None;
+            row.status = None;
         }
         let Some(first) = new.first() else { return };
         let place = self.rows.partition_point(|row| row.at <= first.at);

@@ -16,7 +16,8 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
     };
     let after = details.frame.content().map(|said| &said[..]).unwrap_or_default();
     let changes = changes(before, after);
-    let (number, ago) = (previous.number, took(details.frame.at.since(previous.at).as_secs_f64()));
+    let number = previous.number;
+    let ago = took(details.frame.at.since(previous.at).as_secs_f64());
     let title = match changes.len() {
         0 => format!("the same as frame {number}, {ago} before"),
         MAX_CHANGES => format!("the first {MAX_CHANGES} changes since frame {number}, {ago} before"),

@@ -43,7 +43,8 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
 }
 
 fn tally(tally: &Tally) -> String {
-    let (messages, frames) = (counted(tally.messages, "message"), counted(tally.frames, "frame"));
+    let messages = counted(tally.messages, "message");
+    let frames = counted(tally.frames, "frame");
     format!("{messages} in {frames}, {} bytes", count(tally.wire_bytes))
 }
 

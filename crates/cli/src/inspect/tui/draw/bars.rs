@@ -40,7 +40,8 @@ pub(super) fn title(app: &App, buffer: &mut Buffer) {
 /// Draws the filter and the other settings that hide frames. Returns the position of the cursor while the user edits
 /// the filter.
 pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
-    let (area, theme) = (app.layout.filter, app.theme);
+    let area = app.layout.filter;
+    let theme = app.theme;
     let is_edited = app.filter.is_edited();
     let text = app.filter.editor().text();
     let label = Span::styled(FILTER, theme.style(if is_edited { TextRole::Strong } else { TextRole::Faint }));
@@ -75,7 +76,8 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
 
 /// The settings besides the filter that decide which frames are visible.
 fn state(app: &App) -> Line<'static> {
-    let (rows, theme) = (&app.rows, app.theme);
+    let rows = &app.rows;
+    let theme = app.theme;
     let mut words = Vec::new();
     let mut say = |is_so: bool, role: TextRole, word: String| {
         if is_so {
@@ -94,7 +96,9 @@ fn state(app: &App) -> Line<'static> {
 
 /// Draws the last line of the screen: the most important keys, or a message about the result of the last key press.
 pub(super) fn keys(app: &App, buffer: &mut Buffer) {
-    let (area, theme, focus) = (app.layout.keys, app.theme, app.focus());
+    let area = app.layout.keys;
+    let theme = app.theme;
+    let focus = app.focus();
     if let Some(remark) = &app.remark {
         return put(buffer, area, 0, &Span::styled(remark, theme.style(TextRole::Strong)).into());
     }

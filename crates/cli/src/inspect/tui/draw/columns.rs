@@ -54,7 +54,8 @@ const ALL: [Column; 11] = [
 ];
 
 pub(super) fn list(app: &App, buffer: &mut Buffer) {
-    let (area, theme) = (app.layout.list, app.theme);
+    let area = app.layout.list;
+    let theme = app.theme;
     let columns = Columns {
         times: app.times,
         is_wide: area.width >= MIN_WIDE,

@@ -11,7 +11,8 @@ use super::super::wrapping::one_line;
 use super::{put, row_of};
 
 pub(super) fn list(app: &App, buffer: &mut Buffer) {
-    let (area, theme) = (app.layout.list, app.theme);
+    let area = app.layout.list;
+    let theme = app.theme;
     // Path and topics share the remaining width. On a wide screen, the topics get more of it.
     let path = usize::from(area.width).saturating_sub(64).clamp(12, 48);
     let title = format!(

@@ -16,7 +16,8 @@ use super::{put, row_of};
 
 pub(super) fn draw(app: &App, buffer: &mut Buffer) {
     let Some(DetailsPane { subject, pane, header, .. }) = &app.opened else { return };
-    let (layout, theme) = (&app.layout, app.theme);
+    let layout = &app.layout;
+    let theme = app.theme;
     let (heading, mut second) = match subject {
         DetailsSubject::Frame(details) => (of_frame(details, theme), views(app)),
         DetailsSubject::Connection(connection) => (of_connection(connection), Line::default()),
@@ -42,7 +43,8 @@ pub(super) fn draw(app: &App, buffer: &mut Buffer) {
 fn of_frame(details: &FrameDetails, theme: Theme) -> Line<'static> {
     let FrameDetails { row, frame, .. } = details;
     let after = row.latency.map(|latency| format!(", took {}", took(latency))).unwrap_or_default();
-    let (from, kind) = (frame.from.name(), row.kind);
+    let from = frame.from.name();
+    let kind = row.kind;
     let text = format!(
         " #{} frame {}  {} {kind} from the {from} at {}{after}",
         frame.connection,
@@ -65,7 +67,8 @@ fn of_connection(connection: &Connection) -> Line<'static> {
 
 /// The names of the views, with the current one underlined.
 fn views(app: &App) -> Line<'static> {
-    let (shown, theme) = (app.shown_view(), app.theme);
+    let shown = app.shown_view();
+    let theme = app.theme;
     let has_header = app.layout.header.is_none();
     let views = DetailsView::ALL.into_iter().filter(|view| has_header || *view != DetailsView::Header);
     let views = views.map(|view| {

@@ -22,7 +22,8 @@ const LEGEND: &[(&str, &str)] = &[
 
 /// Draws the help: the keys of the current part of the screen, and the signs in the list.
 pub(super) fn keys(app: &App, buffer: &mut Buffer) {
-    let (focus, theme) = (app.focus(), app.theme);
+    let focus = app.focus();
+    let theme = app.theme;
     let keys = BINDINGS.iter().filter(|binding| binding.is_for(focus) && !binding.about.is_empty());
     let keys = keys.map(|binding| (binding.keys, binding.about));
     let lines = keys.chain([("", "")]).chain(LEGEND.iter().copied()).map(|(name, about)| {
@@ -33,7 +34,8 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
 
 /// Draws the error in the filter, or suggestions for its last word.
 pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
-    let (filter, theme) = (&app.filter, app.theme);
+    let filter = &app.filter;
+    let theme = app.theme;
     if !filter.is_edited() {
         return;
     }
