@@ -1,7 +1,6 @@
-// Tests the server and the page of the project's README. They are the example `hello`.
+// Tests the server and the page of the example `hello`.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
@@ -14,15 +13,6 @@ const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../$
 const HELLO = process.env.HELLO_EXAMPLE ?? inProject("target/debug/examples/hello");
 
 const browser = await chromiumForFile();
-
-test("the README shows the files of the example", () => {
-  const readme = readFileSync(inProject("README.md"), "utf8");
-  for (const file of ["main.rs", "page.html"]) {
-    const shown = readme.split(` src/${file}\n`)[1]?.split("```")[0];
-    const source = readFileSync(inProject(`crates/wingbeat/examples/hello/${file}`), "utf8");
-    assert.equal(shown, source.replace(/^(\/\/!.*\n)+\n/, ""));
-  }
-});
 
 test("two windows read each other's messages", async (t) => {
   const { url } = await Program.start([HELLO], { t, env: { PORT: "0" }, isQuiet: true, listening: /listening address=(\S+)/ });

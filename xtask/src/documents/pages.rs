@@ -12,8 +12,7 @@ const MAX_REFERENCE_WORDS: usize = 5_000;
 
 const SUMMARY: &str = "docs/guide/SUMMARY.md";
 
-/// Pages whose blocks are parts of a program. Their tests are `conformance/browser/hello.test.js` and the step
-/// `projects`.
+/// Pages whose blocks are parts of a program. Their tests are `xtask/tests/recipes.rs` and the step `projects`.
 const PAGES_WITH_OWN_TESTS: [&str; 2] = ["README.md", "docs/guide/tutorial.md"];
 
 impl Project<'_> {
