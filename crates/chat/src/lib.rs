@@ -1,9 +1,12 @@
 //! A chat with a login, several topics, presence and missed messages. The programs `wingbeat-chat` and `wingbeat serve`
-//! both run it: they create the [`endpoint`], add optional parts such as a broker to it, and start a [`Server`].
+//! both run it: they create the [`endpoint`], add optional parts such as a broker to it, and start it. A [`Server`]
+//! starts the endpoint, and stops it at a signal.
 
 mod api;
 mod channel;
 mod character;
+#[doc(hidden)]
+pub mod hooks;
 mod login;
 mod page;
 mod server;

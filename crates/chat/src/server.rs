@@ -27,7 +27,7 @@ impl Server {
     /// # Errors
     /// The secret or a key is invalid, or the server cannot listen.
     pub fn start(endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
-        Self::start_chat(endpoint, api::with_keys(api_keys))
+        Self::start_with_api(endpoint, api::with_keys(api_keys))
     }
 
     /// As [`start`](Self::start), with the keys that [`ApiOptions::from_env`] reads.
@@ -35,14 +35,13 @@ impl Server {
     /// # Errors
     /// As [`start`](Self::start).
     pub fn start_from_env(endpoint: Endpoint) -> Result<Self, Error> {
-        Self::start_chat(endpoint, api::from_env())
+        Self::start_with_api(endpoint, api::from_env())
     }
 
-    fn start_chat(endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
-        let handle = endpoint.handle();
-        let server = Self::start_app(page::router().merge(login::router(handle.clone())), endpoint, api)?;
-        tokio::spawn(typing::relay(handle));
-        Ok(server)
+    fn start_with_api(endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
+        let signals = catch_signals()?;
+        let running = start_chat(endpoint, api)?;
+        Ok(Self { running, signals })
     }
 
     /// As [`start`](Self::start), with the routes of `app` instead of the page and the login.
@@ -50,16 +49,8 @@ impl Server {
     /// # Errors
     /// As [`start`](Self::start).
     pub fn start_with(app: Router, endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
-        Self::start_app(app, endpoint, api::with_keys(api_keys))
-    }
-
-    fn start_app(app: Router, endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
-        // Install the signal handlers before the first client can connect, so that a signal always closes the
-        // connections in an orderly way.
-        let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
-        let app = app.merge(endpoint.handle().probes());
-        let (endpoint, app) = api::mount(api, endpoint, app);
-        let running = endpoint.start(app)?;
+        let signals = catch_signals()?;
+        let running = start_app(app, endpoint, api::with_keys(api_keys))?;
         Ok(Self { running, signals })
     }
 
@@ -92,4 +83,25 @@ impl Server {
 /// The same as [`EndpointHandle::probes`].
 pub fn readiness(handle: EndpointHandle) -> Router {
     handle.probes()
+}
+
+/// Call this before the first client can connect, so that a signal always closes the connections in an orderly way.
+fn catch_signals() -> Result<Signals, transport::Error> {
+    Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)
+}
+
+/// Starts `endpoint` with the page and the login of the chat.
+pub(crate) fn start_chat(endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Running, Error> {
+    let handle = endpoint.handle();
+    let app = page::router().merge(login::router(handle.clone()));
+    let running = start_app(app, endpoint, api)?;
+    tokio::spawn(typing::relay(handle));
+    Ok(running)
+}
+
+/// Starts `endpoint` with the routes of `app`, with `/ready` and `/live`, and with the HTTP API if there is one.
+pub(crate) fn start_app(app: Router, endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Running, Error> {
+    let app = app.merge(endpoint.handle().probes());
+    let (endpoint, app) = api::mount(api, endpoint, app);
+    endpoint.start(app)
 }

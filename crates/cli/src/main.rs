@@ -32,6 +32,7 @@ mod rules;
 mod seconds;
 mod secret;
 mod serve;
+mod shutdown;
 mod supabase;
 mod system;
 mod token;

@@ -3,14 +3,12 @@
 
 use std::net::SocketAddr;
 
-use axum::Router;
 use clap::Args;
 use wingbeat::ApiOptions;
 use wingbeat::prelude::*;
 use wingbeat::token::Tokens;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_base::setting::{self, Leak, secret};
-use wingbeat_chat::Server;
 use wingbeat_standalone::{CheckedOptions, Options as Standalone};
 
 use crate::exit::BoxError;
@@ -19,6 +17,7 @@ use crate::listen::{self, Listen};
 use crate::metrics::{self, Exporter};
 use crate::nodes::BrokerArgs;
 use crate::secret::{Secret, all_keys};
+use crate::shutdown::{self, StopSignals};
 use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
 use crate::{output, rules, variables};
 
@@ -216,14 +215,17 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         None => endpoint,
     };
     let readiness = endpoint.handle().probes();
-    let mut server = match application {
-        ServedApplication::Chat => Server::start(endpoint, &api_keys)?,
+    let mut stop_signals = StopSignals::catch()?;
+    let running = match application {
+        ServedApplication::Chat => wingbeat_chat::hooks::start(endpoint, &api_keys)?,
         ServedApplication::Standalone(options) => {
-            Server::start_with(wingbeat_standalone::router(), options.mount(endpoint)?, &[])?
+            let endpoint = options.mount(endpoint)?;
+            let routes = wingbeat_standalone::router().merge(endpoint.handle().probes());
+            endpoint.start(routes)?
         }
-        ServedApplication::None => Server::start_with(Router::new(), endpoint, &api_keys)?,
+        ServedApplication::None => wingbeat_chat::hooks::start_without_page(endpoint, &api_keys)?,
     };
-    let mut places = listen::places(server.running(), &transport);
+    let mut places = listen::places(&running, &transport);
     let api_place = places.pop_if(|_| has_api_listener);
     let mut lines = Vec::from_iter(places.iter().map(|place| format!("listening on {place}")));
     lines.extend(api_place.map(|place| format!("API at {place}/api")));
@@ -234,13 +236,13 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         lines.extend(places.iter().map(|place| format!("inspecting at {}", inspector_address(place, access))));
     }
     lines.extend(exporter.as_ref().map(|exporter| format!("metrics at http://{}/metrics", exporter.address())));
-    let exporting = exporter.map(|exporter| exporter.serve(readiness, server.running().local_addrs())).transpose()?;
+    let exporting = exporter.map(|exporter| exporter.serve(readiness, running.local_addrs())).transpose()?;
     lines.extend(rules::lines(&rules));
     announce(lines);
     loop {
         tokio::select! {
-            () = server.signal() => break,
-            _ = reload.recv() => reload_files(server.running(), &transport, jwks.as_ref()),
+            () = stop_signals.recv() => break,
+            _ = reload.recv() => reload_files(&running, &transport, jwks.as_ref()),
         }
     }
     if let Some(exporting) = exporting.filter(|_| transport.shared_port) {
@@ -249,7 +251,7 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         exporting.abort();
         let _ = exporting.await;
     }
-    server.stop().await;
+    shutdown::drain(running, stop_signals).await;
     Ok(())
 }
 
