@@ -69,6 +69,19 @@ test("a wrong flag or variable stops the start, and the message shows the right 
   }
 });
 
+test("the 404 shows the path that came, without its query and cut to 100 characters", limit, async (t) => {
+  const server = await serve(t, "--allow inbox:{sub}");
+  const message = async (/** @type {string} */ path) => {
+    const response = await fetch(server.url + path);
+    assert.equal(response.status, 404);
+    return JSON.parse(await response.text()).message;
+  };
+  const prefixed = await message("/chat/socket/longpoll?token=hidden");
+  assert.match(prefixed, /found \/chat\/socket\/longpoll\. A proxy must strip its prefix/);
+  assert.doesNotMatch(prefixed, /hidden/);
+  assert.match(await message(`/${"a".repeat(500)}`), /found \/a{99}\.\.\./);
+});
+
 test("public topics need no key, and come without the chat and its warning about a secret", limit, async (t) => {
   const server = await serve(t, "", { WINGBEAT_JWT_SECRET: "", WINGBEAT_PUBLIC: "news:*\n prices:*\n" });
   assert.equal((await (await User.connect(server)).join("prices:eur")).status, "ok");

@@ -13,7 +13,7 @@ mod outgoing;
 mod rules;
 mod webhook;
 
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::{Json, Router};
 use serde_json::json;
 
@@ -27,11 +27,27 @@ pub mod hooks {
     pub use crate::options::base64_secrets::base64_secrets;
 }
 
-/// Answers the requests that the endpoint does not serve, with a 404 that names the right paths.
+/// How many characters of an unknown path the 404 shows.
+const MAX_SHOWN_CHARS: usize = 100;
+
+/// Answers the requests that the endpoint does not serve, with a 404 that names the expected paths and the one that came.
 pub fn router() -> Router {
-    let message = "path: expected /socket/websocket, /socket/longpoll, /socket/sse, /wingbeat.js, /ready, /live, \
-                   or /api/ and one of broadcast, batch, disconnect, revoke, kick, presence, online and topic. The API \
-                   needs WINGBEAT_API_KEY, and with --api-listen it is served only at that address";
-    let body = json!({ "error": "not_found", "field": "path", "message": message });
-    Router::new().fallback((StatusCode::NOT_FOUND, Json(body)))
+    Router::new().fallback(async |uri: Uri| {
+        // The query is left out, because it may hold a token.
+        let message = unknown_path_message(uri.path());
+        (StatusCode::NOT_FOUND, Json(json!({ "error": "not_found", "field": "path", "message": message })))
+    })
+}
+
+fn unknown_path_message(path: &str) -> String {
+    let mut shown: String = path.chars().take(MAX_SHOWN_CHARS).collect();
+    if shown.len() < path.len() {
+        shown.push_str("...");
+    }
+    format!(
+        "path: expected /socket/websocket, /socket/longpoll, /socket/sse, /wingbeat.js, /ready, /live, or /api/ and \
+         one of broadcast, batch, disconnect, revoke, kick, presence, online and topic; found {shown}. A proxy must \
+         strip its prefix from the path. The API needs WINGBEAT_API_KEY, and with --api-listen it is served only at \
+         that address"
+    )
 }
