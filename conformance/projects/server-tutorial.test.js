@@ -110,7 +110,7 @@ async function tryIt(tutorial, ann) {
   await hasInbox(returned, ["Reports: Your export is ready.", "Ann: Missed", `Ann: ${MARKUP}`]);
   await returned.close();
 
-  await reader.start(reader.take("wingbeat join")).untilPrints(/missing the right join in inbox:bob/);
+  await reader.start(reader.take("wingbeat join")).untilPrints(/missing the permission join in inbox:bob/);
   assert.deepEqual(reader.unused, []);
 }
 

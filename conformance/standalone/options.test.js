@@ -42,7 +42,7 @@ test("a wrong flag or variable stops the start, and the message shows the right 
     ["--allow doc:*=write", {}, /found "write".*doc:\*=presence,send/],
     ["", { WINGBEAT_ALLOW: "'inbox:{sub}'" }, /WINGBEAT_ALLOW: .*without quotes/],
     ["", { WINGBEAT_PUBLIC: "place:52,*" }, /WINGBEAT_PUBLIC: expected spaces/],
-    ["--public news:*=send", {}, /without rights/],
+    ["--public news:*=send", {}, /without permissions/],
     ["--history inbox:{sub}", {}, /without \{sub\}/],
     ["--history doc:*=500", {}, /doc:\*=500\/10m/],
     ["--history doc:*=500/10M", {}, /doc:\*=500\/10m/],

@@ -60,7 +60,7 @@ test("who may join which topic", limit, async (t) => {
   const user = await User.connect(server, sign({ sub: "7", topics: { "doc:1": ["join"] } }));
   assert.deepEqual(await user.join("doc:2"), {
     status: "error",
-    reason: "missing the right join in doc:2: none of the client's patterns matches",
+    reason: "missing the permission join in doc:2: none of the client's patterns matches",
     topic: "doc:2",
     right: "join",
     patterns: ["prices:*", "inbox:{sub}", "mail:{sub}:*", "lobby", "doc:1"],
@@ -74,7 +74,7 @@ test("a push reaches the others only as the event `client`, and no history keeps
   const sent = [];
   for (const [user, event, payload, expected] of [
     [ann, "reauth", {}, /token is missing/],
-    [bob, "typing", {}, /missing the right send in doc:1/],
+    [bob, "typing", {}, /missing the permission send in doc:1/],
     ...reserved.map((event) => [ann, event, { token: "secret" }, /reserved/]),
     [ann, "x", "x".repeat(65_534), /at most 65536 bytes in event and payload, found 65537/],
     [ann, "x", "x".repeat(65_533), /^ok/],
@@ -171,7 +171,7 @@ test("after a renewal, a client has exactly the rights of its new token", limit,
   const changes = {
     same: [["send"], ["send"], "ok"],
     lost: [["send"], [], "unmatched topic"],
-    muted: [["send"], ["join"], "missing the right send in muted"],
+    muted: [["send"], ["join"], "missing the permission send in muted"],
     promoted: [["join"], ["send"], "ok"],
     hidden: [["presence"], ["join"], "unmatched topic"],
     shown: [["join"], ["presence"], "unmatched topic"],

@@ -173,7 +173,7 @@ async function refuseOtherTokens(chat) {
   assert.equal((await request(chat, token, "GET /me")).status, 401);
   assert.equal((await request(chat, access, "PUT /teams/1/members/bob")).status, 403);
   const bob = await User.connect(chat.nodes[0], access);
-  assert.match((await bob.join("team:1", { token })).reason, /missing the right join/);
+  assert.match((await bob.join("team:1", { token })).reason, /missing the permission join/);
   assert.match((await bob.join("team:1", await call(chat, chat.ofAnn, "POST /teams/1/token"))).reason, /the same user_id/);
   bob.socket.close();
 }

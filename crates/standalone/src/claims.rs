@@ -154,7 +154,7 @@ fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
     }
     let rule = |(pattern, rights): (String, &RawValue)| {
         let names: Vec<String> = serde_json::from_str(rights.get())
-            .map_err(|_| unexpected(r#"a list of strings as rights, such as ["join"]"#, rights.get()))?;
+            .map_err(|_| unexpected(r#"a list of strings as permissions, such as ["join"]"#, rights.get()))?;
         TopicRule::of_token(&pattern, Rights::parse(names)?)
     };
     topics.into_iter().map(rule).collect()

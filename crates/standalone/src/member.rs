@@ -120,7 +120,7 @@ impl Channel for Member {
         }
         if !self.rights.send {
             let topic = cx.topic().as_str();
-            let reason = format!("missing the right send in {topic}");
+            let reason = format!("missing the permission send in {topic}");
             return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
         }
         relay(&push, cx).map_or_else(Outcome::from, |()| Outcome::ok(json!({})))

@@ -26,7 +26,7 @@ impl Rights {
             "join" => Ok(rights | Self::JOIN),
             "presence" => Ok(rights | Self { presence: true, ..Self::JOIN }),
             "send" => Ok(rights | Self { send: true, ..Self::JOIN }),
-            name => Err(format!("expected the right join, presence or send, found {:?}", shorten(name))),
+            name => Err(format!("expected the permission join, presence or send, found {:?}", shorten(name))),
         })
     }
 }
@@ -158,7 +158,7 @@ impl TopicRule {
         let name =
             self.pieces().filter_map(|piece| piece.name).find(|name| placeholders.values(name).next().is_none())?;
         Some(match name {
-            SUB => "a sub that is empty or has a colon gets no right from a pattern with {sub}".into(),
+            SUB => "a sub that is empty or has a colon gets no permission from a pattern with {sub}".into(),
             _ => format!("the token's claim {name} is missing, or has no string or whole number without a colon"),
         })
     }

@@ -90,7 +90,7 @@ impl User {
         match self.push(topic, "typing", &json!({})).as_str() {
             "ok" => "send",
             "unmatched topic" => "",
-            reason if reason.starts_with("missing the right send") => "join",
+            reason if reason.starts_with("missing the permission send") => "join",
             reason => panic!("{reason}"),
         }
     }

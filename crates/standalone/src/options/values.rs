@@ -33,7 +33,7 @@ pub(crate) fn allowed(text: &str) -> Result<TopicRule, String> {
 /// Reads a pattern that is the same for all users, so it may have neither placeholders nor rights.
 pub(crate) fn shared(text: &str) -> Result<TopicRule, String> {
     if text.contains(['{', '}', '=']) {
-        let expected = "a pattern without {sub} or another claim, and without rights, such as news:*";
+        let expected = "a pattern without {sub} or another claim, and without permissions, such as news:*";
         return Err(format!("expected {expected}, found {text:?}"));
     }
     rule(text, Rights::JOIN)
