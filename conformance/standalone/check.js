@@ -37,7 +37,7 @@ export function run(args, env = {}, program = variable("WINGBEAT_BINARY")) {
 /** @param {Variables} env @param {string[]} flags */
 export const check = (env, ...flags) => run(["serve", "--check", ...flags], env);
 
-/** Returns the rules in force, or throws the error of the check. @param {Parameters<typeof check>} args */
+/** Returns the printed settings, or throws the error of the check. @param {Parameters<typeof check>} args */
 export async function rules(...args) {
   const { isOk, stdout, stderr } = await check(...args);
   if (!isOk) throw new Error(stderr);

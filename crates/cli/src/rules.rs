@@ -1,4 +1,4 @@
-//! The rules in force, which `serve` prints at its start and with `--check`. No line shows a secret.
+//! The summary of the settings, which `serve` prints at its start and with `--check`. No line shows a secret.
 
 use wingbeat::prelude::*;
 use wingbeat_base::escaped::Escaped;
@@ -25,5 +25,5 @@ pub(crate) fn limits(config: &Config) -> [String; 2] {
 
 /// The lines to print. They are indented, so that no program mistakes one for a line such as `listening on`.
 pub(crate) fn lines(rules: &[String]) -> impl Iterator<Item = String> {
-    std::iter::once("rules in force:".into()).chain(rules.iter().map(|rule| format!("  {}", Escaped(rule))))
+    std::iter::once("settings:".into()).chain(rules.iter().map(|rule| format!("  {}", Escaped(rule))))
 }

@@ -49,7 +49,7 @@ use crate::{output, rules, variables};
 A secret or the URL of a broker can come from a file: add _FILE to the name of
 its variable. A TIME is in seconds, or has a unit: 500ms, 10s, 5m, 2h, 1d.")]
 pub(crate) struct Serve {
-    /// Checks the settings, prints the rules in force, and exits; opens no port and contacts no other server
+    /// Checks the settings, prints them, and exits; opens no port and contacts no other server
     #[arg(long, env = "WINGBEAT_CHECK")]
     check: bool,
     #[command(flatten)]

@@ -82,7 +82,7 @@ pub struct Options {
 
 /// Valid options, of which nothing has started yet. This type is for `wingbeat serve`, and may change in any release.
 pub struct CheckedOptions {
-    /// The rules in force, as lines for people. They show no secret.
+    /// The settings, as lines for people. They show no secret.
     pub rules: Vec<String>,
     keys: Option<VerifierParts>,
     /// The rules still lack their verifier.
