@@ -1,11 +1,11 @@
 //! The event loop of a worker. It waits for ready sockets, commands in its inbox, and the next deadline.
 //!
-//! The loop works in turns, which this file also calls batches. For each ready connection, the worker reads its input,
-//! calls its handler, and writes its output. Output that a handler has sent to other connections is written at the end
-//! of the batch. That output is written for at most [`WRITES_PER_BATCH`] connections, and for the remaining ones in the
-//! next batches, so that ready sockets need not wait for all these writes. A batch that has written a few MiB also
-//! postpones large writes, and makes the small ones first. New connections and uploads are read after the other
-//! connections, as far as the [`ReadQueues`] allow.
+//! One pass of the loop is a *turn*. For each ready connection, the worker reads its input, calls its handler, and
+//! writes its output. Output that a handler has sent to other connections is written at the end of the turn. That
+//! output is written for at most [`WRITES_PER_TURN`] connections, and for the remaining ones in the next turns, so that
+//! ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones large writes, and
+//! makes the small ones first. New connections and uploads are read after the other connections, as far as the
+//! [`ReadQueues`] allow.
 
 pub(crate) mod handshake;
 pub(crate) mod opening;
@@ -48,13 +48,13 @@ use crate::worker::turn::Turn;
 use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 
 /// The maximum number of readiness events that the worker takes in one turn.
-const EVENTS_PER_BATCH: usize = 1024;
+const EVENTS_PER_TURN: usize = 1024;
 /// The minimum free space in the read buffer, in addition to the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
 /// The number of connections that are written at the end of a turn, before the worker checks for ready sockets again.
 /// During a large broadcast, the reply to a push waits for this many writes. With half as many, the broadcast would be
 /// up to 3 % slower.
-const WRITES_PER_BATCH: usize = 128;
+const WRITES_PER_TURN: usize = 128;
 /// How many times a spinning worker polls before it lets other tasks run.
 const POLLS_PER_YIELD: usize = 16;
 
@@ -120,7 +120,7 @@ impl EventLoop {
     /// Runs until the server shuts down, and the last connection and task have ended or the shutdown's time is over.
     pub(crate) async fn run(mut self) -> io::Result<()> {
         self.turn.poller.start()?;
-        let mut events = Events::with_capacity(EVENTS_PER_BATCH);
+        let mut events = Events::with_capacity(EVENTS_PER_TURN);
         let mut alarm = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
         // Publish once before the first event, so that all metrics exist.
@@ -142,7 +142,7 @@ impl EventLoop {
                     spin.note(since.elapsed());
                 }
             }
-            worker.borrow_mut().take_batch(&mut events)?;
+            worker.borrow_mut().run_turn(&mut events)?;
         }
         worker.borrow_mut().end();
         Ok(())
@@ -201,7 +201,7 @@ impl EventLoop {
         if is_due && self.inbox.waiting() == 0 {
             return Poll::Ready(());
         }
-        if self.turn.inbox.poll_batch(cx) || is_due || alarm.is_some_and(|alarm| alarm.poll(cx).is_ready()) {
+        if self.turn.inbox.poll_commands(cx) || is_due || alarm.is_some_and(|alarm| alarm.poll(cx).is_ready()) {
             return Poll::Ready(());
         }
         self.waker.clone_from(cx.waker());
@@ -227,7 +227,7 @@ impl EventLoop {
 
     /// Takes the waiting commands. Returns whether there were any.
     fn take_commands(&mut self) -> bool {
-        self.turn.inbox.poll_batch(&mut Context::from_waker(Waker::noop()))
+        self.turn.inbox.poll_commands(&mut Context::from_waker(Waker::noop()))
     }
 }
 
@@ -254,18 +254,18 @@ impl Drop for EventLoop {
 
 /// Methods that do the work of one turn.
 impl EventLoop {
-    fn take_batch(&mut self, events: &mut Events) -> io::Result<()> {
+    fn run_turn(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.is_woken = false;
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
         let begun = clock::now();
-        self.waiting.begin_batch(begun);
+        self.waiting.begin_turn(begun);
         if let Some(pauses) = &self.pauses {
-            self.turn.state.deadlines.skip(pauses.begin_batch(begun));
+            self.turn.state.deadlines.skip(pauses.begin_turn(begun));
         }
         self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
-        while let Some(command) = self.turn.inbox.take_of_batch() {
+        while let Some(command) = self.turn.inbox.take_polled() {
             self.turn.apply(command);
             self.turn.carry_out();
         }
@@ -284,14 +284,14 @@ impl EventLoop {
         }
         self.shut_down(begun);
         self.turn.watchdog.note(WorkerActivity::Other, 0);
-        self.turn.flush(WRITES_PER_BATCH);
+        self.turn.flush(WRITES_PER_TURN);
         self.turn.write_postponed();
         self.turn.carry_out();
         self.turn.log_limits();
         self.holds.release_later(&self.turn);
         let ended = clock::now();
         if let Some(pauses) = &mut self.pauses {
-            self.turn.state.deadlines.skip(pauses.end_batch(begun, ended));
+            self.turn.state.deadlines.skip(pauses.end_turn(begun, ended));
         }
         let spent = ended.saturating_duration_since(begun);
         if spent > SLOW {

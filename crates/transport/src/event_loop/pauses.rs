@@ -10,7 +10,7 @@ use crate::clock::MAX_RESPITE;
 /// stopped or blocked.
 const MAX_DELAY: Duration = Duration::from_millis(200);
 
-/// Detects times in which a worker was stopped or blocked. `begin_batch` and `end_batch` return how much time must not
+/// Detects times in which a worker was stopped or blocked. `begin_turn` and `end_turn` return how much time must not
 /// count towards the deadlines of connections.
 #[derive(Clone, Copy)]
 pub(crate) struct Pauses {
@@ -33,7 +33,7 @@ impl Pauses {
     /// Call this when a turn begins. If the worker has woken late, returns the time that must not count towards
     /// deadlines. That time is up to [`MAX_RESPITE`] longer than the delay, so that the worker can read the input that
     /// arrived meanwhile before a deadline expires.
-    pub(crate) fn begin_batch(&self, now: Instant) -> Duration {
+    pub(crate) fn begin_turn(&self, now: Instant) -> Duration {
         let late = self.expected.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
         if late <= MAX_DELAY {
             return Duration::ZERO;
@@ -45,7 +45,7 @@ impl Pauses {
 
     /// Call this when the turn that began at `begun` ends. Returns how much of its time must not count towards
     /// deadlines.
-    pub(crate) fn end_batch(&mut self, begun: Instant, now: Instant) -> Duration {
+    pub(crate) fn end_turn(&mut self, begun: Instant, now: Instant) -> Duration {
         *self = Self { ended: now, expected: Some(now) };
         now.saturating_duration_since(begun).saturating_sub(MAX_DELAY)
     }
@@ -69,11 +69,11 @@ mod tests {
         ] {
             let mut pauses = Pauses::new(start);
             pauses.note_sleep(alarm.map(at));
-            assert_eq!(pauses.begin_batch(at(woken)).as_millis(), skipped, "alarm at {alarm:?}, woken at {woken}");
+            assert_eq!(pauses.begin_turn(at(woken)).as_millis(), skipped, "alarm at {alarm:?}, woken at {woken}");
         }
         let mut pauses = Pauses::new(start);
-        assert_eq!(pauses.end_batch(start, at(200)), Duration::ZERO);
-        assert_eq!(pauses.end_batch(at(200), at(5_000)).as_millis(), 4_600, "a pause in a batch");
-        assert_eq!(pauses.begin_batch(at(6_000)).as_millis(), 800, "a pause between two batches");
+        assert_eq!(pauses.end_turn(start, at(200)), Duration::ZERO);
+        assert_eq!(pauses.end_turn(at(200), at(5_000)).as_millis(), 4_600, "a pause in a turn");
+        assert_eq!(pauses.begin_turn(at(6_000)).as_millis(), 800, "a pause between two turns");
     }
 }

@@ -61,7 +61,7 @@ impl ReadQueues {
     }
 
     #[inline]
-    pub(crate) fn begin_batch(&mut self, begun: Instant) {
+    pub(crate) fn begin_turn(&mut self, begun: Instant) {
         self.prompt_since = self.is_empty().then_some(begun);
     }
 

@@ -27,7 +27,7 @@ const FULL_HEAD: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
 /// The maximum number of connections that are accepted from one listener at a time.
-const ACCEPTS_PER_BATCH: usize = 256;
+const ACCEPTS_PER_TURN: usize = 256;
 /// How long the worker waits after an accept has failed, for example because no file descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the worker waits for connections to end if no file descriptor is left for another.
@@ -65,7 +65,7 @@ impl Acceptors {
         Ok(Self { acceptors, retry_at: None, refresh_at: clock::now() })
     }
 
-    /// Accepts waiting connections, at most [`ACCEPTS_PER_BATCH`] from each listener. Does nothing before `retry_at`.
+    /// Accepts waiting connections, at most [`ACCEPTS_PER_TURN`] from each listener. Does nothing before `retry_at`.
     pub(crate) fn accept(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
         let now = clock::now();
         if self.retry_at.is_some_and(|at| at > now) {
@@ -85,7 +85,7 @@ impl Acceptors {
 
     /// Accepts all waiting connections, before the listeners are closed.
     pub(crate) fn accept_the_last(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
-        for _ in 0..ACCEPTS_PER_BATCH {
+        for _ in 0..ACCEPTS_PER_TURN {
             self.accept(server, &mut take);
             // Stop if no connection is left to accept, or if accepting has failed.
             if self.retry_at.is_none_or(|at| at > clock::now()) {
@@ -103,14 +103,14 @@ impl Acceptors {
     }
 }
 
-/// Accepts a batch of connections. Returns when to accept again, or `None` if no more are waiting.
+/// Accepts up to [`ACCEPTS_PER_TURN`] connections. Returns when to accept again, or `None` if no more are waiting.
 fn accept_some(
     acceptor: &Acceptor,
     descriptors: &Descriptors,
     is_private: bool,
     mut admit: impl FnMut(Socket, Option<SocketAddr>),
 ) -> Option<Instant> {
-    for _ in 0..ACCEPTS_PER_BATCH {
+    for _ in 0..ACCEPTS_PER_TURN {
         if !descriptors.may_accept(acceptor, is_private) {
             return Some(clock::now() + DESCRIPTOR_PAUSE);
         }

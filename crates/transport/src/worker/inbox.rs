@@ -32,7 +32,7 @@ use crate::worker::turn::Turn;
 use crate::worker::watchdog::WorkerStatus;
 
 /// The maximum number of commands that a worker takes from its inbox at once.
-const COMMANDS_PER_BATCH: usize = 1024;
+const COMMANDS_PER_TURN: usize = 1024;
 
 /// The memory of a command in the inbox besides its messages, roughly.
 const COMMAND_BYTES: usize = 96;
@@ -215,7 +215,7 @@ impl InboxState {
 /// The worker's end of its inbox.
 pub(crate) struct InboxReceiver {
     receiver: mpsc::UnboundedReceiver<PostedCommand>,
-    /// The commands of the current batch that are not executed yet, the next one last.
+    /// The commands that `poll_commands` has taken for this turn, and that are not executed yet. The next one is last.
     taken: Vec<PostedCommand>,
     /// The memory of executed small commands that the inbox still counts.
     executed_bytes: usize,
@@ -239,7 +239,7 @@ impl Inbox {
         });
         (
             Self(state.clone()),
-            InboxReceiver { receiver, taken: Vec::with_capacity(COMMANDS_PER_BATCH), executed_bytes: 0, state },
+            InboxReceiver { receiver, taken: Vec::with_capacity(COMMANDS_PER_TURN), executed_bytes: 0, state },
         )
     }
 
@@ -369,11 +369,11 @@ impl InboxReceiver {
         Arc::ptr_eq(&self.state, &inbox.0)
     }
 
-    /// Takes up to [`COMMANDS_PER_BATCH`] commands from the inbox. Returns whether there were any; if not, the task of
+    /// Takes up to [`COMMANDS_PER_TURN`] commands from the inbox. Returns whether there were any; if not, the task of
     /// `cx` is woken when a command arrives.
-    pub(crate) fn poll_batch(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn poll_commands(&mut self, cx: &mut Context<'_>) -> bool {
         debug_assert!(self.taken.len() <= 1, "only `apply_earlier_commands` leaves a command");
-        let Poll::Ready(count) = self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_BATCH) else {
+        let Poll::Ready(count) = self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_TURN) else {
             return !self.taken.is_empty();
         };
         self.state.waiting.fetch_sub(count, Ordering::Relaxed);
@@ -381,9 +381,9 @@ impl InboxReceiver {
         true
     }
 
-    /// Removes the next command of the current batch.
+    /// Removes the next of the commands that `poll_commands` has taken.
     #[inline]
-    pub(crate) fn take_of_batch(&mut self) -> Option<Command> {
+    pub(crate) fn take_polled(&mut self) -> Option<Command> {
         let (command, bytes) = self.taken.pop()?;
         if bytes < LARGE_BYTES {
             self.executed_bytes += bytes;
@@ -398,9 +398,9 @@ impl InboxReceiver {
         Some(command)
     }
 
-    /// Removes the next command: from the commands that `poll_batch` has taken, or else directly from the inbox.
+    /// Removes the next command: from the commands that `poll_commands` has taken, or else directly from the inbox.
     fn take(&mut self) -> Option<Command> {
-        self.take_of_batch().or_else(|| {
+        self.take_polled().or_else(|| {
             let (command, bytes) = self.receiver.try_recv().ok()?;
             self.state.account(bytes).remove(bytes);
             self.state.waiting.fetch_sub(1, Ordering::Relaxed);
@@ -415,7 +415,7 @@ impl Turn {
     #[inline]
     pub(crate) fn apply_earlier_commands(&mut self) -> bool {
         let waiting = self.inbox.state.waiting.load(Ordering::Relaxed);
-        if !self.inbox.taken.is_empty() || waiting > COMMANDS_PER_BATCH {
+        if !self.inbox.taken.is_empty() || waiting > COMMANDS_PER_TURN {
             return false;
         }
         (0..waiting).all(|_| {

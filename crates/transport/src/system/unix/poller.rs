@@ -20,7 +20,7 @@ pub(crate) struct Poller {
     poll: mio::Poll,
 }
 
-/// A batch of events.
+/// The readiness events of one turn.
 pub(crate) struct Events(mio::Events);
 
 impl Poller {

@@ -23,7 +23,7 @@ struct ReadinessQueue {
     worker: Option<Waker>,
 }
 
-/// A batch of events.
+/// The readiness events of one turn.
 pub(crate) struct Events {
     events: Vec<ReadinessEvent>,
     capacity: usize,

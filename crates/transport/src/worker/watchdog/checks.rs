@@ -31,7 +31,7 @@ pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
         Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
         Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
     }
-    let end = |id| Watchdog { observed: workers.inbox(id).observed().clone(), thread: shared.clone(), batch: 0 };
+    let end = |id| Watchdog { observed: workers.inbox(id).observed().clone(), thread: shared.clone(), turns: 0 };
     workers.ids().map(end).collect()
 }
 
@@ -142,7 +142,7 @@ fn set_stuck(observed: &WorkerStatus, is_stuck: bool) {
 /// The state of a worker at the last check.
 #[derive(Debug, Default)]
 struct WorkerSample {
-    batch: u64,
+    turns: u64,
     wakes: u64,
     doing: Option<ConnectionActivity>,
     /// How long the worker has been awake without beginning or ending a turn.
@@ -156,22 +156,22 @@ struct WorkerSample {
 
 impl WorkerSample {
     fn check(&mut self, observed: &WorkerStatus) -> Finding {
-        let batch = observed.batch.load(Ordering::Relaxed);
+        let turns = observed.turns.load(Ordering::Relaxed);
         let wakes = observed.wakes.load(Ordering::Relaxed);
-        let is_in_batch = batch % 2 == 1;
-        if (batch, wakes) != (self.batch, self.wakes) {
-            let before = std::mem::replace(self, Self { batch, wakes, ..Self::default() });
-            self.sample(observed, is_in_batch);
-            let slow_task = before.longest.filter(|_| before.batch.is_multiple_of(2) && before.standing >= SLOW);
+        let is_in_turn = turns % 2 == 1;
+        if (turns, wakes) != (self.turns, self.wakes) {
+            let before = std::mem::replace(self, Self { turns, wakes, ..Self::default() });
+            self.sample(observed, is_in_turn);
+            let slow_task = before.longest.filter(|_| before.turns.is_multiple_of(2) && before.standing >= SLOW);
             return slow_task.map_or(Finding::Working, |(doing, _)| Finding::TaskWasSlow(doing, before.standing));
         }
         if wakes.is_multiple_of(2) {
             return Finding::Idle;
         }
         self.standing += CHECK_INTERVAL;
-        let doing = self.sample(observed, is_in_batch);
+        let doing = self.sample(observed, is_in_turn);
         match CHECK_INTERVAL * (self.times - 1) {
-            _ if self.standing == CHECK_INTERVAL && !is_in_batch => Finding::InTasks,
+            _ if self.standing == CHECK_INTERVAL && !is_in_turn => Finding::InTasks,
             STUCK => Finding::Stuck(doing),
             time if time > STUCK => Finding::StillStuck,
             _ => Finding::Working,
@@ -179,20 +179,20 @@ impl WorkerSample {
     }
 
     /// Reads the worker's current activity, updates `times` and `longest`, and returns the activity.
-    fn sample(&mut self, observed: &WorkerStatus, is_in_batch: bool) -> ConnectionActivity {
+    fn sample(&mut self, observed: &WorkerStatus, is_in_turn: bool) -> ConnectionActivity {
         let mut doing = ConnectionActivity::unpack(observed.doing.load(Ordering::Relaxed));
         // Ordinary tasks record no activity. So outside of a turn, the stored activity is left over from the last turn,
         // unless it is `AfterAwait`.
-        if !is_in_batch && doing.activity != WorkerActivity::AfterAwait {
+        if !is_in_turn && doing.activity != WorkerActivity::AfterAwait {
             doing = ConnectionActivity { activity: WorkerActivity::Task, index: 0 };
         }
         self.times = if self.doing.replace(doing) == Some(doing) { self.times + 1 } else { 1 };
         let longest = self.longest.filter(|(_, most)| *most >= self.times).unwrap_or((doing, self.times));
         self.longest = Some(longest);
-        if is_in_batch {
+        if is_in_turn {
             observed.suspect.store(longest.0.pack(), Ordering::Relaxed);
             observed.suspect_blocks.store(longest.1 >= BLOCKING_CHECKS, Ordering::Relaxed);
-            observed.suspect_batch.store(self.batch, Ordering::Release);
+            observed.suspect_turn.store(self.turns, Ordering::Release);
         }
         doing
     }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_activity_of_a_batch_is_the_suspect() {
+    fn the_longest_activity_of_a_turn_is_the_suspect() {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
         for (activity, index, checks) in
@@ -230,9 +230,9 @@ mod tests {
         let doing = ConnectionActivity { activity: WorkerActivity::Message, index: 8 };
         assert_eq!(watchdog.suspect(), Some(Suspect { doing, blocks: true }));
         watchdog.end();
-        assert_eq!(check(1), [Finding::Working], "the worker reports a slow batch itself");
+        assert_eq!(check(1), [Finding::Working], "the worker reports a slow turn itself");
         watchdog.begin();
-        assert_eq!(watchdog.suspect(), None, "that was another batch");
+        assert_eq!(watchdog.suspect(), None, "that was another turn");
     }
 
     #[test]

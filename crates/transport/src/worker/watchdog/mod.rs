@@ -24,14 +24,14 @@ pub(crate) const SLOW: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct WorkerStatus {
     /// A counter that grows at the beginning and at the end of each turn, so it is odd during a turn.
-    batch: AtomicU64,
+    turns: AtomicU64,
     /// A counter that grows whenever the worker's thread wakes or goes to sleep, so it is odd while the thread is
     /// awake.
     wakes: AtomicU64,
     doing: AtomicU64,
-    /// The activity that the watchdog thread has seen for the longest time in the turn with the number `suspect_batch`.
+    /// The activity that the watchdog thread has seen for the longest time in the turn with the number `suspect_turn`.
     suspect: AtomicU64,
-    suspect_batch: AtomicU64,
+    suspect_turn: AtomicU64,
     /// Whether the watchdog thread has seen `suspect` at several checks in a row.
     suspect_blocks: AtomicBool,
     handlers: Mutex<HandlerNames>,
@@ -69,7 +69,8 @@ pub(crate) struct Suspect {
 pub(crate) struct Watchdog {
     observed: Arc<WorkerStatus>,
     thread: Arc<WatchdogThread>,
-    batch: u64,
+    /// The worker's own copy of `WorkerStatus::turns`.
+    turns: u64,
 }
 
 impl Watchdog {
@@ -91,14 +92,14 @@ impl Watchdog {
 
     #[inline]
     pub(crate) fn begin(&mut self) {
-        self.batch += 1;
-        self.observed.batch.store(self.batch, Ordering::Relaxed);
+        self.turns += 1;
+        self.observed.turns.store(self.turns, Ordering::Relaxed);
     }
 
     #[inline]
     pub(crate) fn end(&mut self) {
-        self.batch += 1;
-        self.observed.batch.store(self.batch, Ordering::Relaxed);
+        self.turns += 1;
+        self.observed.turns.store(self.turns, Ordering::Relaxed);
     }
 
     /// As [`WorkerStatus::note`].
@@ -114,9 +115,9 @@ impl Watchdog {
 
     /// The longest activity of the current turn, if the watchdog thread has seen one.
     pub(crate) fn suspect(&self) -> Option<Suspect> {
-        let is_of_this_batch = self.observed.suspect_batch.load(Ordering::Acquire) == self.batch;
+        let is_of_this_turn = self.observed.suspect_turn.load(Ordering::Acquire) == self.turns;
         let doing = ConnectionActivity::unpack(self.observed.suspect.load(Ordering::Relaxed));
-        is_of_this_batch.then(|| Suspect { doing, blocks: self.observed.suspect_blocks.load(Ordering::Relaxed) })
+        is_of_this_turn.then(|| Suspect { doing, blocks: self.observed.suspect_blocks.load(Ordering::Relaxed) })
     }
 }
 
