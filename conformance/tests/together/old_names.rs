@@ -72,6 +72,23 @@ fn variants_can_be_imported_through_the_old_names_of_enums() {
     };
 }
 
+/// Up to 0.1.2, all names of the transport were at its root. They are re-exports, too, and so cause no warning.
+#[test]
+fn names_of_the_transport_are_still_at_its_root() {
+    // No module of the transport may make the name of this crate ambiguous.
+    use http::StatusCode;
+    use wingbeat::transport::*;
+
+    let _: fn(Listener) -> listen::Listener = |listener| listener;
+    let _: fn(MemoryLimits) -> (MemoryStream, memory::MemoryClient) = memory;
+    let _: fn(Request) -> mount::Request = |request| request;
+    let _: fn(Stats) -> observer::Stats = |stats| stats;
+    let _: fn(WhenFull) -> options::WhenFull = |when_full| when_full;
+    let _: fn(Mounted) -> service::Mounted = |mounted| mounted;
+    let _: fn(Workers) -> workers::Workers = |workers| workers;
+    assert_eq!(refuse(StatusCode::FORBIDDEN, "no").status(), 403);
+}
+
 #[tokio::test]
 async fn connect_telling_works_as_before() {
     let options = ConnectOptions::default();

@@ -44,7 +44,8 @@ pub type Info = Box<dyn Any + Send>;
 /// [`Server::socket`](crate::Server::socket).
 ///
 /// ```compile_fail,E0277
-/// use wingbeat_transport::{Accept, WebSocket};
+/// use wingbeat_transport::WebSocket;
+/// use wingbeat_transport::mount::Accept;
 ///
 /// async fn serve(_: WebSocket) {}
 ///

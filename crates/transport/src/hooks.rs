@@ -6,7 +6,10 @@ pub use crate::budget::{Claim, ClientCharge, Newcomer, QueueAccount, QueueCharge
 pub use crate::http::endless::note_endless_wait;
 #[cfg(feature = "testing")]
 pub use crate::http::intake::simulation::simulate_http2_input;
+use crate::memory::MemoryClient;
+use crate::mount::Request;
 pub use crate::mount::refusal::refuse_for_now;
+use crate::observer::Redaction;
 pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::has_url_credentials;
 use crate::server::last_task::LastTask;
@@ -14,10 +17,8 @@ pub use crate::stream::memory::SharedMessage;
 use crate::worker::held_output::Holds;
 pub use crate::worker::own_task::OwnTask;
 use crate::worker::watchdog::WorkerActivity;
-use crate::{
-    ConnectionHandle, Context, EncodedMessage, MemoryClient, Redaction, Request, SendError, Server, SocketOptions,
-    Turn, WorkerId, Workers,
-};
+use crate::workers::{Turn, WorkerId, Workers};
+use crate::{ConnectionHandle, Context, EncodedMessage, SendError, Server, SocketOptions};
 
 #[doc(hidden)]
 impl Context<'_> {

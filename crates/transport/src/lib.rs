@@ -17,6 +17,16 @@ macro_rules! setters {
     )*};
 }
 
+// A public module must not have the name of a crate that applications use, such as `http`. Beside a glob import of this
+// crate, `use http::..` would be ambiguous.
+pub mod listen;
+pub mod memory;
+pub mod mount;
+pub mod observer;
+pub mod options;
+pub mod service;
+pub mod workers;
+
 mod budget;
 mod clock;
 mod closed;
@@ -33,9 +43,6 @@ mod http;
 mod id;
 mod message;
 mod message_stream;
-mod mount;
-mod observer;
-mod options;
 mod output;
 mod recv_loop;
 mod send_error;
@@ -44,56 +51,65 @@ mod stream;
 mod system;
 mod worker;
 
-pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;
 pub use crate::context::Context;
 pub use crate::error::Error;
 pub use crate::handle::ConnectionHandle;
 pub use crate::handler::{Handler, Info};
-pub use crate::http::config::Http2Config;
 #[cfg(feature = "axum")]
-pub use crate::http::extractor::{WebSocketUpgrade, WebSocketUpgradeRejection};
-pub use crate::http::mounted::Mounted;
-pub use crate::http::{HttpService, NotFound, not_found};
-pub use crate::id::{ConnectionId, WorkerId};
+pub use crate::http::extractor::WebSocketUpgrade;
+pub use crate::http::not_found;
 pub use crate::message::EncodedMessage;
 pub use crate::message_stream::MessageStream;
-pub use crate::mount::accept::Accept;
-pub use crate::mount::direct::OpenError;
-pub use crate::mount::forwarded::ForwardedFields;
-pub use crate::mount::handshake::{Handshake, OpeningError};
-pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
-pub use crate::mount::network::{Network, NetworkError};
-pub use crate::mount::refusal::refuse;
-pub use crate::mount::{Answer, Mount, PathParams, Request, Upgrade};
-pub use crate::observer::redaction::Redaction;
-pub use crate::observer::stats::Stats;
-pub use crate::observer::{Direction, Exchange, Frame, Observer, RequestHead};
+#[doc(inline)]
 pub use crate::options::SocketOptions;
-pub use crate::options::drain::{Drain, DrainRound, Drainer};
-pub use crate::options::keep_alive::KeepAlive;
-pub use crate::options::origin::{CheckOrigin, OriginError, OriginPattern};
-pub use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
-pub use crate::output::policy::{Shedding, WhenFull, WhenShed};
+pub use crate::options::drain::Drain;
 #[cfg(feature = "axum-ws")]
 pub use crate::recv_loop::axum_socket::AxumSocket;
 pub use crate::recv_loop::queue::Incoming;
 pub use crate::recv_loop::websocket::WebSocket;
 pub use crate::send_error::SendError;
 pub use crate::server::Server;
-pub use crate::server::listener::Listener;
+pub use crate::server::running::Running;
+pub use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
+
+// Up to 0.1.2, all names were at the root. These paths keep working. The compiler does not warn of a deprecated
+// re-export. The attribute tells cargo-semver-checks that the hidden name is still public.
+#[deprecated(note = "import it from the module `listen`")]
+#[doc(hidden)]
+pub use crate::listen::{
+    ForwardedFields, ListenAddress, Listener, Network, NetworkError, TlsConfig, TlsError, raise_open_files_limit,
+};
+#[deprecated(note = "import it from the module `memory`")]
+#[doc(hidden)]
+pub use crate::memory::{MemoryClient, MemoryLimits, MemoryStream, memory};
+#[deprecated(note = "import it from the module `mount`")]
+#[doc(hidden)]
+pub use crate::mount::{
+    Accept, Answer, BodyError, Extension, Handshake, HttpAnswer, HttpMount, Mount, OpeningError, PathParams, Request,
+    RequestBody, ResponseBody, StatusCode, Upgrade, refuse,
+};
+#[deprecated(note = "import it from the module `observer`")]
+#[doc(hidden)]
+pub use crate::observer::{Direction, Exchange, Frame, Observer, Redaction, RequestHead, Stats};
+#[deprecated(note = "import it from the module `options`")]
+#[doc(hidden)]
+pub use crate::options::{
+    Allowance, CheckOrigin, Compression, DeflateBudget, DeflateConfig, DeflateParams, DrainRound, Drainer, KeepAlive,
+    Limits, OriginError, OriginPattern, RateLimit, RateLimitAction, Shedding, WhenFull, WhenShed,
+};
+#[cfg(feature = "axum")]
+#[deprecated(note = "import it from the module `service`")]
+#[doc(hidden)]
+pub use crate::service::WebSocketUpgradeRejection;
+#[deprecated(note = "import it from the module `service`")]
+#[doc(hidden)]
+pub use crate::service::{Http2Config, HttpService, Mounted, NotFound};
 #[cfg(feature = "testing")]
-pub use crate::server::local::LocalWorker;
-pub use crate::server::running::{ListenAddress, Running};
-pub use crate::server::tls::{TlsConfig, TlsError};
-pub use crate::stream::memory::{MemoryClient, MemoryStream, memory};
-pub use crate::stream::memory_limits::MemoryLimits;
-pub use crate::system::{Signal, Signals, raise_open_files_limit};
-pub use crate::worker::task_guard::TaskGuard;
-pub use crate::worker::turn::Turn;
-pub use crate::worker::workers::Workers;
-pub use ::http::StatusCode;
-pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};
-pub use wingbeat_websocket::handshake::Extension;
-pub use wingbeat_websocket::{CloseCode, Fragment, Limits, Message, MessageKind, OwnedMessage};
+#[deprecated(note = "import it from the module `workers`")]
+#[doc(hidden)]
+pub use crate::workers::LocalWorker;
+#[deprecated(note = "import it from the module `workers`")]
+#[doc(hidden)]
+pub use crate::workers::{ConnectionId, OpenError, Signal, Signals, TaskGuard, Turn, WorkerId, Workers, timeout};

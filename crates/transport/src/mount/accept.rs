@@ -26,7 +26,8 @@ const HANDSHAKE_HEADERS: [HeaderName; 7] = [
 /// Accepts a request. If you need only a handler, return the handler itself instead.
 ///
 /// ```
-/// use wingbeat_transport::{Accept, Context, Handler, Message, Request};
+/// use wingbeat_transport::mount::{Accept, Request, StatusCode, refuse};
+/// use wingbeat_transport::{Context, Handler, Message};
 ///
 /// struct Chat {
 ///     group: String,
@@ -38,11 +39,11 @@ const HANDSHAKE_HEADERS: [HeaderName; 7] = [
 ///     }
 /// }
 ///
-/// /// What `Server::handler` is given.
+/// /// Pass this function to `Server::handler`.
 /// fn open(request: &Request) -> Result<Accept, http::Response<bytes::Bytes>> {
 ///     let group = request.path_param("group").unwrap_or("lobby").to_owned();
 ///     if request.header("authorization").is_none() {
-///         return Err(wingbeat_transport::refuse(http::StatusCode::UNAUTHORIZED, "who are you?"));
+///         return Err(refuse(StatusCode::UNAUTHORIZED, "who are you?"));
 ///     }
 ///     let subprotocol = request.choose_subprotocol(&["chat.v2", "chat.v1"]);
 ///     Ok(Accept::new(Chat { group }).with_subprotocol(subprotocol))

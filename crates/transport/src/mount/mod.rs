@@ -1,5 +1,9 @@
-//! Mounts, which answer the requests for their paths, the request that they get, and the choice of the mount for a
-//! path.
+//! Requests, and the mounts that accept or refuse them.
+//!
+//! A mount answers the requests for one path. Most applications let [`Server::handler`](crate::Server::handler) create
+//! it. They only read the [`Request`], and then [`Accept`] or [`refuse`] it.
+//!
+//! To check the [`Handshake`] yourself, implement [`Mount`]. To serve plain HTTP at a path, implement [`HttpMount`].
 
 pub(crate) mod accept;
 mod counted_body;
@@ -21,18 +25,24 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use http::request::Parts;
+use wingbeat_websocket::deflate::{DeflateGrant, DeflateParams};
+
 use crate::error::Error;
 use crate::handler::Handler;
 use crate::id::WorkerId;
-use crate::mount::handshake::{Handshake, OpeningError};
-use crate::mount::http_mount::HttpMount;
 use crate::observer::RequestHead;
 use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
 use crate::worker::workers::Workers;
-use bytes::Bytes;
-use http::request::Parts;
-use wingbeat_websocket::deflate::{DeflateGrant, DeflateParams};
+
+pub use crate::mount::accept::Accept;
+pub use crate::mount::handshake::{Handshake, OpeningError};
+pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody, ResponseBody};
+pub use crate::mount::refusal::refuse;
+pub use http::StatusCode;
+pub use wingbeat_websocket::handshake::Extension;
 
 /// Answers the requests for one path. The server calls it when a request head has arrived.
 #[diagnostic::on_unimplemented(

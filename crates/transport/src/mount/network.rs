@@ -8,11 +8,11 @@ use std::str::FromStr;
 /// A network such as `10.0.0.0/8`, `fd00::/8` or the single address `127.0.0.1`.
 ///
 /// ```
-/// use wingbeat_transport::Network;
+/// use wingbeat_transport::listen::Network;
 ///
 /// let network: Network = "10.1.0.0/16".parse()?;
 /// assert!(network.contains("10.1.2.3".parse().unwrap()));
-/// # Ok::<(), wingbeat_transport::NetworkError>(())
+/// # Ok::<(), wingbeat_transport::listen::NetworkError>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {

@@ -1,4 +1,7 @@
-//! The observer of a server, which gets all its connections and frames.
+//! Ways to see what a server does.
+//!
+//! An [`Observer`] gets every handshake, frame and close. [`Stats`] has the totals. [`Redaction`] decides which secrets
+//! are masked for observers and in the log.
 
 pub(crate) mod limits;
 #[cfg(feature = "metrics")]
@@ -12,11 +15,14 @@ use std::time::Instant;
 
 use http::uri::Scheme;
 use http::{HeaderMap, Method, StatusCode, Version, header};
-pub use wingbeat_websocket::Direction;
 use wingbeat_websocket::{Opcode, ProtocolError, RawFrame};
 
 use crate::closed::Closed;
 use crate::id::ConnectionId;
+
+pub use crate::observer::redaction::Redaction;
+pub use crate::observer::stats::Stats;
+pub use wingbeat_websocket::Direction;
 
 /// Gets everything that happens on all connections of a server, see
 /// [`Server::with_observer`](crate::Server::with_observer).

@@ -1,5 +1,9 @@
-//! The options of a connection, with their defaults. The docs of each field repeat its default, and
-//! `docs/guide/limits.md` repeats those of the limits.
+//! The options of a connection: limits, Pings, allowed origins, compression, and what happens to a slow reader.
+//!
+//! [`SocketOptions`] holds them all. The other types are the values of its fields, and the arguments that override them
+//! for one message.
+
+// The docs of each field repeat its default, and `docs/guide/limits.md` repeats those of the limits.
 
 pub(crate) mod drain;
 pub(crate) mod keep_alive;
@@ -9,14 +13,17 @@ pub(crate) mod rate_limit;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use wingbeat_websocket::deflate::{DeflateBudget, DeflateConfig};
-use wingbeat_websocket::{CloseCode, Limits};
+use wingbeat_websocket::CloseCode;
 
-use crate::options::drain::Drainer;
-use crate::options::keep_alive::KeepAlive;
-use crate::options::origin::CheckOrigin;
-use crate::options::rate_limit::RateLimit;
-use crate::output::policy::{OutputLimits, WhenFull};
+use crate::output::policy::OutputLimits;
+
+pub use crate::options::drain::{DrainRound, Drainer};
+pub use crate::options::keep_alive::KeepAlive;
+pub use crate::options::origin::{CheckOrigin, OriginError, OriginPattern};
+pub use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
+pub use crate::output::policy::{Shedding, WhenFull, WhenShed};
+pub use wingbeat_websocket::Limits;
+pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};
 
 /// The limits and features of a connection. All connections of a mount share one value.
 #[derive(Clone, Debug)]

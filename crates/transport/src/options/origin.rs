@@ -14,7 +14,7 @@ use http::header::ORIGIN;
 /// Which origins may open a connection.
 ///
 /// ```
-/// # use wingbeat_transport::*;
+/// # use wingbeat_transport::options::CheckOrigin;
 /// let check = CheckOrigin::List(vec!["https://*.example.com".parse()?, "//localhost:5173".parse()?]);
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```

@@ -1,0 +1,15 @@
+//! The threads that run the connections, and the tools for tasks that run beside them.
+//!
+//! Each connection belongs to one worker. A worker runs a loop, and one pass of that loop is a [`Turn`]. Any thread
+//! can reach the workers through [`Workers`], for example to send one message to many connections. A [`TaskGuard`]
+//! makes a shutdown wait for a task, and [`Signals`] tells when to begin a shutdown.
+
+pub use crate::clock::timeout;
+pub use crate::id::{ConnectionId, WorkerId};
+pub use crate::mount::direct::OpenError;
+#[cfg(feature = "testing")]
+pub use crate::server::local::LocalWorker;
+pub use crate::system::{Signal, Signals};
+pub use crate::worker::task_guard::TaskGuard;
+pub use crate::worker::turn::Turn;
+pub use crate::worker::workers::Workers;
