@@ -125,6 +125,16 @@ impl Context<'_> {
     /// Sends a message, and sets whether it is compressed, if compression was negotiated. [`send`](Self::send) uses the
     /// setting of [`set_compression`](Self::set_compression) instead.
     ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// use wingbeat_transport::options::Compression;
+    ///
+    /// cx.send_with(Message::Text("a secret"), Compression::Never)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As [`send`](Self::send).
     pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
@@ -136,6 +146,15 @@ impl Context<'_> {
     /// Sends text without a check that it is UTF-8, for example text from
     /// [`handle_unchecked_text`](crate::Handler::handle_unchecked_text). A peer that checks it closes the connection if
     /// it is not UTF-8.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(text: &[u8], cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// // In `Handler::handle_unchecked_text`:
+    /// cx.send_unchecked_text(text)?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As [`send`](Self::send).
@@ -154,6 +173,16 @@ impl Context<'_> {
 
     /// Sends a message that is already encoded.
     ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// // Encode the message once, and keep it for all connections.
+    /// let welcome = EncodedMessage::text("welcome");
+    /// cx.send_encoded(&welcome)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As [`send`](Self::send).
     pub fn send_encoded(&mut self, message: &EncodedMessage) -> Result<(), SendError> {
@@ -162,6 +191,17 @@ impl Context<'_> {
 
     /// Sends the text that `write` appends to a buffer. `write` must not change what the buffer already contains, and
     /// the text must be UTF-8. This saves a copy if the text is written piece by piece.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(name: &str, cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// cx.send_text_with(|output| {
+    ///     output.extend_from_slice(b"hello, ");
+    ///     output.extend_from_slice(name.as_bytes());
+    /// })?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As [`send`](Self::send).
@@ -175,6 +215,19 @@ impl Context<'_> {
 
     /// As [`send_text_with`](Self::send_text_with), for text or binary messages, and for a `write` that can fail. If it
     /// fails, nothing is sent, and the inner result is its error.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// use std::io::Write;
+    ///
+    /// let written = cx.try_send_with(MessageKind::Text, |output| write!(output, "{} points", 42))?;
+    /// if let Err(error) = written {
+    ///     eprintln!("nothing was sent: {error}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As [`send`](Self::send).
@@ -203,6 +256,15 @@ impl Context<'_> {
     ///
     /// To send a message of any size with limited memory, send fragments until [`is_congested`](Self::is_congested)
     /// returns `true`, and continue in [`handle_drained`](crate::Handler::handle_drained).
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(cx: &mut Context<'_>) -> Result<(), SendError> {
+    /// cx.send_fragment(Message::Text("hello, "), false)?;
+    /// cx.send_fragment(Message::Text("world"), true)?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`SendError::NoRoom`] if the output queue has no space: the fragment was not sent, and can be sent again when

@@ -58,6 +58,14 @@ impl ConnectionHandle {
     /// As [`send`](Self::send), but the message is never [dropped](crate::WhenFull). Use it to answer a message of the
     /// peer.
     ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(connection: ConnectionHandle) -> Result<(), SendError> {
+    /// connection.reply(EncodedMessage::text("saved"))?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As [`send`](Self::send).
     pub fn reply(&self, message: EncodedMessage) -> Result<(), SendError> {
@@ -68,6 +76,16 @@ impl ConnectionHandle {
     ///
     /// If the future is dropped after its first poll, the whole message is still sent. If it was never polled, nothing
     /// is sent.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # async fn example(connection: ConnectionHandle, lines: Vec<String>) -> Result<(), SendError> {
+    /// for line in lines {
+    ///     connection.send_and_wait(EncodedMessage::text(&line)).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As [`send`](Self::send), and [`SendError::Closed`] if the connection is closed.
@@ -87,6 +105,14 @@ impl ConnectionHandle {
 
     /// Sends several messages, with no other message between them.
     ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(connection: ConnectionHandle) -> Result<(), SendError> {
+    /// connection.send_many([EncodedMessage::text("photo.png"), EncodedMessage::binary(b"\x89PNG")])?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As [`send`](Self::send). After an error, none of the messages is sent.
     pub fn send_many(&self, messages: impl IntoIterator<Item = EncodedMessage>) -> Result<(), SendError> {
@@ -101,6 +127,16 @@ impl ConnectionHandle {
     /// As [`send`](Self::send), but `shedding` decides what happens if the peer does not read, see
     /// [`Turn::send_many_shed`].
     ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(connection: ConnectionHandle, shedding: options::Shedding) -> Result<(), SendError> {
+    /// // `Context::take_missed` counts the dropped messages of each group.
+    /// const PRICES: u32 = 1;
+    /// connection.send_shed(EncodedMessage::text("42.50"), PRICES, shedding)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As [`send`](Self::send).
     pub fn send_shed(&self, message: EncodedMessage, group: u32, shedding: Shedding) -> Result<(), SendError> {
@@ -111,6 +147,17 @@ impl ConnectionHandle {
 
     /// Sends a value to the connection's handler, which gets it in
     /// [`Handler::handle_info`](crate::Handler::handle_info).
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// # fn example(connection: ConnectionHandle) -> Result<(), SendError> {
+    /// struct Points(u32);
+    ///
+    /// // The handler calls `info.downcast::<Points>()`.
+    /// connection.info(Points(42))?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As [`send`](Self::send).

@@ -1,9 +1,14 @@
-#![doc = include_str!("../README.md")]
+#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(
     clippy::redundant_closure_for_method_calls,
     reason = "the path of a method of `LifeMut` has one lifetime, but `change_life` needs a function for all"
 )]
+
+/// Compiles the code of the README, which needs the feature `axum`.
+#[cfg(all(doctest, feature = "axum"))]
+#[doc = include_str!("../README.md")]
+struct Readme;
 
 /// Generates builder methods. Each method sets the fields that have the same names as its arguments. An optional field
 /// also accepts a value without `Some`.

@@ -27,6 +27,16 @@ impl ConnectionHandle {
 
 /// A message that is sent in fragments. If it is dropped after the first fragment and before [`finish`](Self::finish),
 /// the server closes the connection with 1011, because it cannot cancel a message that has begun.
+///
+/// ```
+/// # use wingbeat_transport::*;
+/// # async fn example(socket: WebSocket) -> Result<(), SendError> {
+/// let mut message = socket.stream(MessageKind::Text);
+/// message.send("hello, ").await?;
+/// message.finish("world").await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct MessageStream {
     handle: ConnectionHandle,

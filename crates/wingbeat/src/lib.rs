@@ -5,8 +5,8 @@
 //!
 //! Clients connect with npm `phoenix`, or with the module served at `/wingbeat.js`.
 //!
-//! For WebSockets without channels, see [`transport`]. The crates [`websocket`] and [`phoenix`] implement the two
-//! protocols without IO.
+//! The front page of [`transport`] shows `WebSocketUpgrade`, and the other ways to serve WebSockets without channels.
+//! The crates [`websocket`] and [`phoenix`] implement the two protocols without IO.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

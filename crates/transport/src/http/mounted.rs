@@ -60,6 +60,17 @@ impl Server {
     /// The workers also end by themselves, with a default [drain](Running::drain), once the `Running`, every `Mounted`
     /// with its routers, all clones of their [`Workers`], and all connections are gone. So a test needs no clean-up.
     ///
+    /// ```
+    /// # use wingbeat_transport::{Error, Server, SocketOptions, WebSocket};
+    /// # async fn echo(_: WebSocket) {}
+    /// # fn example() -> Result<(), Error> {
+    /// let server = Server::default().socket("/echo", SocketOptions::default(), echo);
+    /// // `mounted` is a tower service. With axum, merge `mounted.router()` into your router.
+    /// let (mounted, running) = server.into_service()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// A path cannot be mounted, or a worker cannot be started.
     pub fn into_service(self) -> Result<(Mounted, Running), Error> {

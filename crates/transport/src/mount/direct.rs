@@ -68,6 +68,23 @@ impl Workers {
     /// timeouts. Only the worker reads and writes the stream. Input stays in the stream until the worker is ready for
     /// it.
     ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use wingbeat_transport::{Context, Handler, Message, SocketOptions};
+    /// use wingbeat_transport::mount::Upgrade;
+    /// use wingbeat_transport::workers::{OpenError, Workers};
+    /// # struct Echo;
+    /// # impl Handler for Echo {
+    /// #     fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
+    /// # }
+    ///
+    /// fn serve(workers: &Workers, stream: tokio::net::TcpStream) -> Result<(), OpenError> {
+    ///     let upgrade = Upgrade::without_handshake(Box::new(Echo), Arc::new(SocketOptions::default()));
+    ///     let worker = workers.ids().next().expect("a server has a worker");
+    ///     workers.open(worker, upgrade, stream)
+    /// }
+    /// ```
+    ///
     /// # Errors
     /// A connection limit is reached, or the worker has ended.
     pub fn open(

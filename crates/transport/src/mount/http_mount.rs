@@ -34,6 +34,21 @@ const DISCARD_PAUSE: Duration = Duration::from_secs(5);
 ///
 /// On the server's own listeners, hyper serves these requests, like those for the application, and keeps the connection
 /// alive.
+///
+/// ```
+/// use wingbeat_transport::Server;
+/// use wingbeat_transport::mount::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
+///
+/// struct Health;
+///
+/// impl HttpMount for Health {
+///     fn handle_request(&self, _: Request, _: RequestBody) -> HttpAnswer {
+///         Box::pin(async { http::Response::new(ResponseBody::new("ok")) })
+///     }
+/// }
+///
+/// let server = Server::default().http("/health", Health);
+/// ```
 pub trait HttpMount: Send + Sync + 'static {
     /// Answers a request. The server sets no timeout for the response; the mount must limit the time itself. The server
     /// drops the future if the client closes the connection. If the mount panics, the response is 500.

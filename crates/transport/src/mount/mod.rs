@@ -45,6 +45,37 @@ pub use http::StatusCode;
 pub use wingbeat_websocket::handshake::Extension;
 
 /// Answers the requests for one path. The server calls it when a request head has arrived.
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use wingbeat_transport::{Context, Handler, Message, Server, SocketOptions};
+/// use wingbeat_transport::mount::{Answer, Handshake, Mount, Request, StatusCode, Upgrade, refuse};
+/// # struct Echo;
+/// # impl Handler for Echo {
+/// #     fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
+/// # }
+///
+/// struct EchoMount {
+///     options: Arc<SocketOptions>,
+/// }
+///
+/// impl Mount for EchoMount {
+///     fn handle_request(&self, request: Request) -> Answer {
+///         // A mount must check the origin itself.
+///         if !self.options.check_origin.allows(&request) {
+///             return Answer::Respond(refuse(StatusCode::FORBIDDEN, "this origin may not connect"));
+///         }
+///         let accepted = Handshake::parse(&request.head)
+///             .and_then(|handshake| Upgrade::accept(handshake, None, Box::new(Echo), self.options.clone()));
+///         match accepted {
+///             Ok(upgrade) => Answer::Upgrade(upgrade),
+///             Err(error) => Answer::Respond(error.response()),
+///         }
+///     }
+/// }
+///
+/// let server = Server::default().mount("/echo", EchoMount { options: Arc::default() });
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be mounted: it does not answer requests",
     note = "raw handlers are mounted with `Server::handler`, loops with `Server::socket`, HTTP answers with `Server::http`"

@@ -71,6 +71,16 @@ impl WebSocket {
     /// that holds its socket, has never tried to receive from it or to close it, and has had no failed send a second
     /// after the connection's end. The shutdown also waits for any other task that receives, until it has seen the end
     /// or dropped the socket.
+    ///
+    /// ```
+    /// # use wingbeat_transport::*;
+    /// let server = Server::default().handler("/greet/:name", SocketOptions::default(), |request| {
+    ///     let greeting = format!("hello, {}", request.path_param("name").unwrap_or("stranger"));
+    ///     Ok(WebSocket::handler(move |socket| async move {
+    ///         let _ = socket.send(Message::Text(&greeting)).await;
+    ///     }))
+    /// });
+    /// ```
     pub fn handler<F, Fut>(serve: F) -> impl Handler
     where
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
