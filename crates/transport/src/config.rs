@@ -16,6 +16,8 @@ pub(crate) const MAX_SPIN: Duration = Duration::from_micros(50);
 const DEFAULT_MAX_CONNECTIONS: usize = 1_000_000;
 
 /// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.
+///
+/// Channels have their own type, `wingbeat::Config`, which holds this one in its field `transport`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Config {

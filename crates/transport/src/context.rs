@@ -23,6 +23,8 @@ use crate::worker::turn::{ConnectionSlot, Turn};
 
 /// A connection in a callback of its handler. It also gives access to the worker.
 ///
+/// The callbacks of a channel get another type, `wingbeat::Context`.
+///
 /// ```
 /// # use wingbeat_transport::*;
 /// # fn example(message: Message<'_>, cx: &mut Context<'_>) {
@@ -34,6 +36,8 @@ use crate::worker::turn::{ConnectionSlot, Turn};
 /// }
 /// # }
 /// ```
+// This type is also the worker's private dispatcher: its methods in `worker/messages.rs`, `worker/callbacks.rs` and
+// `worker/input_budget.rs` decode the input, count it in the budget, and call the handler.
 pub struct Context<'a> {
     pub(crate) turn: &'a mut Turn,
     /// The connection's index in the worker's slab.

@@ -10,6 +10,8 @@ use crate::server::tls::TlsError;
 pub(crate) const MAX_LISTENERS: usize = 64;
 
 /// The server could not start.
+///
+/// An endpoint with channels returns another type, `wingbeat::Error`, which can contain this one.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

@@ -10,6 +10,8 @@ use crate::closed::Closed;
 use crate::context::Context;
 
 /// A value of any type that is sent to a handler; see [`Handler::handle_info`].
+///
+/// A channel gets another type, `wingbeat::Info`.
 pub type Info = Box<dyn Any + Send>;
 
 /// The callbacks of one connection, similar to Cowboy's `cowboy_websocket`.

@@ -13,6 +13,8 @@ use crate::limits::RateLimits;
 
 /// The configuration of an endpoint: addresses, threads, limits and the secret.
 ///
+/// A server without channels takes [the transport's `Config`](transport::Config), which is a field of this one.
+///
 /// ```
 /// # use wingbeat_channels::*;
 /// let config = Config::new().with_listen("0.0.0.0:8080".parse()?).with_threads(2);

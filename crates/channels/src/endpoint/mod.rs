@@ -182,7 +182,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         A::mount::<S>(self, path, MountOptions::default())
     }
 
-    /// Mounts a socket at `path` with options of its own.
+    /// Mounts a socket at `path` with options of its own. A socket with channels takes [`MountOptions`], while a raw
+    /// [handler](Self::handler) takes the transport's [`SocketOptions`].
     ///
     /// ```
     /// # use wingbeat_channels::*;

@@ -36,6 +36,8 @@ pub use wingbeat_websocket::Direction;
 /// Secrets in the heads of requests and responses are masked, see [`Redaction`](crate::Redaction). Payloads are not.
 ///
 /// The server copies each frame for an observer, so leave it out of benchmarks.
+///
+/// For the joins and pushes of channels, there is another trait, `wingbeat::channels::Observer`.
 #[allow(unused_variables)]
 pub trait Observer: Send + Sync + 'static {
     /// A connection has opened: the response was 101, or 200 over HTTP/2. `exchange` has the id of the connection.

@@ -67,6 +67,8 @@ impl Drain {
 
 /// Decides how the connections of a mount are closed when the server [drains](crate::Running::drain). Mounts that share
 /// one value form a group, whose connections are closed together.
+///
+/// A socket with channels takes another type, `wingbeat::channels::Drainer`, in its `MountOptions`.
 pub trait Drainer: Send + Sync + std::fmt::Debug {
     /// Returns how to close the group's connections. Each worker calls this once, when the drain begins. `asked` is the
     /// value that was passed to `drain`. The returned [`within`](Drain::within) applies only if it is shorter than

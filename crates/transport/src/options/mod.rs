@@ -26,6 +26,8 @@ pub use wingbeat_websocket::Limits;
 pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};
 
 /// The limits and features of a connection. All connections of a mount share one value.
+///
+/// These options are for plain WebSockets: a `Socket` with channels takes `wingbeat::MountOptions` instead.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SocketOptions {
