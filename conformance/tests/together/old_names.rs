@@ -143,6 +143,14 @@ fn an_error_that_no_push_returns_can_still_be_named() {
     let _ = wingbeat::PushError::Joining;
 }
 
+#[tokio::test]
+async fn serve_works_as_before() {
+    let endpoint = Endpoint::new(Config::new().with_secret_key_base("too short"));
+    #[expect(deprecated)]
+    let served = endpoint.serve(not_found()).await;
+    assert!(served.is_err());
+}
+
 #[test]
 fn forbidden_works_as_before() {
     #[expect(deprecated)]

@@ -559,6 +559,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     ///
     /// # Errors
     /// As [`start`](Self::start).
+    #[deprecated(note = "use `serve_until_signal`, or `start` and `Running::wait` to handle no signals")]
     pub async fn serve<S, B>(self, app: S) -> Result<(), Error>
     where
         S: HttpService<B>,
