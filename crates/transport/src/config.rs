@@ -215,15 +215,18 @@ impl Config {
     pub(crate) fn report_memory(&self, memory: &ServerMemory) {
         let is_stated = self.has_stated_memory();
         let max_client_bytes = memory.max_client_bytes(Newcomer::Client);
-        let clients_mib = (is_stated || machine_memory().is_some()).then_some(max_client_bytes >> 20);
         let assumed_mib = memory.assumed_bytes() >> 20;
         let origin = if is_stated { "the memory limit" } else { "because no memory limit is set" };
-        let text = format!("queues and buffers are sized for {assumed_mib} MiB, {origin}");
+        let mut text = format!("queues and buffers are sized for {assumed_mib} MiB, {origin}");
+        if is_stated || machine_memory().is_some() {
+            let clients_mib = max_client_bytes >> 20;
+            text += &format!("; new clients are refused once the connected ones take {clients_mib} MiB");
+        }
         // Somebody who tries a server on their own machine has no use for this line.
         if !is_stated && self.listeners.is_empty() && self.listen.ip().is_loopback() {
-            tracing::debug!(clients_mib, "{text}");
+            tracing::debug!("{text}");
         } else {
-            tracing::info!(clients_mib, "{text}");
+            tracing::info!("{text}");
         }
         if ![DEFAULT_MAX_CONNECTIONS, usize::MAX].contains(&self.max_connections) {
             let bytes = self.max_connections.saturating_mul(CONNECTION_BYTES);
