@@ -48,6 +48,7 @@ test("the command lines and variables of earlier manuals still work", limit, asy
 
 test("a variable does what its flag does", limit, async () => {
   const plain = await rules({});
+  assert.match(plain, /^settings:\n {2}address: /);
   for (const [flags, env] of [
     ["--trusted-proxy 10.0.0.0/8 --trusted-proxy ::1", { WINGBEAT_TRUSTED_PROXY: "10.0.0.0/8, ::1" }],
     ["--metrics", { WINGBEAT_METRICS: "true" }],
