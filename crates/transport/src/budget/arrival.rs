@@ -10,9 +10,10 @@ use super::ledger::{InputLedger, SMALL_MESSAGE_BYTES};
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// While others wait, a sender must send a 32nd of its reservation in each period, or at least this many bytes, which
-/// are 16 KB/s. The period is shorter than [`MAX_WAIT`], so that those who wait get the memory of a silent sender.
+/// are 16 KB/s. The period is shorter than [`MAX_WAIT`], so that waiting messages get a silent sender's memory.
 const PACE_PERIOD: Duration = Duration::from_secs(5);
 const PACE_BYTES: usize = 80_000;
+const PACE_DIVISOR: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum MessageState {
@@ -80,13 +81,18 @@ impl ArrivingMessage {
         self.reserved_bytes = self.reserved_bytes.max(announced_bytes);
         let is_large = self.is_large();
         // A large buffer that has doubled for later fragments takes no memory for them yet.
-        let bytes = self.memory_bytes(self.reserved_bytes).max(if is_large { buffer_bytes / 2 } else { buffer_bytes });
+        let used_buffer_bytes = if is_large { buffer_bytes / 2 } else { buffer_bytes };
+        let bytes = self.memory_bytes(self.reserved_bytes).max(used_buffer_bytes);
         let held_bytes = buffer_bytes.min(bytes);
-        self.decide(|ledger, key| match ledger.accounts[key].state {
-            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, bytes, announced_bytes < max_bytes),
-            _ if has_grown => ledger.reserve_small(key, bytes),
-            MessageState::Admitted => ledger.count_message(key, bytes),
-            _ => {}
+        let may_grow = announced_bytes < max_bytes;
+        self.decide(|ledger, key| {
+            if has_grown && is_large {
+                ledger.reserve_large(key, held_bytes, bytes, may_grow);
+            } else if has_grown {
+                ledger.reserve_small(key, bytes);
+            } else if ledger.accounts[key].state == MessageState::Admitted {
+                ledger.count_message(key, bytes);
+            }
         })
     }
 
@@ -111,7 +117,9 @@ impl ArrivingMessage {
                 if elapsed >= max_wait { ledger.end_wait(key) } else { ledger.try_to_admit(key) }
             });
         }
-        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(self.reserved_bytes / 32) {
+
+        let expected_bytes = PACE_BYTES.min(self.reserved_bytes / PACE_DIVISOR);
+        if is_paused || received_bytes >= self.paced_bytes + expected_bytes {
             self.paced_bytes = received_bytes;
             self.elapsed = Duration::ZERO;
         } else if elapsed >= PACE_PERIOD {
@@ -135,10 +143,15 @@ impl ArrivingMessage {
     pub(crate) async fn decided(&mut self) {
         let holder = self.claim.holder.clone();
         let decided = holder.decided.notified();
-        if self.decide(|_, _| {}) == MessageState::Waiting {
+        if self.fetch_state() == MessageState::Waiting {
             decided.await;
-            self.decide(|_, _| {});
+            self.fetch_state();
         }
+    }
+
+    /// Updates `state` from the ledger, where another thread may have admitted or refused the message.
+    fn fetch_state(&mut self) -> MessageState {
+        self.decide(|_, _| {})
     }
 
     fn memory_bytes(&self, bytes: usize) -> usize {

@@ -24,8 +24,8 @@ impl InputBacklog {
     pub(crate) fn push(&mut self, mut input: &[u8]) {
         self.bytes += input.len();
         if let Some(last) = self.pieces.back_mut() {
-            let fitting;
-            (fitting, input) = input.split_at(input.len().min(PIECE_BYTES - last.len()));
+            let (fitting, rest) = input.split_at(input.len().min(PIECE_BYTES - last.len()));
+            input = rest;
             last.reserve_exact((last.len() + fitting.len()).next_power_of_two() - last.len());
             last.extend_from_slice(fitting);
         }

@@ -1,7 +1,11 @@
-//! Decides who gets the memory for input. Begun work finishes, and new work waits or is refused.
+//! Decides which messages get the memory for input. Begun work finishes, and new work waits or is refused.
+//!
+//! Each *holder* (a connection, a long-poll session or the body of a request) has an `Account`. The account counts the
+//! one message that is arriving, and the holder's *claims*: complete messages that the application has not handled yet.
+//! A message is *admitted* when memory is reserved for it. It *passes* if it is admitted before an older message.
 //!
 //! - A large message waits until it fits into three quarters of the budget.
-//! - Above half of the budget, only a few may pass one that waits, and messages of unknown size reserve ahead.
+//! - Above half of the budget, only a few messages may pass, and messages of unknown size keep space to grow.
 //! - A small message never waits, and may use the last quarter.
 //! - Pushes can also pile up behind a slow callback. Their clients are slowed down, and only ended if the budget
 //!   overflows nevertheless. The newest message of a client never counts against it, because that one was admitted.
@@ -28,6 +32,9 @@ const BYTES_PER_WAITER: usize = 256 << 10;
 
 /// This many may wait even in a small budget, which suits the pool of connections of a backend.
 const MIN_WAITERS: usize = 128;
+
+/// A claim may be this much larger than its message, and still not count as a queue of messages.
+const CLAIM_OVERHEAD_BYTES: usize = Claim::UNCOUNTED_BYTES / 4;
 
 /// How long callbacks may hold a client's messages without finishing one, while others need the memory.
 pub(super) const MAX_HOLD: Duration = Duration::from_secs(60);
@@ -89,10 +96,11 @@ pub(super) struct InputUsage {
     pub(super) bytes: usize,
     /// Large messages that were admitted.
     admitted_bytes: usize,
-    /// Those of them that have passed an older one.
+    /// The admitted messages that have passed an older one.
     passed_bytes: usize,
     /// Admitted messages that wait to grow.
     paused_bytes: usize,
+    /// New messages that wait for their admission.
     waiting_bytes: usize,
     /// Ended holders and refused messages. Their own threads free this memory soon.
     pub(super) leaving_bytes: usize,
@@ -112,10 +120,11 @@ impl Account {
     fn usage(&self) -> InputUsage {
         let bytes = self.claimed_bytes + self.message_bytes;
         let mut usage = InputUsage { bytes, claimants: usize::from(self.claimed_bytes > 0), ..InputUsage::default() };
-        let if_large = |bytes| if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 };
         if self.is_ended {
             return InputUsage { leaving_bytes: bytes, ..usage };
         }
+
+        let if_large = |bytes| if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 };
         usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
         match self.state {
             MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
@@ -123,7 +132,53 @@ impl Account {
             MessageState::Waiting => usage.waiting_bytes = self.message_bytes,
             MessageState::Refused => usage.leaving_bytes = self.message_bytes,
         }
-        InputUsage { passed_bytes: if self.has_passed { usage.admitted_bytes } else { 0 }, ..usage }
+        if self.has_passed {
+            usage.passed_bytes = usage.admitted_bytes;
+        }
+        usage
+    }
+}
+
+/// The parts of the budget that the rules use.
+impl InputLedger {
+    /// A new large message is admitted if the memory in use stays within this. The rest is for small messages.
+    fn max_admitted_bytes(&self) -> usize {
+        self.max_bytes / 4 * 3
+    }
+
+    /// As `max_admitted_bytes`, for a message that has begun to arrive and needs more memory than it has reserved.
+    fn max_begun_bytes(&self) -> usize {
+        self.max_bytes / 8 * 7
+    }
+
+    /// The budget is *short* while more memory than this is in use. The holders' equal shares add up to as much.
+    fn ample_bytes(&self) -> usize {
+        self.max_bytes / 2
+    }
+
+    /// In a short budget, the messages that pass an older one may take this much together.
+    fn max_passed_bytes(&self) -> usize {
+        self.max_bytes / 8
+    }
+
+    /// New messages may hold this much together while they wait.
+    fn max_waiting_bytes(&self) -> usize {
+        self.max_bytes / 4
+    }
+
+    /// Up to this much memory of waiting messages does not count against the admission of a message.
+    fn ignored_waiting_bytes(&self) -> usize {
+        self.max_bytes / 8
+    }
+
+    /// When less memory than this is free, all holders count as above their share.
+    fn unshared_bytes(&self) -> usize {
+        self.max_bytes / 8
+    }
+
+    /// A search for stuck holders tries to free at least this much.
+    fn min_freed_bytes(&self) -> usize {
+        self.max_bytes / 16
     }
 }
 
@@ -147,17 +202,20 @@ impl InputLedger {
             account.message_bytes = held_bytes;
             account.state = MessageState::Waiting;
             account.wanted_bytes = wanted_bytes;
+            // A begun message that has stopped respecting the space of older ones does not start again.
             account.may_grow = may_grow && (account.may_grow || !account.has_begun());
         });
         self.waiting.insert(place, key);
         self.try_to_admit(key);
-        while self.waiting.len() > 1
-            && (self.waiting.len() > MIN_WAITERS.max(self.max_bytes / BYTES_PER_WAITER)
-                || self.sum.waiting_bytes > self.max_bytes / 4
-                || self.is_overflowing(0))
-        {
+        while self.waiting.len() > 1 && self.is_queue_too_long() {
             self.refuse_newest();
         }
+    }
+
+    /// Whether too many messages wait, or they hold too much memory.
+    fn is_queue_too_long(&self) -> bool {
+        let max_waiters = MIN_WAITERS.max(self.max_bytes / BYTES_PER_WAITER);
+        self.waiting.len() > max_waiters || self.sum.waiting_bytes > self.max_waiting_bytes() || self.is_overflowing(0)
     }
 
     /// Raises the memory of a message that is admitted already.
@@ -170,9 +228,10 @@ impl InputLedger {
     pub(super) fn complete(&mut self, key: usize, bytes: usize, is_inflated: bool) {
         let own = self.accounts[key].usage();
         let is_alone = self.sum.admitted_bytes == own.admitted_bytes;
-        if is_inflated && !is_alone && self.bytes_beside(&self.accounts[key]) > self.max_bytes / 8 * 7 {
+        if is_inflated && !is_alone && self.bytes_beside(&self.accounts[key]) > self.max_begun_bytes() {
             self.refuse(key);
-            return self.end_stuck_holders();
+            self.end_stuck_holders();
+            return;
         }
         self.return_ticket(key);
         self.update(key, |account| {
@@ -204,7 +263,7 @@ impl InputLedger {
     pub(super) fn try_to_admit(&mut self, key: usize) {
         self.admit_waiting();
         let account = &self.accounts[key];
-        let may_pass = !self.is_short() || self.sum.passed_bytes + account.wanted_bytes <= self.max_bytes / 8;
+        let may_pass = !self.is_short() || self.sum.passed_bytes + account.wanted_bytes <= self.max_passed_bytes();
         if account.state == MessageState::Waiting && (account.has_begun() || may_pass) && self.fits(account) {
             self.admit(key);
         }
@@ -213,11 +272,13 @@ impl InputLedger {
     /// Admits waiting messages in their order, until one does not fit. A message of any allowed size must get through,
     /// so the next one need not fit once the older ones are gone.
     fn admit_waiting(&mut self) {
-        while let Some(&key) = self.waiting.values().next()
-            && let account = &self.accounts[key]
-            && let younger_bytes = if account.has_begun() { 0 } else { self.sum.passed_bytes }
-            && (self.sum.admitted_bytes == younger_bytes || self.fits(account))
-        {
+        while let Some(&key) = self.waiting.values().next() {
+            let account = &self.accounts[key];
+            let younger_bytes = if account.has_begun() { 0 } else { self.sum.passed_bytes };
+            let is_oldest = self.sum.admitted_bytes == younger_bytes;
+            if !is_oldest && !self.fits(account) {
+                break;
+            }
             self.admit(key);
         }
     }
@@ -228,7 +289,9 @@ impl InputLedger {
         let has_passed = if account.has_begun() { account.has_passed } else { !self.is_next(key) };
         let place = QueuePlace::Begun { ticket };
         self.return_ticket(key);
-        self.growing.extend(self.accounts[key].may_grow.then_some(place));
+        if self.accounts[key].may_grow {
+            self.growing.insert(place);
+        }
         self.update(key, |account| {
             account.message_bytes = account.wanted_bytes;
             account.state = MessageState::Admitted;
@@ -238,10 +301,13 @@ impl InputLedger {
         self.decided.push(key);
     }
 
-    /// Refuses a message that has waited too long. Unless new messages wait, a begun one first gets what older ones
-    /// have only reserved ahead.
+    /// Refuses a message that has waited too long, unless a last try admits it. If no new message waits, that try may
+    /// use the space that older messages of unknown size keep free to grow.
     pub(super) fn end_wait(&mut self, key: usize) {
-        self.accounts[key].may_grow &= matches!(self.waiting.keys().next_back(), Some(QueuePlace::New { .. }));
+        let has_new_waiter = matches!(self.waiting.keys().next_back(), Some(QueuePlace::New { .. }));
+        if !has_new_waiter {
+            self.accounts[key].may_grow = false;
+        }
         self.try_to_admit(key);
         if self.accounts[key].state == MessageState::Waiting {
             self.refuse(key);
@@ -255,7 +321,8 @@ impl InputLedger {
 
     /// Whether other messages lack memory that the message of this account could give them.
     pub(super) fn is_in_the_way(&self, key: usize) -> bool {
-        self.accounts[key].place.is_some() && !self.waiting.is_empty() || self.is_overflowing(SMALL_MESSAGE_BYTES)
+        let blocks_waiters = self.accounts[key].place.is_some() && !self.waiting.is_empty();
+        blocks_waiters || self.is_overflowing(SMALL_MESSAGE_BYTES)
     }
 
     fn fits(&self, account: &Account) -> bool {
@@ -265,26 +332,25 @@ impl InputLedger {
         }
         let older = self.growing.iter().take_while(|place| Some(**place) < account.place);
         let ahead_bytes = if account.may_grow && self.is_short() { older.count() * AHEAD_BYTES } else { 0 };
-        let max_bytes = if account.has_begun() { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
+        let max_bytes = if account.has_begun() { self.max_begun_bytes() } else { self.max_admitted_bytes() };
         self.bytes_beside(account) + account.wanted_bytes + ahead_bytes <= max_bytes
-    }
-
-    fn max_admitted_bytes(&self) -> usize {
-        self.max_bytes / 4 * 3
     }
 
     /// The memory in use beside the message of `account`. Up to an eighth of the budget for waiting messages is left
     /// out, so that a long queue does not lower the number of messages that arrive at a time.
     fn bytes_beside(&self, account: &Account) -> usize {
         let waiting_bytes = self.sum.waiting_bytes - account.usage().waiting_bytes;
-        self.sum.bytes - account.message_bytes - waiting_bytes.min(self.max_bytes / 8)
+        self.sum.bytes - account.message_bytes - waiting_bytes.min(self.ignored_waiting_bytes())
     }
 
     /// Returns `false` if no message waits.
     fn refuse_newest(&mut self) -> bool {
-        self.waiting.values().next_back().copied().map(|key| self.refuse(key)).is_some()
+        let Some(&key) = self.waiting.values().next_back() else { return false };
+        self.refuse(key);
+        true
     }
 
+    /// Takes the account's message out of the order of admission.
     fn return_ticket(&mut self, key: usize) {
         if let Some(place) = self.accounts[key].place {
             self.waiting.remove(&place);
@@ -325,14 +391,15 @@ impl InputLedger {
     }
 
     pub(super) fn is_short(&self) -> bool {
-        self.sum.bytes > self.max_bytes / 2
+        self.sum.bytes > self.ample_bytes()
     }
 
     /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use. The
     /// shares shrink only as holders come, so their sum can be higher. Therefore nobody has a share of the last eighth.
     pub(super) fn is_above_share(&self, key: usize) -> bool {
-        self.is_short() && self.accounts[key].claimed_bytes > self.max_bytes / 2 / self.sum.claimants.max(1)
-            || self.is_overflowing(self.max_bytes / 8)
+        let share_bytes = self.ample_bytes() / self.sum.claimants.max(1);
+        let claims_too_much = self.is_short() && self.accounts[key].claimed_bytes > share_bytes;
+        claims_too_much || self.is_overflowing(self.unshared_bytes())
     }
 
     /// Ends holders whose callbacks have finished nothing for [`MAX_HOLD`], as far as new messages need their memory.
@@ -342,12 +409,15 @@ impl InputLedger {
             return;
         }
         self.searched_at = Some(now);
+
         let is_stuck = |account: &Account| !account.is_ended && account.freed_at.is_some_and(|at| now >= at + MAX_HOLD);
         let stuck = self.accounts.iter().filter(|(_, account)| account.claimed_bytes > 0 && is_stuck(account));
         let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.claimed_bytes, key)).collect();
         stuck.sort_unstable();
+
+        // End the holders with the most memory first.
         let wanted_bytes: usize = self.waiting.values().map(|key| self.accounts[*key].wanted_bytes).sum();
-        let goal_bytes = self.sum.leaving_bytes + wanted_bytes.max(self.max_bytes / 16);
+        let goal_bytes = self.sum.leaving_bytes + wanted_bytes.max(self.min_freed_bytes());
         while self.sum.leaving_bytes < goal_bytes
             && let Some((_, key)) = stuck.pop()
         {
@@ -373,12 +443,12 @@ impl InputLedger {
         true
     }
 
-    /// Returns `false` if no holder has a queue.
+    /// Ends the holder that claims the most memory besides its admitted message. Returns `false` if no holder has such
+    /// a queue.
     fn end_longest_queue(&mut self) -> bool {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
         let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
-        // A claim is a little larger than its message, which is no queue yet.
-        let Some((_, key)) = queues.max().filter(|(bytes, _)| *bytes > Claim::UNCOUNTED_BYTES / 4) else {
+        let Some((_, key)) = queues.max().filter(|(bytes, _)| *bytes > CLAIM_OVERHEAD_BYTES) else {
             return false;
         };
         self.end(key);

@@ -61,7 +61,7 @@ pub(crate) struct Arrears {
     pub(crate) has_read: bool,
     /// The bytes that its client has yet to read.
     pub(crate) bytes: usize,
-    /// Its part of the budget: each piece of its memory is divided by the number of those who wait for that piece.
+    /// Its part of the budget: each piece of its memory is divided by the number of clients that wait for that piece.
     pub(crate) charged_bytes: usize,
 }
 
@@ -100,7 +100,8 @@ impl OutputLedger {
         let mut frames = self.frames.lock();
         let known = frames.entry(frame.as_ptr().addr()).or_default();
         if let Some(stored) = known.upgrade() {
-            if frame.len() > self.budget_bytes / 4 && self.exempt_bytes() == 0 {
+            let is_very_large = frame.len() > self.budget_bytes / 4;
+            if is_very_large && self.exempt_bytes() == 0 {
                 self.exempt_bytes.store(frame.len(), Ordering::Relaxed);
                 stored.is_exempt.store(true, Ordering::Relaxed);
             }

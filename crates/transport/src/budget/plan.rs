@@ -144,6 +144,7 @@ impl ServerMemory {
     pub fn quarter_bytes(&self) -> usize {
         let left_bytes = self.0.total_bytes.saturating_sub(self.client_bytes());
         let taken_bytes = self.assumed_bytes().saturating_sub(left_bytes).min(self.assumed_bytes() / 2);
+        // When clients have taken half of the memory, this subtracts three sixteenths, and leaves one.
         self.assumed_bytes() / 4 - taken_bytes / 8 * 3
     }
 

@@ -71,10 +71,11 @@ impl QueueAccount {
 
     /// Counts an item of `bytes` until the result is dropped. `None` if the queue is full.
     pub fn try_charge(self: &Arc<Self>, bytes: usize) -> Option<QueueCharge> {
-        (!self.is_full()).then(|| {
-            self.add(bytes);
-            QueueCharge { account: self.clone(), bytes }
-        })
+        if self.is_full() {
+            return None;
+        }
+        self.add(bytes);
+        Some(QueueCharge { account: self.clone(), bytes })
     }
 
     #[inline]

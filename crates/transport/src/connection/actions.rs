@@ -6,6 +6,7 @@ use crate::connection::life::{Action, LifeMut, PING_PAYLOAD};
 use crate::connection::turn_state::DeferredEvent;
 
 impl ConnectionMut<'_> {
+    /// Calls `change` with the connection's `Life`, carries out the actions that it asks for, and plans the next check.
     pub(crate) fn change_life<R>(&mut self, change: impl FnOnce(&mut LifeMut<'_>) -> R) -> R {
         let was_paused = self.life.is_paused();
         let mut life = LifeMut {
@@ -52,6 +53,8 @@ impl ConnectionMut<'_> {
     }
 
     fn send_own_ping(&mut self, payload: &[u8]) {
-        self.write_corked(0, |connection, cork| _ = connection.protocol.send_ping(payload, cork));
+        self.write_corked(0, |connection, cork| {
+            let _ = connection.protocol.send_ping(payload, cork);
+        });
     }
 }

@@ -1,5 +1,5 @@
-//! What the end of a connection does to its buffers and to the senders that wait. `life` decides when it ends, and the
-//! worker reports the end to the handler.
+//! Carries out the end of a connection: sends the Close, frees the buffers, and notifies the senders that wait. `life`
+//! decides when a connection ends, and the worker reports the end to the handler.
 
 use std::io;
 
@@ -109,7 +109,8 @@ impl ConnectionMut<'_> {
     pub(super) fn send_close(&mut self, frame: CloseFrame) {
         self.write_corked(0, |connection, cork| connection.protocol.close(Some(frame), cork));
         self.abort_message();
-        // Their messages are queued, and a loop must return to `recv` for the input before the peer's Close.
+        // Waiting senders get `Ok`: their messages are queued, and a task that loops over `recv` must return to it, to
+        // get the input before the peer's Close.
         self.settle_waiting(Ok(()));
         self.read_again();
     }

@@ -59,10 +59,10 @@ impl ConnectionMut<'_> {
     fn reports_while_congested(&mut self) -> bool {
         let connection = &mut *self.connection;
         let deadlines = &self.turn.deadlines;
-        let most = connection.options.congested_bytes / 2;
+        let drained_bytes = connection.options.congested_bytes / 2;
         let Some(rare) = &mut connection.rare else { return false };
         if rare.missed.is_empty()
-            || connection.output.undroppable_bytes() > most
+            || connection.output.undroppable_bytes() > drained_bytes
             || deadlines.now < rare.report_drops_at
         {
             return false;
@@ -109,7 +109,9 @@ impl ConnectionMut<'_> {
     /// Returns `None` if there is none, or while the output has no space for a notice to the peer about the drops.
     pub(crate) fn take_missed(&mut self) -> Option<(u32, u64)> {
         let connection = &mut *self.connection;
-        connection.rare.as_ref()?.missed.first()?;
+        if connection.rare.as_ref()?.missed.is_empty() {
+            return None;
+        }
         let limits = connection.output_limits();
         if connection.life.is_open() && !connection.output.fits(DROP_REPORT_BYTES, limits) {
             connection.congested = true;

@@ -70,7 +70,7 @@ impl DeadlineQueue {
     /// Removes and returns the entries of the earliest tick that is due.
     pub(crate) fn take_due(&mut self) -> Option<(Tick, Vec<u32>)> {
         let entry = self.by_tick.first_entry()?;
-        (*entry.key() <= self.now).then(|| entry.remove_entry())
+        if *entry.key() <= self.now { Some(entry.remove_entry()) } else { None }
     }
 }
 

@@ -133,7 +133,8 @@ impl ConnectionMut<'_> {
         let limits = self.connection.options.output_limits();
         let Some(message) = &mut self.connection.rare_mut().unfinished else { return Err(SendError::Closed) };
         let bytes = message.held_bytes + frame.len();
-        if message.held.is_empty() || bytes <= limits.max_bytes && message.held.len() < limits.max_messages {
+        let is_within_limits = bytes <= limits.max_bytes && message.held.len() < limits.max_messages;
+        if message.held.is_empty() || is_within_limits {
             message.held_bytes = bytes;
             message.held.push_back((frame.clone(), sender));
             return Ok(());

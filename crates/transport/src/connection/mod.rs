@@ -1,6 +1,10 @@
 //! One connection: its state, and the operations on it during a turn of its worker. A connection has no task, no timer
 //! and, while idle, no buffer. It has no reference to its handler, which the worker calls. Each idle connection takes
 //! the whole size of `Connection`, so state that only some connections need belongs in `RareConnectionState`.
+//!
+//! The other files of this folder add methods to `Connection` and to `ConnectionMut`, which joins a connection with the
+//! state that all connections of its worker share. Part of that state is the *cork*: one write buffer for everything
+//! that is sent in a turn. `life` has the rules for timeouts, pauses and the end of a connection.
 
 pub(crate) mod actions;
 pub(crate) mod closing;

@@ -48,6 +48,7 @@ pub(crate) struct ConnectionPermit(Arc<PermitGroup>);
 #[derive(Debug)]
 struct PermitGroup {
     taken: Arc<AtomicUsize>,
+    /// The counts of all addresses, and the key of this group's address among them.
     address: Option<(Arc<Addresses>, u128)>,
 }
 
@@ -115,11 +116,13 @@ impl ConnectionQuota {
     /// have. `descriptors` is the process's limit for file descriptors, which also limits the server's connections.
     pub(crate) fn is_nearly_used_up(&self, permit: &ConnectionPermit, descriptors: usize) -> bool {
         let is_near = |taken, most: usize| taken > most - most.div_ceil(4);
-        is_near(self.taken(), self.most.min(descriptors))
+        if is_near(self.taken(), self.most.min(descriptors))
             || is_near(self.memory.client_bytes(), self.memory.max_client_bytes(Newcomer::Client))
-            || permit.0.address.as_ref().is_some_and(|(addresses, key)| {
-                addresses.shard(*key).get(key).is_some_and(|counted| is_near(counted.connections, addresses.most))
-            })
+        {
+            return true;
+        }
+        let Some((addresses, key)) = &permit.0.address else { return false };
+        addresses.shard(*key).get(key).is_some_and(|counted| is_near(counted.connections, addresses.most))
     }
 
     /// Whether an HTTP connection may stay open without a request. Idle connections must leave the
@@ -153,7 +156,8 @@ impl ConnectionQuota {
     /// change the permit.
     pub(crate) fn assign(&self, permit: &mut ConnectionPermit, address: IpAddr) -> bool {
         let Some(addresses) = &self.addresses else { return true };
-        if addresses.exempts_private && is_private(address) || !self.has_issued(permit) {
+        let is_exempt = addresses.exempts_private && is_private(address);
+        if is_exempt || !self.has_issued(permit) {
             return true;
         }
         let key = key_of(address);

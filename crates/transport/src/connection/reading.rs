@@ -38,7 +38,7 @@ impl ConnectionMut<'_> {
         if !connection.protocol.is_receiving() || connection.life.is_metered() || self.turn.watcher.is_on() {
             return None;
         }
-        // That path also knows whether a connection that is closing may still deliver the message.
+        // The path through the shared buffer also knows whether a closing connection may still deliver the message.
         if !connection.life.is_open() {
             return None;
         }
@@ -54,15 +54,24 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         let (rest, space) = buffer.split_at_mut(connection.rest.len());
         rest.copy_from_slice(&connection.rest);
+
         let allowed = SMALL_READ_BYTES << connection.read_doublings;
-        let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
+        let follows_large = std::mem::take(&mut connection.receives_large);
+        let mut most = if follows_large { FIRST_READ_BYTES } else { allowed };
         // The worker reads connections that have sent little so far before all others, and without a time limit. So
         // limit this read, in case the peer has begun an upload that would delay the other connections.
-        let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
+        if connection.volume == InputVolume::Small {
+            most = most.min(FIRST_READ_BYTES);
+        }
         let is_careful = most > SMALL_READ_BYTES && (connection.output.is_blocked || self.turn.input_budget.is_short());
-        let most = if is_careful { most.min(connection.careful_read_bytes()) } else { most }.min(space.len());
+        if is_careful {
+            most = most.min(connection.careful_read_bytes());
+        }
+        most = most.min(space.len());
+
         let input = connection.stream.read(&mut space[..most])?;
-        connection.read_doublings += u8::from(input.count == allowed);
+        let is_full_read = input.count == allowed;
+        connection.read_doublings += u8::from(is_full_read);
         Ok(input)
     }
 
@@ -115,7 +124,8 @@ impl ConnectionMut<'_> {
 
     /// Counts `bytes` of input towards the rate limit.
     pub(crate) fn count_input(&mut self, bytes: usize) {
-        let messages = usize::from(bytes > 0 && !self.protocol.is_receiving());
+        let ends_message = bytes > 0 && !self.protocol.is_receiving();
+        let messages = usize::from(ends_message);
         self.connection.life.count_input(messages, bytes, self.turn.deadlines.now);
     }
 

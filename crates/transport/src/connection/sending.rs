@@ -19,6 +19,9 @@ use crate::send_error::SendError;
 /// The maximum payload of a control frame, in bytes (RFC 6455 §5.5).
 pub(crate) const MAX_CONTROL_BYTES: usize = 125;
 
+/// The size of the header of a control frame that the server sends.
+const CONTROL_HEADER_BYTES: usize = 2;
+
 /// Payloads of at least this size are usually not copied into the cork, the turn's shared write buffer.
 const LARGE_BYTES: usize = 64 << 10;
 
@@ -131,8 +134,13 @@ impl ConnectionMut<'_> {
     #[inline]
     fn deflated<'m>(&mut self, message: &'m EncodedMessage) -> Option<(&'m Bytes, u8)> {
         let connection = &*self.connection;
-        let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never)?;
-        Some((message.deflated(bits, self.turn.pools.get(connection.pool?))?, bits))
+        let bits = connection.protocol.send_window_bits()?;
+        if connection.compression == Compression::Never {
+            return None;
+        }
+        let pool = self.turn.pools.get(connection.pool?);
+        let frame = message.deflated(bits, pool)?;
+        Some((frame, bits))
     }
 
     /// Sends `prefix` and the payload of `rest` as one message of the handler. Only the prefix is copied.
@@ -169,8 +177,10 @@ impl ConnectionMut<'_> {
             return Ok(());
         }
         self.make_space(frame.len(), sender)?;
+
         let is_blocked = self.connection.output.is_blocked;
         let is_droppable = sender.may_drop(self.connection);
+        // A frame of at least this size is queued by reference.
         let shared_from_bytes = match sender {
             _ if is_blocked && is_droppable => 0,
             _ if self.connection.stream.is_long_poll() => SHARED_FROM_BYTES,
@@ -183,6 +193,7 @@ impl ConnectionMut<'_> {
             let policy = sender.policy(self.connection);
             self.connection.output.push_shared(frame, policy, &mut self.turn.store);
         }
+
         if is_blocked && is_droppable {
             self.note_congestion();
         } else {
@@ -268,20 +279,24 @@ impl ConnectionMut<'_> {
         // Try a write first. If the socket is blocked, a write sends nothing: it only copies the output out of the
         // turn's shared buffer and checks for congestion. So skip the write then, if the message fits anyway or may be
         // dropped under a `Shedding`.
-        if !output.is_blocked || !(matches!(sender, SenderKind::Group(_)) || output.fits(bytes, limits)) {
+        let skips_write = output.is_blocked && (matches!(sender, SenderKind::Group(_)) || output.fits(bytes, limits));
+        if !skips_write {
             self.write();
             self.check_open()?;
         }
         if !self.connection.output.is_blocked {
             return Ok(());
         }
+
         let policy = sender.policy(self.connection);
         let mut dropped = Vec::new();
         let mut verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
         if verdict == SpaceVerdict::Full && self.begin_burst() {
             verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
         }
-        dropped.into_iter().for_each(|dropped| self.count_dropped(dropped));
+        for messages in dropped {
+            self.count_dropped(messages);
+        }
         match verdict {
             SpaceVerdict::Taken => Ok(()),
             SpaceVerdict::Dropped => Err(SendError::Dropped),
@@ -364,7 +379,7 @@ impl ConnectionMut<'_> {
         if payload.len() > MAX_CONTROL_BYTES {
             return Err(SendError::ControlTooLong);
         }
-        let bytes = payload.len() + 2;
+        let bytes = payload.len() + CONTROL_HEADER_BYTES;
         if self.connection.is_streaming {
             self.make_space_in_message(|connection| connection.output.fits(bytes, connection.output_limits()))?;
         } else {

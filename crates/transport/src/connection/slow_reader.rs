@@ -24,7 +24,7 @@ impl Connection {
         self.life.is_closing()
             || self.takes_more_answers()
             || self.arrival().is_some_and(|message| message.is_large() && message.state() == MessageState::Admitted)
-            || self.options.reads_during_bursts && self.output.burst_limits().is_some()
+            || (self.options.reads_during_bursts && self.output.burst_limits().is_some())
             || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
     }
 

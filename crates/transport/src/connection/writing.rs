@@ -47,11 +47,11 @@ impl ConnectionMut<'_> {
         let connection = &*self.connection;
         // A limit of 0 turns the collection off, and also makes the worker stop after each delivered message. A
         // connection with a rate limit needs that, because the rate is checked before each message.
-        let is_free = connection.life.is_open()
+        let may_collect = connection.life.is_open()
             && !(connection.output.is_blocked | connection.is_streaming)
             && connection.pool.is_none()
             && !connection.life.is_metered();
-        let limit = if is_free { connection.options.max_output_bytes } else { 0 };
+        let limit = if may_collect { connection.options.max_output_bytes } else { 0 };
         self.turn.answers.begin(limit.saturating_sub(connection.output.len()), &self.turn.cork);
     }
 

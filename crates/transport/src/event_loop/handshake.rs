@@ -40,7 +40,7 @@ const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
 /// Serves a connection with hyper, beginning with the bytes that were already read.
 pub(crate) type ServeHttp = Box<dyn Fn(Stream, Bytes, RequestSource, HttpPermit) + Send>;
 
-/// What a worker needs to open connections.
+/// The parts of the server that a worker needs to open connections.
 pub(crate) struct Handshakes {
     pub(crate) server: Arc<ServerState>,
     pub(crate) serve_http: ServeHttp,
@@ -88,15 +88,16 @@ impl Handshakes {
     /// Like [`take_preamble`](Self::take_preamble), for the request head. The first `seen` bytes were checked before.
     pub(crate) fn take_head(&self, mut cx: Context<'_>, input: &[u8], seen: usize) -> Option<usize> {
         if self.server.speaks_http2(cx.connection_ref().listener) {
-            match input.strip_prefix(PREFACE) {
-                Some(_) => {
-                    self.hand_over(cx, input);
-                    return Some(input.len());
-                }
-                None if PREFACE.starts_with(input) => return None,
-                None => {}
+            if input.starts_with(PREFACE) {
+                self.hand_over(cx, input);
+                return Some(input.len());
+            }
+            // The rest of the HTTP/2 preface may still come.
+            if PREFACE.starts_with(input) {
+                return None;
             }
         }
+
         let limits = self.server.head_limits;
         // The blank line after the head may begin in the last bytes that were checked.
         let fresh = &input[seen.saturating_sub(3).min(input.len())..];
@@ -123,6 +124,7 @@ impl Handshakes {
             self.hand_over(cx, input);
             return Some(input.len());
         };
+
         let workers = cx.turn.workers.clone();
         let mut connection = cx.connection();
         let peer_addr = connection.peer_addr();
@@ -136,14 +138,18 @@ impl Handshakes {
         // The worker handles no further input until the request is answered.
         connection.life.set_opening_step(OpeningStep::Deciding);
         self.server.identify(&mut request, Some(connection.listener));
+
         // If a trusted proxy has sent the client's address, count the connection for that address.
-        if let Some(client) = request.peer_addr.filter(|_| request.peer_addr != peer_addr) {
+        if request.peer_addr != peer_addr
+            && let Some(client) = request.peer_addr
+        {
             connection.rare_mut().peer_addr = Some(client);
             if !self.server.quota.assign(&mut connection.permit, client.ip()) {
                 respond(&mut cx, QuotaExceeded::Address.refusal());
                 return Some(used);
             }
         }
+
         connection.note_request(&request);
         let reserve_cause = self.reserve_cause(&connection);
         if reserve_cause.is_some() || !self.server.quota.admits(Newcomer::Client) {
@@ -152,6 +158,7 @@ impl Handshakes {
             cx.connection().change_life(|life| life.check_close_after(REFUSED_IN_RESERVE));
             return Some(used);
         }
+
         cx.turn.watchdog.note(WorkerActivity::Request, cx.index);
         handle_answer(&mut cx, ask(mount, request, &self.server.config.redaction));
         Some(used)

@@ -31,7 +31,7 @@ use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::life::{EndAction, OpeningStep, Phase};
 use crate::connection::turn_state::TurnState;
-use crate::event_loop::handshake::{self, Handshakes};
+use crate::event_loop::handshake::Handshakes;
 use crate::event_loop::pauses::Pauses;
 use crate::event_loop::publisher::StatsPublisher;
 use crate::event_loop::read_queues::{CostlyInput, ReadQueues};
@@ -40,7 +40,6 @@ use crate::id::WorkerId;
 use crate::recv_loop::direct_send::{RestingWorker, share_with_tasks};
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::shutdown::{Shutdown, ShutdownOrder};
-use crate::server::tls::TlsConfig;
 use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
@@ -61,6 +60,7 @@ const POLLS_PER_YIELD: usize = 16;
 pub(crate) struct EventLoop {
     turn: Turn,
     handshakes: Handshakes,
+    /// The connections whose input takes long to handle, and is read after that of the others.
     waiting: ReadQueues,
     acceptors: Acceptors,
     /// The read buffer that all connections share.
@@ -87,7 +87,9 @@ impl EventLoop {
     ) -> io::Result<Self> {
         let server = &handshakes.server;
         if id.index() == 0 {
-            server.listeners.iter().filter_map(|listener| listener.tls.as_ref()).for_each(TlsConfig::report);
+            for tls in server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
+                tls.report();
+            }
         }
         let config = &server.config;
         let deadlines = DeadlineQueue::new(clock::now());
@@ -188,7 +190,9 @@ impl EventLoop {
         }
         let next = next.map(tokio::time::Instant::from_std);
         // Reset the timer only if its deadline has changed, because a reset costs more than the comparison.
-        if let Some(next) = next.filter(|next| *next != alarm.deadline()) {
+        if let Some(next) = next
+            && next != alarm.deadline()
+        {
             alarm.as_mut().reset(next);
         }
         next.is_some()
@@ -265,30 +269,39 @@ impl EventLoop {
             self.turn.state.deadlines.skip(pauses.begin_turn(begun));
         }
         self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
+
+        // Commands and input.
         while let Some(command) = self.turn.inbox.take_polled() {
             self.turn.apply(command);
             self.turn.carry_out();
         }
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
-            if !self.turn.connection(index).is_some_and(|mut connection| self.waiting.defer(index, &mut connection)) {
+            let is_deferred =
+                self.turn.connection(index).is_some_and(|mut connection| self.waiting.defer(index, &mut connection));
+            if !is_deferred {
                 self.serve_connection(index);
             }
         }
         if !self.waiting.is_empty() {
             self.serve_waiting(begun);
         }
+
+        // Work that is due at a certain time.
         self.handle_deadlines();
         if self.acceptors.retry_at.is_some_and(|at| at <= begun) {
             self.accept();
         }
         self.shut_down(begun);
+
+        // Output.
         self.turn.watchdog.note(WorkerActivity::Other, 0);
         self.turn.flush(WRITES_PER_TURN);
         self.turn.write_postponed();
         self.turn.carry_out();
         self.turn.log_limits();
         self.holds.release_later(&self.turn);
+
         let ended = clock::now();
         if let Some(pauses) = &mut self.pauses {
             self.turn.state.deadlines.skip(pauses.end_turn(begun, ended));
@@ -363,7 +376,8 @@ impl EventLoop {
         // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
         // once, instead of queueing the connection for later.
         let is_last_input = event.has_ended && CostlyInput::of(&connection) != Some(CostlyInput::Handshake);
-        if is_last_input || (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
+        let has_input = event.is_readable || event.has_ended;
+        if is_last_input || (has_input && !self.waiting.defer(index, &mut connection)) {
             self.serve_connection(index);
         }
     }
@@ -384,39 +398,44 @@ impl EventLoop {
         self.take_left_over(index);
         let Some(mut connection) = self.turn.connection(index) else { return false };
         // After a failed write, even a paused connection is read once. It ends at once if no input is left.
-        if !(connection.may_read() || connection.life.is_output_lost()) || !connection.readable || connection.left_over
-        {
+        let may_read = connection.may_read() || connection.life.is_output_lost();
+        if !may_read || !connection.readable || connection.left_over || connection.waits_for_memory() {
             return false;
         }
-        if connection.waits_for_memory() {
-            return false;
-        }
+
         let was_quiet = connection.volume == InputVolume::Small;
         let kept = connection.rest.len();
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
-        let input @ ReadOutcome { count, is_drained } =
-            match payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer)) {
-                Ok(input) if input.count > 0 => input,
-                Err(error) if error.kind() == ErrorKind::Interrupted => return true,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    connection.readable = false;
-                    // Without a budget, tokio's streams also refuse to return input that has arrived.
-                    if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
-                        connection.give_up(Cause::Lost, None);
-                    }
-                    return false;
+        let read = payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer));
+        let input = match read {
+            Ok(input) if input.count > 0 => input,
+            Err(error) if error.kind() == ErrorKind::Interrupted => return true,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                connection.readable = false;
+                // Without a budget, tokio's streams also refuse to return input that has arrived.
+                if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
+                    connection.give_up(Cause::Lost, None);
                 }
-                read => {
-                    if let Some(end) = connection.handle_end(read.err()) {
-                        self.turn.context(index).into_iter().for_each(|cx| cx.end(end));
-                    }
-                    return false;
+                return false;
+            }
+            // The stream has ended, or the read has failed.
+            read => {
+                if let Some(end) = connection.handle_end(read.err())
+                    && let Some(cx) = self.turn.context(index)
+                {
+                    cx.end(end);
                 }
-            };
+                return false;
+            }
+        };
         connection.note_read(input);
+
+        let ReadOutcome { count, is_drained } = input;
         if is_payload {
-            self.turn.context(index).into_iter().for_each(|mut cx| cx.take_payload(count));
+            if let Some(mut cx) = self.turn.context(index) {
+                cx.take_payload(count);
+            }
             self.keep_input(index, &[]);
         } else {
             let mut buffer = std::mem::take(&mut self.buffer);
@@ -424,6 +443,7 @@ impl EventLoop {
             self.keep_input(index, &buffer[used..kept + count]);
             self.buffer = buffer;
         }
+
         if !is_drained && let Some(mut connection) = self.turn.connection(index) {
             // The rest of a quiet client's small message should not wait behind all uploads.
             if was_quiet && connection.arrival().is_some_and(|message| !message.is_large()) {

@@ -63,7 +63,9 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     let mut connection = cx.connection();
     let options = upgrade.options;
     connection.protocol = websocket::Connection::new(Role::Server, options.limits);
-    if let (Some((params, grant)), Some(config)) = (upgrade.deflate, options.deflate) {
+    if let Some((params, grant)) = upgrade.deflate
+        && let Some(config) = options.deflate
+    {
         connection.protocol.set_deflate(params, grant);
         connection.pool = Some(connection.turn.pools.find(config));
     }
@@ -96,7 +98,9 @@ pub(crate) fn respond(cx: &mut Context<'_>, response: http::Response<Bytes>) {
                 parts.headers.remove(header::CONTENT_LENGTH);
             }
         }
-        _ => drop(parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(body.len()))),
+        _ => {
+            parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(body.len()));
+        }
     }
     if let header::Entry::Vacant(date) = parts.headers.entry(header::DATE) {
         // Responses need a Date (RFC 9110 §6.6.1).
@@ -104,8 +108,9 @@ pub(crate) fn respond(cx: &mut Context<'_>, response: http::Response<Bytes>) {
         date.insert(HeaderValue::try_from(now).expect("a date is text"));
     }
     // If there is an Upgrade field, as in a 426 (RFC 9110 §15.5.22), Connection must name it, too.
-    let connection = if parts.headers.contains_key(header::UPGRADE) { "upgrade, close" } else { "close" };
-    parts.headers.insert(header::CONNECTION, HeaderValue::from_static(connection));
+    let connection_field = if parts.headers.contains_key(header::UPGRADE) { "upgrade, close" } else { "close" };
+    parts.headers.insert(header::CONNECTION, HeaderValue::from_static(connection_field));
+
     let mut connection = cx.connection();
     connection.note_refusal(parts.status, &parts.headers, &body);
     let head = http::Response::from_parts(parts, ());

@@ -38,9 +38,11 @@ impl Pauses {
         if late <= MAX_DELAY {
             return Duration::ZERO;
         }
+        let with_respite = late + late.min(MAX_RESPITE);
         // Always let `MAX_DELAY` of the time since the last turn count towards the deadlines. Otherwise they would
         // never expire on a worker that is always late.
-        (late + late.min(MAX_RESPITE)).min(now.saturating_duration_since(self.ended) - MAX_DELAY)
+        let since_last_turn = now.saturating_duration_since(self.ended);
+        with_respite.min(since_last_turn - MAX_DELAY)
     }
 
     /// Call this when the turn that began at `begun` ends. Returns how much of its time must not count towards

@@ -49,9 +49,11 @@ impl StatsPublisher {
         let is_time_to_count = self.count.is_multiple_of(PUBLICATIONS_PER_COUNT);
         self.count = self.count.wrapping_add(1);
         let keeps_buffers = is_time_to_count && turn.state.large_buffers.release_unused();
-        if is_time_to_count || !turn.state.stalled.is_empty() && turn.state.stats.output_bytes == 0 {
+        let has_uncounted_output = !turn.state.stalled.is_empty() && turn.state.stats.output_bytes == 0;
+        if is_time_to_count || has_uncounted_output {
             count_output(turn);
         }
+
         let inbox = turn.workers.inbox(turn.state.worker);
         let stats = &mut turn.state.stats;
         stats.inbox_commands = inbox.waiting() as u64;
@@ -66,6 +68,7 @@ impl StatsPublisher {
             self.is_stale |= record_memory(turn, &mut self.published_output_bytes);
         }
         self.publish_at = turn.state.deadlines.now.saturating_add(INTERVAL);
+
         for publish in &mut turn.publish_listeners {
             if catch_unwind(AssertUnwindSafe(publish)).is_err() {
                 tracing::error!("the application's callback for metrics panicked");

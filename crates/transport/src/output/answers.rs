@@ -157,13 +157,16 @@ impl AnswerBuffer {
     #[cold]
     fn copy_lent(&mut self, input: &[u8], cork: &mut Vec<u8>) {
         let mut copy = Vec::with_capacity(self.len(cork));
-        self.pieces(cork, input).for_each(|piece| copy.extend_from_slice(piece));
+        for piece in self.pieces(cork, input) {
+            copy.extend_from_slice(piece);
+        }
         cork.truncate(self.start);
         cork.extend_from_slice(&copy);
     }
 
     /// The frames of the collected messages, in order, as slices of `cork` and `input`.
     pub(crate) fn pieces<'a>(&'a self, cork: &'a [u8], input: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+        // Each stretch of `cork` is followed by the payload that belongs at its end. The last stretch has none.
         let starts = std::iter::once(self.start).chain(self.lent.iter().map(|lent| lent.at));
         let lent = self.lent.iter().map(|lent| (lent.at, &input[lent.payload.clone()]));
         let ends = lent.chain(std::iter::once((cork.len(), &[][..])));
@@ -221,7 +224,9 @@ pub(crate) fn try_append_frame<E>(
     let mut guard = TruncateOnDrop { len: cork.len(), cork };
     let mut written = Ok(());
     encode_server_frame_with(kind.into(), guard.cork, |output| written = write(output));
-    written.map(|()| guard.len = guard.cork.len())
+    written?;
+    guard.len = guard.cork.len();
+    Ok(())
 }
 
 struct TruncateOnDrop<'a> {

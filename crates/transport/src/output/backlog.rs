@@ -184,9 +184,13 @@ impl Backlog {
     /// Whether the queue has enough droppable messages, of all groups together, to free the bytes and messages in
     /// `excess`.
     pub(super) fn may_free(&self, excess: Excess) -> bool {
-        let sum = |sum: (usize, usize), one: &Droppable| (sum.0 + one.bytes, sum.1 + one.messages);
-        let all = self.droppable.iter().fold((0, 0), sum);
-        all.0 >= excess.bytes && all.1 >= excess.messages
+        let mut bytes = 0;
+        let mut messages = 0;
+        for droppable in &self.droppable {
+            bytes += droppable.bytes;
+            messages += droppable.messages;
+        }
+        bytes >= excess.bytes && messages >= excess.messages
     }
 
     /// The size of the queued message that a new one with `tag` replaces, if there is one.
@@ -209,8 +213,8 @@ impl Backlog {
             let found = self.segments.iter().position(goes_first);
             let found = found.or_else(|| self.segments.iter().rposition(goes_last));
             let Some(Segment { data, tag: Some(tag), .. }) = found.and_then(|index| self.remove(index)) else { break };
-            freed = freed + data.len();
-            count = count + 1;
+            freed += data.len();
+            count += 1;
             dropped.push(DroppedMessages { group: tag.group, messages: 1 });
         }
         true
@@ -223,8 +227,8 @@ impl Backlog {
         let mut count = 0;
         while freed < excess.bytes || count < excess.messages {
             let Some(segment) = self.remove_where(|tag| tag.group == group) else { break };
-            freed = freed + segment.data.len();
-            count = count + 1;
+            freed += segment.data.len();
+            count += 1;
         }
         count as u64
     }
@@ -235,15 +239,17 @@ impl Backlog {
     }
 
     /// Removes the oldest message that may be dropped and whose tag matches.
-    fn remove_where(&mut self, is_one: impl Fn(DropTag) -> bool) -> Option<Segment> {
-        let index = self.segments.iter().position(|segment| segment.tag.is_some_and(&is_one))?;
+    fn remove_where(&mut self, is_match: impl Fn(DropTag) -> bool) -> Option<Segment> {
+        let index = self.segments.iter().position(|segment| segment.tag.is_some_and(&is_match))?;
         self.remove(index)
     }
 
     /// Removes a segment of which nothing is written.
     fn remove(&mut self, index: usize) -> Option<Segment> {
         let segment = self.segments.remove(index)?;
-        self.kept -= usize::from(index < self.kept);
+        if index < self.kept {
+            self.kept -= 1;
+        }
         self.bytes -= segment.data.len();
         self.messages -= segment.messages as usize;
         if let Some(tag) = segment.tag {
@@ -254,22 +260,22 @@ impl Backlog {
 
     /// Counts one more message of `group` that may be dropped.
     fn count(&mut self, group: u32, bytes: usize) {
-        let place = self.droppable.iter().position(|one| one.group == group).unwrap_or_else(|| {
+        let place = self.droppable.iter().position(|droppable| droppable.group == group).unwrap_or_else(|| {
             self.droppable.push(Droppable { group, ..Droppable::default() });
             self.droppable.len() - 1
         });
-        let one = &mut self.droppable[place];
-        one.messages = one.messages + 1;
-        one.bytes = one.bytes + bytes;
+        let droppable = &mut self.droppable[place];
+        droppable.messages += 1;
+        droppable.bytes += bytes;
     }
 
     /// Stops counting a message of `group`, because it is gone or partly written.
     fn uncount(&mut self, group: u32, bytes: usize) {
-        let Some(place) = self.droppable.iter().position(|one| one.group == group) else { return };
-        let one = &mut self.droppable[place];
-        one.messages = one.messages - 1;
-        one.bytes = one.bytes - bytes;
-        if one.messages == 0 {
+        let Some(place) = self.droppable.iter().position(|droppable| droppable.group == group) else { return };
+        let droppable = &mut self.droppable[place];
+        droppable.messages -= 1;
+        droppable.bytes -= bytes;
+        if droppable.messages == 0 {
             self.droppable.swap_remove(place);
         }
     }

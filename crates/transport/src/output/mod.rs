@@ -139,14 +139,16 @@ impl Output {
 
     /// Records that answers have made the queue grow from `before_bytes`.
     pub(crate) fn count_answers(&mut self, before_bytes: usize) {
-        if let added_bytes @ 1.. = self.undroppable_bytes().saturating_sub(before_bytes) {
+        let added_bytes = self.undroppable_bytes().saturating_sub(before_bytes);
+        if added_bytes > 0 {
             self.backlog.get_or_insert_default().unread_answer_bytes += added_bytes;
         }
     }
 
     /// Whether the peer asks faster than it reads, or the worker has little memory for answers.
     pub(crate) fn holds_back_requests(&self) -> bool {
-        self.backlog.as_ref().is_some_and(|it| it.unread_answer_bytes > PAUSE_OUTPUT_BYTES || it.is_budget_short)
+        let Some(backlog) = &self.backlog else { return false };
+        backlog.unread_answer_bytes > PAUSE_OUTPUT_BYTES || backlog.is_budget_short
     }
 
     /// The last tick in which the socket accepted some of this queue. If it has accepted nothing yet, the tick in which
@@ -175,7 +177,9 @@ impl Output {
         backlog.progressed_at.get_or_insert(now);
         if written_bytes > 0 {
             backlog.progressed_at = Some(now);
-            backlog.burst_limits.take_if(|_| has_caught_up);
+            if has_caught_up {
+                backlog.burst_limits = None;
+            }
             backlog.unread_answer_bytes = backlog.unread_answer_bytes.saturating_sub(written_bytes);
         }
     }
@@ -201,15 +205,12 @@ impl Output {
         limits: OutputLimits,
         dropped: &mut Vec<DroppedMessages>,
     ) -> SpaceVerdict {
-        let lacking = self.lacking(bytes, limits);
-        match policy {
-            DropPolicy::Drop { group, shedding } => self.make_space_in_group(bytes, group, shedding, limits, dropped),
-            _ if lacking == Excess::NONE || policy == DropPolicy::Await && self.has_little(limits) => {
-                SpaceVerdict::Taken
-            }
-            _ if self.drop_any(lacking, dropped) => SpaceVerdict::Taken,
-            _ => SpaceVerdict::Full,
+        if let DropPolicy::Drop { group, shedding } = policy {
+            return self.make_space_in_group(bytes, group, shedding, limits, dropped);
         }
+        let lacking = self.lacking(bytes, limits);
+        let has_space = lacking == Excess::NONE || (policy == DropPolicy::Await && self.has_little(limits));
+        if has_space || self.drop_any(lacking, dropped) { SpaceVerdict::Taken } else { SpaceVerdict::Full }
     }
 
     fn make_space_in_group(
@@ -228,6 +229,7 @@ impl Output {
         let Some(backlog) = &mut self.backlog else {
             return if lacking == Excess::NONE { SpaceVerdict::Taken } else { refuse(dropped) };
         };
+
         // The new message replaces a queued message with the same key, which makes space. The queued message is dropped
         // only once the new one is certain to fit.
         let tag = DropTag::new(group, shedding.when_shed);
@@ -247,6 +249,7 @@ impl Output {
         if !finds_space {
             return refuse(dropped);
         }
+
         if stale.is_some() {
             backlog.drop_tagged(tag);
         }
@@ -254,6 +257,7 @@ impl Output {
         if messages > 0 {
             dropped.push(DroppedMessages { group, messages });
         }
+
         // To keep the limits of the connection, messages of any group may be dropped. Otherwise one group could fill
         // the queue and keep out the other groups.
         let lacking = self.lacking(bytes, limits);
@@ -354,6 +358,7 @@ impl Output {
         }
     }
 
+    /// Records whether a write has left output, and returns that as its outcome.
     #[inline]
     fn note(&mut self, is_blocked: bool) -> WriteOutcome {
         self.is_blocked = is_blocked;
@@ -381,8 +386,8 @@ impl Output {
             let mut asked = 0;
             for (slot, piece) in slices.iter_mut().zip(&mut pieces) {
                 *slot = IoSlice::new(piece);
-                count = count + 1;
-                asked = asked + piece.len();
+                count += 1;
+                asked += piece.len();
             }
             if count == 0 {
                 return Ok(self.note(stream.has_unsent()));
@@ -393,8 +398,12 @@ impl Output {
                 let mut rest = &mut slices[..count];
                 IoSlice::advance_slices(&mut rest, written);
                 let mut bytes = Vec::with_capacity(length - total);
-                rest.iter().for_each(|slice| bytes.extend_from_slice(slice));
-                pieces.for_each(|piece| bytes.extend_from_slice(piece));
+                for slice in rest {
+                    bytes.extend_from_slice(slice);
+                }
+                for piece in pieces {
+                    bytes.extend_from_slice(piece);
+                }
                 self.push_owned(bytes, kept(total), store);
                 return Ok(self.note(true));
             }
@@ -435,11 +444,15 @@ fn write_front(backlog: &Backlog, stream: &mut Stream, cork: &[u8]) -> io::Resul
     let mut count = backlog.segments.len().min(MAX_SLICES);
     // A long-poll session takes a large frame by reference, so a write must end before such a frame.
     if let Some(session) = stream.long_poll() {
-        if let Some(taken @ 1..) = backlog.segments[0].data.large_frame().map(|frame| session.share(frame)) {
-            return Ok((taken, taken));
+        if let Some(frame) = backlog.segments[0].data.large_frame() {
+            let taken = session.share(frame);
+            if taken > 0 {
+                return Ok((taken, taken));
+            }
         }
         count = (1..count).find(|index| backlog.segments[*index].data.large_frame().is_some()).unwrap_or(count);
     }
+
     let mut pieces = [const { QueuedBytes::Plain(&[]) }; MAX_SLICES];
     let mut slices = [IoSlice::new(&[]); MAX_SLICES];
     let mut length = 0;

@@ -103,6 +103,7 @@ impl OutputStore {
     /// Stores as much of the beginning of `cork[range]` as fits into one [`ChunkSlice`], at least one byte. The bytes
     /// are copied only if the store has no copy of them yet, from another connection.
     pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>, open: &mut OpenChunks) -> ChunkSlice {
+        // Use an existing copy of the first byte. Otherwise copy only up to where the next existing copy begins.
         let place = self.copies.partition_point(|(start, copy)| start + copy.range.len() <= range.start);
         let end = match self.copies.get(place) {
             Some((start, copy)) if *start <= range.start => {
@@ -112,12 +113,15 @@ impl OutputStore {
             Some((start, _)) => range.end.min(*start),
             None => range.end,
         };
+
+        // Broadcasts and private messages go into different chunks, so also stop where one kind follows the other.
         let broadcast = self.broadcasts.get(self.broadcasts.partition_point(|broadcast| broadcast.end <= range.start));
         let (end, open) = match broadcast {
             Some(broadcast) if broadcast.start <= range.start => (end.min(broadcast.end), &mut open.broadcasts),
             Some(broadcast) => (end.min(broadcast.start), &mut open.private),
             None => (end, &mut open.private),
         };
+
         let piece = self.append(&cork[range.start..end], open);
         self.copies.insert(place, (range.start, piece.clone()));
         piece
@@ -172,7 +176,8 @@ impl ChunkSlice {
     /// Extends this piece by `next`, if `next` directly follows it in the same chunk. Returns whether the pieces were
     /// joined.
     pub(super) fn join(&mut self, next: &Self) -> bool {
-        let (StoreChunk::Copied(own), StoreChunk::Copied(other)) = (&self.chunk, &next.chunk) else { return false };
+        let StoreChunk::Copied(own) = &self.chunk else { return false };
+        let StoreChunk::Copied(other) = &next.chunk else { return false };
         let follows = Rc::ptr_eq(own, other) && self.range.end == next.range.start;
         if follows {
             self.range.end = next.range.end;

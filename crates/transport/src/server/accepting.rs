@@ -98,7 +98,9 @@ impl Acceptors {
     pub(crate) fn end(&mut self, registry: Option<&Registry>) {
         self.retry_at = None;
         for mut acceptor in self.acceptors.drain(..) {
-            let _ = registry.map(|registry| registry.deregister(acceptor.source()));
+            if let Some(registry) = registry {
+                let _ = registry.deregister(acceptor.source());
+            }
         }
     }
 }
@@ -175,7 +177,9 @@ impl Arrival {
     /// Counts the connection in the statistics, and adds it to the worker.
     pub(crate) fn enter(self, turn: &mut Turn) {
         turn.state.stats.accepted += 1;
-        turn.state.stats.turned_away += u64::from(self.step.is_none());
+        if self.step.is_none() {
+            turn.state.stats.turned_away += 1;
+        }
         let Some((stream, permit)) = self.stream else { return };
         let mut connection = turn.insert(stream, self.options, permit);
         let Some(step) = self.step else {
@@ -198,7 +202,8 @@ impl Arrival {
 /// The stream of a new connection, unless its peer is not an allowed proxy.
 fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) -> Option<Stream> {
     let listener = server.listener(index);
-    if let (Some(proxies), Some(peer)) = (&listener.proxies, peer)
+    if let Some(proxies) = &listener.proxies
+        && let Some(peer) = peer
         && !any_contains(proxies, peer.ip())
     {
         tracing::debug!(%peer, "refused a connection: its address is not one of the trusted proxies");
@@ -206,8 +211,13 @@ fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAdd
     }
     let Some(tls) = &listener.tls else { return Some(Stream::Plain(socket)) };
     let session = TlsStream::accept(socket, tls.server_config(server.speaks_http2(index)), listener.proxies.is_some());
-    let session = session.inspect_err(|error| warn_throttled!(%error, "cannot start a TLS session"));
-    let mut session = Box::new(session.ok()?);
+    let mut session = match session {
+        Ok(session) => Box::new(session),
+        Err(error) => {
+            warn_throttled!(%error, "cannot start a TLS session");
+            return None;
+        }
+    };
     session.charge = Some(server.workers.memory().charge(TLS_BYTES));
     Some(Stream::Tls(session))
 }

@@ -38,8 +38,9 @@ fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<A
     let local = first.local_addr().map_err(fail)?;
     let listeners = listen(first, count).map_err(fail)?;
     if let Some(bytes) = config.send_buffer_bytes {
-        let limit = |listener| SockRef::from(listener).set_send_buffer_size(bytes);
-        listeners.iter().try_for_each(limit).map_err(fail)?;
+        for listener in &listeners {
+            SockRef::from(listener).set_send_buffer_size(bytes).map_err(fail)?;
+        }
     }
     Ok((listeners.into_iter().map(Acceptor::tcp).collect(), local))
 }

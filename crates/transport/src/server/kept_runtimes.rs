@@ -1,4 +1,5 @@
-//! Keeps the runtimes of a service's workers for the application, after the drain that a signal began.
+//! Keeps the runtimes of a service's workers for the application, after the drain that a signal began. A *service* is a
+//! server from `into_service`, which runs inside another HTTP server.
 //!
 //! A socket or a task belongs to the runtime on which it was created, and callbacks create both unseen, for example
 //! through a database pool. The other server still needs them, because its own shutdown follows the drain. So the
@@ -18,7 +19,7 @@ use crate::server::running::END_TIME;
 /// How long the wait for the end of a runtime occupies one of its blocking threads at a time.
 const WAIT_SLICE: Duration = Duration::from_millis(20);
 
-/// What the workers of one service and their [`Running`](crate::Running) know about the runtimes.
+/// The state of the workers' runtimes, which the workers of one service and their [`Running`](crate::Running) share.
 #[derive(Debug)]
 pub(crate) struct KeptRuntimes {
     are_kept: watch::Sender<bool>,

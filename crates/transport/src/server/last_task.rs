@@ -47,7 +47,10 @@ impl LastTask {
     /// the task until the deadline of the shutdown at the latest.
     pub(crate) fn handle_worker_end(&self, workers: usize) -> Option<impl Future<Output = ()>> {
         let is_last = self.ended_workers.fetch_add(1, Ordering::AcqRel) + 1 == workers;
-        let mut task = self.task.lock().take_if(|_| is_last)?;
+        if !is_last {
+            return None;
+        }
+        let mut task = self.task.lock().take()?;
         let mut deadline = self.deadline.subscribe();
         let earliest_end = clock::now() + MIN_TIME;
         Some(async move {

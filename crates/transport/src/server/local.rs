@@ -41,9 +41,8 @@ impl Server {
         let (server, receivers) = self.into_state(Vec::new(), None)?;
         let (stop, _) = watch::channel(false);
         let (done, all_done) = mpsc::channel::<()>(1);
-        let (Some(id), Some(receiver)) = (server.workers.ids().next(), receivers.into_iter().next()) else {
-            unreachable!("one worker was asked for")
-        };
+        let id = server.workers.ids().next().expect("one worker was asked for");
+        let receiver = receivers.into_iter().next().expect("one worker was asked for");
         let handshakes = Handshakes { server: server.clone(), serve_http: Box::new(|_, _, _, _| {}) };
         let worker = EventLoop::new(id, handshakes, Vec::new(), receiver, Watchdog::default());
         let mut worker = worker.map_err(Error::Worker)?;

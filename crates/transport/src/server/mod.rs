@@ -207,23 +207,27 @@ impl Server {
         listeners: Vec<Listener>,
         serve_http: impl Fn(&Arc<ServerState>, WorkerId, &watch::Receiver<bool>) -> ServeHttp,
     ) -> Result<(Running, watch::Receiver<bool>), Error> {
+        // If the kernel spreads the connections, each worker gets its own set of acceptors. Otherwise the only set goes
+        // to a `Distributor`, and the workers get empty ones.
         let is_balanced = system::balances_listeners();
         let sets = if is_balanced { self.config.threads.max(1) } else { 1 };
         let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
+
         let kept_runtimes = listeners.is_empty().then(|| Arc::new(KeptRuntimes::new(self.config.threads.max(1))));
         let (server, receivers) = self.into_state(listeners, kept_runtimes)?;
         server.config.report_memory(server.workers.memory());
         let watchdogs = checks::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
         let (done, all_done) = mpsc::channel(1);
-        for ((id, acceptors), (inbox, watchdog)) in
-            server.workers.ids().zip(acceptors).zip(receivers.into_iter().zip(watchdogs))
-        {
+
+        let per_worker = server.workers.ids().zip(acceptors).zip(receivers).zip(watchdogs);
+        for (((id, acceptors), inbox), watchdog) in per_worker {
             let handshakes = Handshakes { server: server.clone(), serve_http: serve_http(&server, id, &stopped) };
             spawn_worker(id, handshakes, acceptors, inbox, watchdog, done.clone())?;
         }
+
         let distributor = distributed.map(|set| Distributor::start(set, server.clone()));
         let distributor = distributor.transpose().map_err(Error::Worker)?;
         let workers = server.workers.clone();
@@ -293,8 +297,12 @@ fn bind_all(
     let mut local_addrs = Vec::new();
     for listener in listeners {
         let (acceptors, local) = bind(&listener.place, count, config)?;
-        local_addrs.extend(local);
-        sets.iter_mut().zip(acceptors).for_each(|(set, acceptor)| set.push(acceptor));
+        if let Some(local) = local {
+            local_addrs.push(local);
+        }
+        for (set, acceptor) in sets.iter_mut().zip(acceptors) {
+            set.push(acceptor);
+        }
     }
     Ok((sets, local_addrs))
 }

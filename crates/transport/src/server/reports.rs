@@ -17,16 +17,17 @@ use crate::server::state::ServerState;
 fn report(request: &Request, redaction: &Redaction, is_watched: bool) -> Option<Box<RequestHead>> {
     let head = &request.head;
     let is_wanted = is_watched || tracing::enabled!(tracing::Level::DEBUG);
-    is_wanted.then(|| {
-        Box::new(RequestHead {
-            peer_addr: request.peer_addr,
-            scheme: request.scheme.clone(),
-            method: head.method.clone(),
-            target: redaction.target(&head.uri, &request.path_params),
-            version: head.version,
-            headers: redaction.headers(&head.headers, None),
-        })
-    })
+    if !is_wanted {
+        return None;
+    }
+    Some(Box::new(RequestHead {
+        peer_addr: request.peer_addr,
+        scheme: request.scheme.clone(),
+        method: head.method.clone(),
+        target: redaction.target(&head.uri, &request.path_params),
+        version: head.version,
+        headers: redaction.headers(&head.headers, None),
+    }))
 }
 
 fn log_refusal(connection: Option<ConnectionId>, request: Option<&RequestHead>, status: StatusCode) {

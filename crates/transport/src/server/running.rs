@@ -44,6 +44,8 @@ impl fmt::Display for ListenAddress {
 
 /// A running server. Dropping this value does not stop it; call [`drain`](Self::drain) or [`shutdown`](Self::shutdown).
 /// Only the workers of [`into_service`](crate::Server::into_service) also end once nothing can reach them any more.
+///
+/// The `Running` of the crate `wingbeat-channels` is this same type, which that crate re-exports.
 #[derive(Debug)]
 pub struct Running {
     pub(crate) local_addrs: Vec<SocketAddr>,
@@ -86,8 +88,10 @@ impl Running {
     /// # Errors
     /// The first certificate or key that cannot be used. That listener and all after it keep their old certificates.
     pub fn reload_tls(&self) -> Result<(), TlsError> {
-        let mut configs = self.server.listeners.iter().filter_map(|listener| listener.tls.as_ref());
-        configs.try_for_each(|tls| tls.reload().map(drop))
+        for tls in self.server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
+            tls.reload()?;
+        }
+        Ok(())
     }
 
     /// The workers of the server.
@@ -199,7 +203,9 @@ impl Running {
     fn order(&mut self, begin: impl FnOnce(&ServerState)) {
         // First stop the thread that accepts connections for the workers. A worker without connections ends as soon as
         // it gets the order to shut down, so that thread must pass on its last connections before.
-        self.distributor.take().into_iter().for_each(Distributor::stop);
+        if let Some(distributor) = self.distributor.take() {
+            distributor.stop();
+        }
         begin(&self.server);
         let _ = self.stop.send(true);
     }

@@ -1,5 +1,5 @@
 //! Drains a service that nothing can reach any more: first the application drops its last handle, and then each worker
-//! loses its last connection.
+//! loses its last connection. A *service* is a server from `into_service`, which runs inside another HTTP server.
 
 use std::sync::{Arc, Weak};
 

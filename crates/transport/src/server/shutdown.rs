@@ -1,5 +1,8 @@
 //! Shuts down a worker: it stops accepting, closes its connections, either all at once or in batches, and then ends.
 //!
+//! A *drain* is a shutdown in batches, so that the clients do not all reconnect at once. A mount can set its own pace
+//! and close code with a `Drainer`.
+//!
 //! All workers end together, when no task is left, because a task of one worker may need other workers.
 
 use std::cell::{Cell, RefCell};
@@ -110,6 +113,7 @@ struct DrainGroup {
     /// The number of workers that still accept connections. The group closes no batch until this is 0, because a closed
     /// client could reconnect to such a worker.
     listening: Arc<AtomicUsize>,
+    /// When the next batch is due.
     next: Instant,
     /// From when on the worker closes all remaining connections at once.
     close_all_at: Instant,
@@ -162,9 +166,9 @@ impl Shutdown {
     /// Whether the worker can end: the server shuts down, and nothing is left to wait for or the time is over.
     pub(crate) fn is_done(&self, turn: &Turn) -> bool {
         let progress = self.progress.borrow();
-        progress.as_ref().is_some_and(|progress| {
-            has_no_connections(turn) && turn.workers.are_finished() || clock::now() >= progress.by
-        })
+        let Some(progress) = progress.as_ref() else { return false };
+        let is_finished = has_no_connections(turn) && turn.workers.are_finished();
+        is_finished || clock::now() >= progress.by
     }
 
     /// Reports to the other workers that this worker has no open connection. Only the first call has an effect.
@@ -187,16 +191,16 @@ impl Shutdown {
         };
         turn.state.is_shutting_down = true;
         turn.workers.note_deadline(by);
+        // The handlers get the last quarter of the time for their last tasks.
         let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
         let progress =
             ShutdownProgress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
-        turn.for_each(
-            |mut cx| {
-                if progress.groups.is_empty() { progress.send_away(&mut cx) } else { refuse_undecided(&mut cx) }
-            },
-        );
+
         if progress.groups.is_empty() {
+            turn.for_each(|mut cx| progress.send_away(&mut cx));
             drop_without_request(turn);
+        } else {
+            turn.for_each(|mut cx| refuse_undecided(&mut cx));
         }
         *self.progress.borrow_mut() = Some(progress);
     }
@@ -209,6 +213,7 @@ impl Shutdown {
                 progress.close_batch_of(index, turn, now);
             }
         }
+
         let groups = &progress.groups;
         let may_drop_without_request =
             progress.drop_without_request_at <= now || groups.iter().any(|group| group.close_all_at <= now);
@@ -273,7 +278,10 @@ impl ShutdownProgress {
 
     fn send_away(&self, cx: &mut Context<'_>) {
         let group = self.groups.iter().find(|group| group.has(cx.connection_ref()));
-        let (code, reason) = group.map_or((self.code, &*self.reason), |group| (group.plan.code, &group.plan.reason));
+        let (code, reason) = match group {
+            Some(group) => (group.plan.code, &*group.plan.reason),
+            None => (self.code, &*self.reason),
+        };
         cx.connection().close(Cause::Shutdown, code, reason);
         refuse_undecided(cx);
     }
@@ -367,7 +375,7 @@ impl DrainGroup {
     /// Whether `connection` is one of the group.
     fn has(&self, connection: &Connection) -> bool {
         match (&self.drainer, &connection.options.drainer) {
-            (Some(one), Some(other)) => Arc::ptr_eq(one, other),
+            (Some(own), Some(other)) => Arc::ptr_eq(own, other),
             (None, None) => true,
             _ => false,
         }

@@ -47,7 +47,9 @@ impl ServerState {
     /// The mount that answers `path` on this listener, and the values of its variables.
     pub(crate) fn find_route(&self, path: &str, listener: Option<u8>) -> Option<(&AnyMount, PathParams)> {
         let is_own = listener.is_some_and(|listener| self.listener(listener).owns(path));
-        self.routes.find(path).filter(|_| is_own || !self.listeners.iter().any(|other| other.owns(path)))
+        let route = self.routes.find(path)?;
+        let belongs_to_other = !is_own && self.listeners.iter().any(|other| other.owns(path));
+        if belongs_to_other { None } else { Some(route) }
     }
 
     /// Replaces the client's address, scheme and host by those from trusted proxies, and sets the address whose

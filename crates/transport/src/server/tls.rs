@@ -98,7 +98,9 @@ impl TlsConfig {
         let Some(files) = &self.inner.files else { return Ok(false) };
         let new = files.load()?;
         let now = SystemTime::now();
-        if let Some(fault) = new.fault(now).filter(|_| self.inner.current.read().fault(now).is_none()) {
+        if let Some(fault) = new.fault(now)
+            && self.inner.current.read().fault(now).is_none()
+        {
             return Err(TlsError::OutOfDate { path: files.certificates.clone(), fault });
         }
         self.set(new);

@@ -43,7 +43,9 @@ pub(super) fn spawn_worker(
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
                 end(runtime, server, done);
             }
-            Err(error) => drop(started.send(Err(error))),
+            Err(error) => {
+                let _ = started.send(Err(error));
+            }
         }
     };
     std::thread::Builder::new().name(format!("wingbeat-{}", id.index())).spawn(run).map_err(Error::Worker)?;

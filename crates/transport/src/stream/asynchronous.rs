@@ -149,10 +149,9 @@ impl AsyncWrite for AsyncStream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Watched(watched) => {
-                let shut = |stream: &mut Stream| stream.shutdown_write().then_some(());
-                watched.poll_writable(cx, |stream| shut(stream).ok_or_else(|| ErrorKind::WouldBlock.into()))
-            }
+            Self::Watched(watched) => watched.poll_writable(cx, |stream| {
+                if stream.shutdown_write() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
+            }),
         }
     }
 }

@@ -170,8 +170,9 @@ impl Stream {
     pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
         if let Self::Polled(stream) = self
             && stream.goes_over_http
+            && let Some(in_memory) = stream.in_memory()
         {
-            stream.in_memory().inspect(|stream| stream.count_in(ledger));
+            in_memory.count_in(ledger);
         }
     }
 

@@ -93,7 +93,10 @@ impl PolledStream {
             }
         }
         match self.poll(AsyncWrite::poll_flush) {
-            Poll::Ready(result) => (self.has_unsent, _) = (false, result?),
+            Poll::Ready(result) => {
+                result?;
+                self.has_unsent = false;
+            }
             Poll::Pending => self.has_unsent = true,
         }
         Ok(written)

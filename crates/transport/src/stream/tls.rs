@@ -124,6 +124,7 @@ impl TlsStream {
                 }
                 return Ok(ReadOutcome { count, is_drained: false });
             }
+
             let kept = self.incoming.len();
             incoming[..kept].copy_from_slice(&self.incoming);
             let mut ciphertext = ReadOutcome { count: 0, is_drained: false };
@@ -185,7 +186,6 @@ impl TlsStream {
         loop {
             let UnbufferedStatus { discard, state } = self.session.process_tls_records(&mut incoming[used..]);
             let mut goes_on = true;
-            let mut result = None;
             match state {
                 Err(error) => return (used + discard, Err(error)),
                 Ok(ConnectionState::ReadTraffic(mut traffic)) => {
@@ -200,8 +200,8 @@ impl TlsStream {
                 Ok(ConnectionState::TransmitTlsData(data)) => data.done(),
                 Ok(ConnectionState::PeerClosed) => self.is_closed = true,
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
-                    result = Some(ready(&mut traffic));
-                    return (used + discard, Ok(result));
+                    let result = ready(&mut traffic);
+                    return (used + discard, Ok(Some(result)));
                 }
                 // rustls could also report early data, but the server never offers that. In all remaining states, the
                 // session waits for the peer.
@@ -209,7 +209,7 @@ impl TlsStream {
             }
             used += discard;
             if !goes_on {
-                return (used, Ok(result));
+                return (used, Ok(None));
             }
         }
     }
@@ -272,6 +272,7 @@ impl TlsStream {
         self.flush()?;
         SCRATCH.with_borrow_mut(|scratch| {
             let mut taken = 0;
+            // The next plaintext is at the offset `at` in `slices[slice]`.
             let mut slice = 0;
             let mut at = 0;
             while !self.has_unsent() {
@@ -286,7 +287,12 @@ impl TlsStream {
                     } else {
                         scratch.plain.extend_from_slice(&rest[..count]);
                     }
-                    (slice, at) = if count == rest.len() { (slice + 1, 0) } else { (slice, at + count) };
+                    if count == rest.len() {
+                        slice += 1;
+                        at = 0;
+                    } else {
+                        at += count;
+                    }
                 }
                 let chunk = if chunk.is_empty() { &scratch.plain[..] } else { chunk };
                 if chunk.is_empty() {

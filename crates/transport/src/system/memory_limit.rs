@@ -35,6 +35,7 @@ fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 /// cgroups. The formats are those of proc_pid_mountinfo(5) and cgroups(7).
 fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let (place, file_system) = mount.split_once(" - ")?;
+    // The fourth and fifth fields are paths, with octal escapes for spaces and backslashes.
     let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
     let root = paths.next()?;
     let mount_point = paths.next()?;
@@ -47,16 +48,19 @@ fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
         ["cgroup", _, options] if has(options, "memory") => ("memory", ["memory.limit_in_bytes", "memory.stat"]),
         _ => return None,
     };
+
+    // Each line has the form `id:controllers:path`.
     let mut entries = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let (_, cgroup) = entries.find(|(controllers, _)| has(controllers, controller))?;
     // A container often mounts only its own part of the cgroup tree, which begins at `root`.
     let inside = Path::new(cgroup).strip_prefix(root).ok().filter(|inside| !inside.starts_with(".."))?;
-    Some(
-        inside
-            .ancestors()
-            .flat_map(|folder| names.map(|name| Path::new(&mount_point).join(folder).join(name)))
-            .collect(),
-    )
+    let mut files = Vec::new();
+    for folder in inside.ancestors() {
+        for name in names {
+            files.push(Path::new(&mount_point).join(folder).join(name));
+        }
+    }
+    Some(files)
 }
 
 #[cfg(test)]

@@ -56,9 +56,12 @@ impl Signals {
     /// Waits for the next signal. Cancel-safe.
     pub async fn recv(&mut self) -> Signal {
         poll_fn(|cx| {
-            let mut sources = self.sources.iter_mut();
-            let arrived = sources.find_map(|(signal, source)| source.poll_recv(cx).is_ready().then_some(*signal));
-            arrived.map_or(Poll::Pending, Poll::Ready)
+            for (signal, source) in &mut self.sources {
+                if source.poll_recv(cx).is_ready() {
+                    return Poll::Ready(*signal);
+                }
+            }
+            Poll::Pending
         })
         .await
     }

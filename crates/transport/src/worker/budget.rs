@@ -15,7 +15,7 @@ use crate::worker::turn::Turn;
 /// a shorter silence means nothing.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
 
-/// The greatest reader is ended first. The fields are compared in their order.
+/// The order in which readers are ended: the greatest rank goes first. The fields are compared in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ReaderRank {
     /// How long the reader has stopped.
@@ -28,7 +28,9 @@ struct ReaderRank {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SlowReader {
+    /// `is_probed` says that a write was just tried, to see whether the peer has read more.
     Connection { index: u32, is_probed: bool },
+    /// A long-poll session, by its index in the list that `end_furthest_behind` makes.
     Session(usize),
 }
 
@@ -72,6 +74,8 @@ impl Turn {
     fn end_furthest_behind(&mut self, goal_bytes: usize) {
         self.prune_stalled();
         self.state.store.forget_cork();
+
+        // Find out how far each reader is behind.
         let now = clock::now();
         let sessions: Vec<_> = self.state.store.ledger.sessions.lock().iter().map(|(_, weak)| weak.clone()).collect();
         let arrears = |turn: &Self, reader| match reader {
@@ -86,6 +90,7 @@ impl Turn {
         let connections = self.state.stalled.iter().map(|&index| SlowReader::Connection { index, is_probed: false });
         let readers = connections.chain((0..sessions.len()).map(SlowReader::Session));
         let readers: Vec<_> = readers.filter_map(|reader| Some((reader, arrears(self, reader)?))).collect();
+
         // Spare the readers whose end would free little, such as the many who share one broadcast. Together they hold at
         // most a quarter of the budget.
         let costly_bytes = goal_bytes / 4 / readers.len().max(1);
@@ -95,18 +100,27 @@ impl Turn {
             (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, is_new: !has_read, bytes, reader })
         };
         let mut ranking: BinaryHeap<_> = readers.into_iter().filter_map(rank).collect();
+
         while ranking.len() > 1
             && self.counted_bytes() > goal_bytes
             && let Some(ReaderRank { reader, .. }) = ranking.pop()
         {
             match reader {
-                SlowReader::Session(index) => sessions[index].upgrade().iter().for_each(|it| it.end_for_output()),
+                SlowReader::Session(index) => {
+                    if let Some(session) = sessions[index].upgrade() {
+                        session.end_for_output();
+                    }
+                }
                 SlowReader::Connection { index, is_probed } => {
                     let Some(mut connection) = self.connection(index) else { continue };
                     // Try a write first: the operating system reports a slow reader's progress only after many seconds.
                     if !is_probed && connection.probe_progress() {
                         let reader = SlowReader::Connection { index, is_probed: true };
-                        ranking.extend(arrears(self, reader).and_then(|arrears| rank((reader, arrears))));
+                        if let Some(arrears) = arrears(self, reader)
+                            && let Some(new_rank) = rank((reader, arrears))
+                        {
+                            ranking.push(new_rank);
+                        }
                         continue;
                     }
                     connection.note_end_limit(EndLimit::OutputBudget);

@@ -1,6 +1,5 @@
-//! What a worker does between messages: it executes commands, and calls all callbacks of handlers that are not for
-//! messages. Connections are removed from the slab only between callbacks, because a callback refers to its own
-//! connection by index.
+//! Executes the commands of a worker, and calls all callbacks of handlers that are not for messages. Connections are
+//! removed from the slab only between callbacks, because a callback refers to its own connection by index.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -172,6 +171,7 @@ impl Context<'_> {
         }
     }
 
+    /// Calls `callback` with the connection's handler, and catches its panic. Returns `None` if there is no handler.
     #[inline]
     pub(crate) fn catch<R>(
         &mut self,

@@ -299,7 +299,7 @@ impl Inbox {
         // These commands may take twice the memory, so that a flood of broadcasts does not refuse a bystander's reply.
         let account = self.0.account(COMMAND_BYTES + bytes);
         let is_full =
-            self.waiting() >= self.0.max_waiting || account.is_full() && account.bytes() / 2 >= account.max_bytes();
+            self.waiting() >= self.0.max_waiting || (account.is_full() && account.bytes() / 2 >= account.max_bytes());
         if is_full { Err(SendError::Busy) } else { self.push(command, bytes) }
     }
 
@@ -400,12 +400,13 @@ impl InboxReceiver {
 
     /// Removes the next command: from the commands that `poll_commands` has taken, or else directly from the inbox.
     fn take(&mut self) -> Option<Command> {
-        self.take_polled().or_else(|| {
-            let (command, bytes) = self.receiver.try_recv().ok()?;
-            self.state.account(bytes).remove(bytes);
-            self.state.waiting.fetch_sub(1, Ordering::Relaxed);
-            Some(command)
-        })
+        if let Some(command) = self.take_polled() {
+            return Some(command);
+        }
+        let (command, bytes) = self.receiver.try_recv().ok()?;
+        self.state.account(bytes).remove(bytes);
+        self.state.waiting.fetch_sub(1, Ordering::Relaxed);
+        Some(command)
     }
 }
 
@@ -418,30 +419,35 @@ impl Turn {
         if !self.inbox.taken.is_empty() || waiting > COMMANDS_PER_TURN {
             return false;
         }
-        (0..waiting).all(|_| {
+        for _ in 0..waiting {
             let Ok((command, bytes)) = self.inbox.receiver.try_recv() else { return false };
             self.inbox.state.waiting.fetch_sub(1, Ordering::Relaxed);
             let is_simple = match &command {
                 // The handler of a loop sends nothing, so it does not matter when it gets an info.
-                Command::Info { to, .. } => self.find(*to).is_none_or(|it| it.life.recipient() != Recipient::Callbacks),
+                Command::Info { to, .. } => {
+                    self.find(*to).is_none_or(|connection| connection.life.recipient() != Recipient::Callbacks)
+                }
                 Command::Run(_) | Command::RunLater(_) | Command::Mark => false,
                 _ => true,
             };
-            if is_simple {
-                self.inbox.state.account(bytes).remove(bytes);
-                self.apply(command);
-            } else {
+            if !is_simple {
                 self.inbox.taken.push((command, bytes));
+                return false;
             }
-            is_simple
-        })
+            self.inbox.state.account(bytes).remove(bytes);
+            self.apply(command);
+        }
+        true
     }
 }
 
 /// Executes the commands in the inbox, up to the next [`Command::Mark`].
 fn catch_up(turn: &mut Turn) {
     IS_CATCHING_UP.set(true);
-    while let Some(command) = turn.inbox.take().filter(|command| !matches!(command, Command::Mark)) {
+    while let Some(command) = turn.inbox.take() {
+        if matches!(command, Command::Mark) {
+            break;
+        }
         turn.apply(command);
     }
     IS_CATCHING_UP.set(false);

@@ -47,26 +47,31 @@ impl Context<'_> {
     pub(crate) fn count_kept_input(&mut self) {
         let connection = self.connection_ref();
         let progress = connection.message_progress();
-        let rest = Some(connection.rest.capacity()).filter(|_| connection.left_over);
-        let rest = rest.filter(|bytes| *bytes > Claim::UNCOUNTED_BYTES);
-        let is_counted = progress.buffer_bytes > Claim::UNCOUNTED_BYTES;
-        if !is_counted && rest.is_none() && connection.rare.as_ref().is_none_or(|rare| rare.input.is_none()) {
+        // The input that was kept at a pause, and the arriving message, count only if they are large enough.
+        let rest_bytes = connection.rest.capacity();
+        let counts_rest = connection.left_over && rest_bytes > Claim::UNCOUNTED_BYTES;
+        let counts_message = progress.buffer_bytes > Claim::UNCOUNTED_BYTES;
+        let has_claim = connection.rare.as_ref().is_some_and(|rare| rare.input.is_some());
+        if !counts_message && !counts_rest && !has_claim {
             return;
         }
+
         let is_session = connection.stream.is_long_poll();
         self.connection().rare_mut().arrival.take_if(|message| message.state() == MessageState::Complete);
-        if !self.own_claim().set(rest.unwrap_or(0)) {
+        let claimed_bytes = if counts_rest { rest_bytes } else { 0 };
+        if !self.own_claim().set(claimed_bytes) {
             return self.refuse_input();
         }
-        match is_counted {
-            true if is_session => self.change_arrival(|message| message.count(progress.buffer_bytes)),
-            true => self.change_arrival(|message| message.handle_progress(progress)),
-            false => {
-                let mut connection = self.connection();
-                connection.rare_mut().arrival = None;
-                connection.rare_mut().input.take_if(|claim| claim.is_unused());
-                connection.trim_rare();
-            }
+
+        if !counts_message {
+            let mut connection = self.connection();
+            connection.rare_mut().arrival = None;
+            connection.rare_mut().input.take_if(|claim| claim.is_unused());
+            connection.trim_rare();
+        } else if is_session {
+            self.change_arrival(|message| message.count(progress.buffer_bytes));
+        } else {
+            self.change_arrival(|message| message.handle_progress(progress));
         }
     }
 
@@ -76,7 +81,10 @@ impl Context<'_> {
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
         // A message that has come in one read was never counted. Only decompression can make it large.
         let is_counted = self.connection_ref().arrival().is_some();
-        !is_counted && (bytes <= Claim::UNCOUNTED_BYTES || !self.is_compressed()) || self.complete_message(bytes)
+        if !is_counted && (bytes <= Claim::UNCOUNTED_BYTES || !self.is_compressed()) {
+            return true;
+        }
+        self.complete_message(bytes)
     }
 
     #[cold]
@@ -100,8 +108,9 @@ impl Context<'_> {
         }
         connection.rare_mut().check_at = next;
         let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
-        let is_paused = connection.life.is_paused() || connection.readable && connection.may_read();
-        // Clients with a shorter timeout also give up sooner on their heartbeats.
+        let is_paused = connection.life.is_paused() || (connection.readable && connection.may_read());
+        // Clients with a shorter timeout also give up sooner on their heartbeats. A sixth of the default idle timeout
+        // is `MAX_WAIT`.
         let max_wait = MAX_WAIT.min(TICK * connection.life.max_silence() / 6);
         self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
@@ -125,7 +134,11 @@ impl Context<'_> {
         self.connection().note_end_limit(EndLimit::InputBudget);
         self.connection().close_for_input();
         let id = self.id();
-        self.turn.run_later(move |turn| turn.context_of(id).into_iter().for_each(|mut cx| cx.finish_unanswered()));
+        self.turn.run_later(move |turn| {
+            if let Some(mut cx) = turn.context_of(id) {
+                cx.finish_unanswered();
+            }
+        });
     }
 
     fn arriving_message(&mut self) -> &mut ArrivingMessage {
@@ -139,16 +152,21 @@ impl Context<'_> {
         self.turn.slots[self.index as usize].connection.rare_mut().arrival.as_mut().expect("it is set")
     }
 
+    /// The connection's claim in the input budget. The first call registers the connection there, so that each decision
+    /// of the budget makes the worker count the connection's input again.
     fn own_claim(&mut self) -> &mut Claim {
         let id = self.id();
         let Turn { slots, workers, .. } = &mut *self.turn;
         slots[self.index as usize].connection.rare_mut().input.get_or_insert_with(|| {
             let inbox = workers.inbox(id.worker).clone();
-            let count = move |turn: &mut Turn| turn.context_of(id).into_iter().for_each(|mut cx| cx.count_kept_input());
-            workers
-                .budgets()
-                .clients
-                .add_holder(move || _ = inbox.post_even_if_full(Command::RunLater(Box::new(count))))
+            let count = move |turn: &mut Turn| {
+                if let Some(mut cx) = turn.context_of(id) {
+                    cx.count_kept_input();
+                }
+            };
+            workers.budgets().clients.add_holder(move || {
+                let _ = inbox.post_even_if_full(Command::RunLater(Box::new(count)));
+            })
         })
     }
 }

@@ -1,6 +1,7 @@
-//! Decodes the input of an open connection, and delivers each message to its handler. The handler's answers may refer
-//! to payloads in the input until `end_answers` is called, so that call must happen before the input changes, even
-//! after a panic.
+//! Decodes the input of an open connection, and delivers each message to its handler. A *run* is a series of messages
+//! that the handler gets without a break, and its *answers* are the messages that it sends to its own connection
+//! meanwhile. Answers may refer to payloads in the input until `end_answers` is called, so that call must happen before
+//! the input changes, even after a panic.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -73,23 +74,27 @@ impl Context<'_> {
                 let is_over = self.slot().is_none_or(|slot| slot.connection.life.is_lingering());
                 return if is_over { Some(input.len()) } else { (used > 0).then_some(used) };
             }
+
             self.turn.watchdog.note(WorkerActivity::Message, self.index);
             let behind_bytes = self.behind_bytes();
             let run = self.catch(|handler, cx| {
                 let handler = if drops_input { &mut InputDropper } else { handler };
-                match takes_parts {
-                    false => cx.deliver_messages(handler, input, &mut used),
-                    true => cx.deliver_fragments(handler, input, &mut used),
+                if takes_parts {
+                    cx.deliver_fragments(handler, input, &mut used)
+                } else {
+                    cx.deliver_messages(handler, input, &mut used)
                 }
             });
             if is_metered {
                 self.connection().count_input(used - before);
             }
+
             match run {
                 Some(Ok(RunEnd::Over)) | None => break,
                 Some(Ok(RunEnd::Interrupted)) => {
                     self.turn.carry_out();
                     self.count_answers(behind_bytes);
+                    // The commands may have removed the connection.
                     self.slot()?;
                 }
                 Some(Ok(RunEnd::Closed(frame))) => {
@@ -109,6 +114,7 @@ impl Context<'_> {
                 }
             }
         }
+
         // The pending commands may end a pause, and no event would report this input again.
         let was_paused = used == 0 && self.slot().is_some_and(|slot| slot.connection.life.is_paused());
         self.turn.carry_out();
@@ -150,7 +156,7 @@ impl Context<'_> {
         output.is_blocked.then(|| output.undroppable_bytes())
     }
 
-    /// Call this after one frame was delivered. What the output has gained since `behind_bytes` answers that frame.
+    /// Call this after one frame was delivered. Counts the output beyond `behind_bytes` as the answer to that frame.
     #[inline]
     fn count_answers(&mut self, behind_bytes: Option<usize>) {
         if let Some(before) = behind_bytes
@@ -344,11 +350,9 @@ impl Context<'_> {
             Received::Pong(payload) if **payload == *PING_PAYLOAD => {}
             Received::Pong(payload) => {
                 let mut connection = self.connection();
-                if !connection
-                    .life
-                    .keep_alive_mut()
-                    .is_some_and(|keep_alive| keep_alive.take_pong(payload, clock::now()))
-                {
+                let keep_alive = connection.life.keep_alive_mut();
+                let is_for_keep_alive = keep_alive.is_some_and(|state| state.take_pong(payload, clock::now()));
+                if !is_for_keep_alive {
                     handler.handle_pong(payload, self);
                 }
             }

@@ -1,4 +1,8 @@
-//! A worker: the connections of one thread, and what happens to them during a turn.
+//! A worker: the connections of one thread, and what happens to them during a turn. A *turn* is one pass of the
+//! worker's event loop.
+//!
+//! `turn.rs` has the worker's state. `messages.rs` delivers received messages to the handlers, and `callbacks.rs` calls
+//! their other callbacks. Other threads reach a worker through `workers.rs`, which posts commands to its `inbox.rs`.
 
 mod budget;
 pub(crate) mod callbacks;

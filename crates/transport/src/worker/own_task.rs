@@ -79,7 +79,11 @@ pub(crate) fn track() {
 /// Drops each [`OwnTask`] of this thread, and the tasks that were aborted.
 pub(crate) async fn cancel_all() {
     PHASE.set(TrackingPhase::Cancelling);
-    WAKERS.with_borrow(|wakers| wakers.iter().for_each(|(_, waker)| waker.wake_by_ref()));
+    WAKERS.with_borrow(|wakers| {
+        for (_, waker) in wakers {
+            waker.wake_by_ref();
+        }
+    });
     loop {
         run_ready_tasks().await;
         if WAKERS.with_borrow(Slab::is_empty) {

@@ -51,7 +51,8 @@ impl TaskGuard {
     }
 
     fn is_cancelled(&self) -> bool {
-        self.0.0.are_cancelled.load(Ordering::Relaxed)
+        let CountedTask(counts) = &*self.0;
+        counts.are_cancelled.load(Ordering::Relaxed)
     }
 }
 

@@ -232,8 +232,8 @@ impl Turn {
     #[must_use]
     pub fn waiting_bytes(&self, id: ConnectionId) -> Option<usize> {
         let connection = &self.slots.get(id.index as usize)?.connection;
-        let is_it = connection.generation == id.generation && id.worker == self.state.worker;
-        is_it.then(|| connection.output.len())
+        let is_same = connection.generation == id.generation && id.worker == self.state.worker;
+        is_same.then(|| connection.output.len())
     }
 }
 
@@ -284,7 +284,9 @@ impl Turn {
             && let Err(error) = connection.stream.register(&self.poller, index as usize)
         {
             warn_throttled!(%error, "cannot poll a new connection; it is dropped");
-            self.context(index).into_iter().for_each(|cx| cx.end(EndAction::Lose));
+            if let Some(cx) = self.context(index) {
+                cx.end(EndAction::Lose);
+            }
         }
     }
 
@@ -292,8 +294,7 @@ impl Turn {
     #[inline]
     pub(crate) fn find(&mut self, id: ConnectionId) -> Option<ConnectionMut<'_>> {
         let worker = self.state.worker;
-        let is_it = |connection: &ConnectionMut<'_>| connection.generation == id.generation && id.worker == worker;
-        self.connection(id.index).filter(is_it)
+        self.connection(id.index).filter(|connection| connection.generation == id.generation && id.worker == worker)
     }
 
     /// The connection with this index in the slab.
@@ -310,7 +311,11 @@ impl Turn {
     }
 
     pub(crate) fn for_each(&mut self, mut each: impl FnMut(Context<'_>)) {
-        (0..self.slots.capacity() as u32).for_each(|index| self.context(index).into_iter().for_each(&mut each));
+        for index in 0..self.slots.capacity() as u32 {
+            if let Some(cx) = self.context(index) {
+                each(cx);
+            }
+        }
     }
 
     /// Executes earlier commands, and makes space in the turn's shared write buffer. Call this before sending anything.
@@ -334,19 +339,31 @@ impl Turn {
     pub(crate) fn flush(&mut self, most: usize) {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
         let mut left = most;
-        while let taken @ 1.. = left.min(self.state.touched.len()).min(WRITES_PER_GROUP) {
+        loop {
+            let taken = left.min(self.state.touched.len()).min(WRITES_PER_GROUP);
+            if taken == 0 {
+                break;
+            }
+
+            // Skip the connections that are gone, or that were written since they were put into the list.
             let mut group = [0; WRITES_PER_GROUP];
             let mut count = 0;
             for index in self.state.touched.drain(..taken) {
                 let slot = self.slots.get_mut(index as usize);
-                if slot.is_some_and(|slot| std::mem::take(&mut slot.connection.touched)) {
+                if let Some(slot) = slot
+                    && std::mem::take(&mut slot.connection.touched)
+                {
                     group[count] = index;
                     count += 1;
                 }
             }
             left -= taken;
+
             for &index in &group[..count] {
-                if self.connection(index).is_some_and(|mut connection| !connection.write_or_postpone()) {
+                if let Some(mut connection) = self.connection(index)
+                    && !connection.write_or_postpone()
+                {
+                    // A postponed write does not count towards `most`.
                     left += 1;
                 }
             }

@@ -80,7 +80,9 @@ impl Workers {
     #[must_use]
     pub fn stats(&self) -> Stats {
         let mut sum = Stats::default();
-        self.inboxes.iter().for_each(|inbox| sum.add(&inbox.stats()));
+        for inbox in self.inboxes.iter() {
+            sum.add(&inbox.stats());
+        }
         sum
     }
 
@@ -183,10 +185,12 @@ impl Workers {
     /// The first error, after every worker was tried.
     pub fn run_everywhere(&self, job: impl Fn(&mut Turn) + Send + Sync + 'static) -> Result<(), SendError> {
         let job = Arc::new(job);
-        let post = |worker| {
+        let mut result = Ok(());
+        for worker in self.ids() {
             let job = job.clone();
-            self.run(worker, move |turn| job(turn))
-        };
-        self.ids().map(post).fold(Ok(()), Result::and)
+            let posted = self.run(worker, move |turn| job(turn));
+            result = result.and(posted);
+        }
+        result
     }
 }

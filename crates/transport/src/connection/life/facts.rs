@@ -1,9 +1,9 @@
-//! What the worker sees of a connection when one of its timers is due.
+//! The facts about a connection that the worker gathers when one of its timers is due. The rules decide by them.
 
 use crate::connection::deadlines::Tick;
 use crate::system::{DeliveryProgress, SentBytes};
 
-/// What waits inside the server. The default describes an idle connection.
+/// The input and output that wait inside the server. The default describes an idle connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Queues {
     /// Input may wait in the socket, or was read and not decoded. That includes a held Close.
@@ -36,7 +36,7 @@ pub(crate) struct StalledOutput {
     pub(crate) is_burst: bool,
 }
 
-/// What shows whether the peer reads. The default describes a peer whose system has acknowledged all output.
+/// The signs of whether the peer reads. The default describes a peer whose system has acknowledged all output.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PeerProgress {
     /// The socket was full, and has just accepted more. Or a long poll is passing output on to its client.

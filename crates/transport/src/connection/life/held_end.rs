@@ -1,5 +1,7 @@
 //! Holds back the peer's Close or FIN, so that a loop can answer the messages before it. Reading is paused meanwhile,
 //! and the end stays unread, so the connection is open as before.
+//!
+//! A *loop* is a task of the application that takes the messages of a `WebSocket` from a queue.
 
 use std::time::Duration;
 

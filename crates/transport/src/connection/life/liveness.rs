@@ -71,7 +71,8 @@ pub(super) struct Silence {
 impl Silence {
     fn has_read_since(self, sent: SentBytes) -> bool {
         let least = if self.sent.unacknowledged > 0 { 1 } else { MIN_READ_BYTES };
-        sent.acknowledged().wrapping_sub(self.sent.acknowledged()).cast_signed() >= least
+        let read_bytes = sent.acknowledged().wrapping_sub(self.sent.acknowledged()).cast_signed();
+        read_bytes >= least
     }
 }
 
@@ -163,7 +164,9 @@ impl LifeMut<'_> {
         match self.life.phase {
             Phase::Opening { .. } => {}
             Phase::Open { .. } => self.life.restart_silence(self.now),
-            Phase::Closing(_) | Phase::Lingering(_) => _ = self.prolong_closing(),
+            Phase::Closing(_) | Phase::Lingering(_) => {
+                self.prolong_closing();
+            }
         }
     }
 
@@ -294,7 +297,8 @@ impl LifeMut<'_> {
             // If the last part has arrived since the last check, the peer may still be reading it from its own buffer.
             return last_check.take().is_some();
         }
-        last_check.replace(delivery.acknowledged) != Some(delivery.acknowledged)
+        let acknowledged_before = last_check.replace(delivery.acknowledged);
+        acknowledged_before != Some(delivery.acknowledged)
     }
 
     /// A peer that ignores Pings will not answer a Close either, so the connection ends without that answer.

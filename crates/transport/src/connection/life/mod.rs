@@ -4,6 +4,9 @@
 //! The worker reports each event to a [`LifeMut`], and then carries out its [`Action`]s. When a timer is due, the
 //! worker also passes what it sees of the queues and of the peer.
 //!
+//! Times are counted in *ticks* of 20 ms. A *loop* is a task of the application that takes the messages of a
+//! `WebSocket` from a queue, instead of getting them in callbacks.
+//!
 //! | file | answers |
 //! |---|---|
 //! | `phase.rs` | Which phases are there, and which event leads to which? What does the handler learn of the end? |

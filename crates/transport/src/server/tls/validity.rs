@@ -26,8 +26,10 @@ impl Validity {
     pub(super) fn fault(self, now: SystemTime) -> Option<String> {
         if now > self.not_after.to_system_time() {
             Some(format!("expired at {}", self.not_after))
+        } else if now < self.not_before.to_system_time() {
+            Some(format!("is not valid before {}", self.not_before))
         } else {
-            (now < self.not_before.to_system_time()).then(|| format!("is not valid before {}", self.not_before))
+            None
         }
     }
 }

@@ -17,6 +17,9 @@ use crate::budget::output::{Arrears, Charge, KeepsOutput, OutputLedger, StoredFr
 use crate::budget::{Claim, InputBudget};
 use crate::clock;
 
+/// Progress within this time does not show that a client reads, because the kernel takes the first pieces at once.
+const BUFFERING_TIME: Duration = Duration::from_millis(100);
+
 /// A function that ends the long-poll session, and frees its messages. Its argument is the name of the exceeded limit.
 pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
 
@@ -77,7 +80,9 @@ impl SessionCharges {
             self.behind_since = clock::now();
             self.progressed_at = self.behind_since;
         }
-        self.frames.extend(message.frame().map(Arc::downgrade));
+        if let Some(frame) = message.frame() {
+            self.frames.push_back(Arc::downgrade(frame));
+        }
         self.set_copied(self.copied_bytes + message.beginning().as_bytes().len());
     }
 
@@ -101,21 +106,25 @@ impl KeepsOutput for Mutex<MemoryState> {
     fn arrears(&self, now: Instant) -> Option<Arrears> {
         let state = self.lock();
         let SessionCharges { output, frames, behind_since, progressed_at, .. } = state.charges.as_deref()?;
-        let bytes = output.as_ref()?.0.bytes();
-        // The kernel takes the first pieces at once, whether the client reads or not.
-        let has_read = *progressed_at > *behind_since + Duration::from_millis(100);
+        let (charge, _) = output.as_ref()?;
+        let bytes = charge.bytes();
+        let has_read = *progressed_at > *behind_since + BUFFERING_TIME;
         let mut arrears =
             Arrears { silence: now.saturating_duration_since(*progressed_at), has_read, bytes, charged_bytes: bytes };
         for frame in frames.iter().filter_map(Weak::upgrade) {
             arrears.bytes += frame.bytes.len();
-            arrears.charged_bytes += frame.charged_bytes((Arc::strong_count(&frame) - 1).max(1));
+            // One of the references is `frame` itself.
+            let receivers = (Arc::strong_count(&frame) - 1).max(1);
+            arrears.charged_bytes += frame.charged_bytes(receivers);
         }
         (arrears.bytes > 0).then_some(arrears)
     }
 
     fn end_for_output(&self) {
         let end = self.lock().charges.as_ref().map(|charges| charges.end.clone());
-        end.inspect(|end| end("output_budget"));
+        if let Some(end) = end {
+            end("output_budget");
+        }
     }
 }
 

@@ -95,9 +95,9 @@ impl MemoryClient {
         self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
     }
 
-    fn poll_until(&self, is_so: impl Fn(&MemoryState) -> bool, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+    fn poll_until(&self, is_done: impl Fn(&MemoryState) -> bool, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         change(&self.0, |state, woken| {
-            if is_so(state) {
+            if is_done(state) {
                 return Poll::Ready(Ok(()));
             }
             if state.is_closed() || state.has_hung_up {
@@ -181,13 +181,19 @@ impl MemoryClient {
     /// Drops the oldest `messages`, which the remote peer has received.
     pub fn release(&self, messages: impl Iterator<Item = SharedMessage>) {
         change(&self.0, |state, _| {
-            messages.for_each(|message| state.charges.iter_mut().for_each(|charges| charges.release(&message)));
+            for message in messages {
+                if let Some(charges) = &mut state.charges {
+                    charges.release(&message);
+                }
+            }
         });
     }
 
     /// Records that the remote peer has read something.
     pub fn note_progress(&self) {
-        self.0.lock().charges.iter_mut().for_each(|charges| charges.progressed_at = clock::now());
+        if let Some(charges) = &mut self.0.lock().charges {
+            charges.progressed_at = clock::now();
+        }
     }
 
     /// Ends the connection without a Close, and drops the messages of both directions.

@@ -39,6 +39,7 @@ pub(super) struct MemoryState {
     /// The client receives payloads in pieces, with a line break after each message; see
     /// [`MemoryClient::receive_as_lines`](super::MemoryClient::receive_as_lines).
     pub(super) takes_lines: bool,
+    /// The number of the client's last Ping, and that of the last Ping whose Pong has arrived.
     pub(super) pings: u64,
     pub(super) pongs: u64,
     /// The client has sent a message after its last Ping.
@@ -81,7 +82,10 @@ pub(super) struct PendingWakers {
 
 impl Drop for PendingWakers {
     fn drop(&mut self) {
-        [self.receiver.take(), self.sender.take(), self.worker.take()].into_iter().flatten().for_each(Waker::wake);
+        let wakers = [self.receiver.take(), self.sender.take(), self.worker.take()];
+        for waker in wakers.into_iter().flatten() {
+            waker.wake();
+        }
     }
 }
 
@@ -98,7 +102,9 @@ pub(super) fn change<R>(
         charges.count_input(state.unread.capacity());
     }
     let copied_bytes = state.copied_bytes().saturating_sub(SCARCE_BYTES);
-    state.copies.iter_mut().for_each(|copies| copies.set(copied_bytes));
+    if let Some(copies) = &mut state.copies {
+        copies.set(copied_bytes);
+    }
     if state.is_held && !state.has_copied_enough() {
         state.is_held = false;
         woken.worker = woken.worker.take().or(state.worker.take());
@@ -154,7 +160,8 @@ impl MemoryState {
     /// Whether further output should stay in the worker. Otherwise a burst to many clients would fill the memory with
     /// copies. The client has something to pass on meanwhile.
     pub(super) fn has_copied_enough(&self) -> bool {
-        self.copied_bytes() >= if self.takes_lines { SCARCE_BYTES / 2 } else { 4 * SCARCE_BYTES } && self.is_scarce()
+        let enough_bytes = if self.takes_lines { SCARCE_BYTES / 2 } else { 4 * SCARCE_BYTES };
+        self.copied_bytes() >= enough_bytes && self.is_scarce()
     }
 
     /// Whether the worker can write nothing more until the client makes space.
@@ -231,23 +238,28 @@ impl MemoryState {
     /// Decodes the next part of `input`, and returns its size. If `takes_lines` is set, payloads are appended to
     /// `lines` instead of being queued as messages.
     fn decode(&mut self, input: &mut [u8], lines: &mut Vec<u8>) -> Result<usize, ProtocolError> {
-        let (count, received) = match self.takes_lines {
-            false => self.protocol.handle_input(input, &mut self.unread)?,
-            true => match self.protocol.handle_fragment(false, input, &mut self.unread)? {
+        let (count, received) = if self.takes_lines {
+            match self.protocol.handle_fragment(false, input, &mut self.unread)? {
                 (count, Some(ReceivedFragment::Fragment(part))) => {
                     lines.extend_from_slice(part.bytes());
-                    lines.extend(part.is_final.then_some(b'\n'));
+                    if part.is_final {
+                        lines.push(b'\n');
+                    }
                     (count, None)
                 }
                 (count, Some(ReceivedFragment::Control(control))) => (count, Some(control)),
                 (count, None) => (count, None),
-            },
+            }
+        } else {
+            self.protocol.handle_input(input, &mut self.unread)?
         };
         match received {
             Some(Received::Text(text)) => self.keep(OwnedMessage::Text(text.into_owned())),
             Some(Received::Binary(bytes)) => self.keep(OwnedMessage::Binary(bytes.into_owned())),
             Some(Received::Pong(payload)) => {
-                self.pongs = payload.as_ref().try_into().map_or(self.pongs, u64::from_be_bytes);
+                if let Ok(number) = payload.as_ref().try_into() {
+                    self.pongs = u64::from_be_bytes(number);
+                }
             }
             Some(Received::Close(frame)) => {
                 self.closed = Some(frame.unwrap_or_else(|| CloseFrame::new(CloseCode::NO_STATUS, "")));
@@ -260,7 +272,9 @@ impl MemoryState {
     fn keep(&mut self, message: impl Into<SharedMessage>) {
         let message = message.into();
         self.waiting_bytes += message.bytes();
-        self.charges.iter_mut().for_each(|charges| charges.keep(&message));
+        if let Some(charges) = &mut self.charges {
+            charges.keep(&message);
+        }
         self.messages.push_back(message);
     }
 

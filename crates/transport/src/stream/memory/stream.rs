@@ -32,11 +32,13 @@ impl MemoryStream {
         self.0.lock().takes_lines
     }
 
-    /// Counts what a long-poll session or a stream of server-sent events keeps in the ledger of its worker.
+    /// Makes the memory of a long-poll session or a stream of server-sent events count in the ledger of its worker.
     pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
         let mut state = self.0.lock();
         state.copies = Some(CopiedOutput::new(ledger));
-        state.charges.iter_mut().for_each(|charges| charges.attach(ledger, Arc::downgrade(&self.0)));
+        if let Some(charges) = &mut state.charges {
+            charges.attach(ledger, Arc::downgrade(&self.0));
+        }
     }
 
     /// Writes `frame` without a copy. Returns how many of its bytes the client has taken; the worker must write the rest

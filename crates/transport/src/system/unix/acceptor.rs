@@ -43,9 +43,11 @@ impl Acceptor {
         let first_path = match remove_stale(path) {
             Err(error) if is_shared && error.kind() == ErrorKind::AddrInUse => {
                 let beside = with_suffix(path, ".new");
-                remove_stale(&beside).map(|()| beside)?
+                remove_stale(&beside)?;
+                beside
             }
-            removed => removed.map(|()| path.to_owned())?,
+            Err(error) => return Err(error),
+            Ok(()) => path.to_owned(),
         };
         let socket = RawSocket::new(Domain::UNIX, Type::STREAM, None)?;
         socket.set_nonblocking(true)?;
@@ -104,7 +106,7 @@ impl Acceptor {
 #[derive(Debug)]
 pub(crate) struct SocketFile {
     path: PathBuf,
-    identity: (u64, u64),
+    identity: FileIdentity,
     /// A hard link to the socket that had the path before. When this file is dropped, the old socket gets the path back
     /// if its process still listens. So a new server that fails does not cut off the old server.
     previous: Option<Box<Self>>,
@@ -136,7 +138,8 @@ impl SocketFile {
 impl Drop for SocketFile {
     fn drop(&mut self) {
         if self.is_there() {
-            let _ = match self.previous.take().filter(|it| it.is_there() && UnixStream::connect(&it.path).is_ok()) {
+            let still_listens = |previous: &Self| previous.is_there() && UnixStream::connect(&previous.path).is_ok();
+            let _ = match self.previous.take().filter(|previous| still_listens(previous)) {
                 Some(previous) => std::fs::rename(&previous.path, &self.path),
                 None => std::fs::remove_file(&self.path),
             };
@@ -150,8 +153,15 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     path.into()
 }
 
-fn identity(path: &Path) -> io::Result<(u64, u64)> {
-    path.symlink_metadata().map(|file| (file.dev(), file.ino()))
+/// Tells a file from another one that has later got the same path.
+#[derive(Debug, PartialEq, Eq)]
+struct FileIdentity {
+    device: u64,
+    inode: u64,
+}
+
+fn identity(path: &Path) -> io::Result<FileIdentity> {
+    path.symlink_metadata().map(|file| FileIdentity { device: file.dev(), inode: file.ino() })
 }
 
 /// Removes a socket file that no process listens on. Anything else at `path` stays there and is an error.

@@ -13,18 +13,18 @@ pub(super) fn len(socket: BorrowedFd<'_>) -> Option<u32> {
     let mut bytes: libc::c_int = 0;
     // SAFETY: the descriptor is open, and the request writes one `int` to the pointer.
     let result = unsafe { libc::ioctl(socket.as_raw_fd(), REQUEST, &raw mut bytes) };
-    u32::try_from(bytes).ok().filter(|_| result == 0)
+    if result == 0 { u32::try_from(bytes).ok() } else { None }
 }
 
 #[cfg(target_vendor = "apple")]
 pub(super) fn len(socket: BorrowedFd<'_>) -> Option<u32> {
     let mut bytes: libc::c_int = 0;
-    let mut size: _ = size_of::<libc::c_int>() as libc::socklen_t;
+    let mut size = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: the descriptor is open, and the call writes at most `size` bytes to the pointer.
     let result = unsafe {
         libc::getsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_NWRITE, (&raw mut bytes).cast(), &raw mut size)
     };
-    u32::try_from(bytes).ok().filter(|_| result == 0)
+    if result == 0 { u32::try_from(bytes).ok() } else { None }
 }
 
 #[cfg(not(any(

@@ -103,7 +103,7 @@ impl Socket {
     }
 
     pub(crate) fn sent(&self) -> SentBytes {
-        let unacknowledged = self.is_tcp.then(|| send_queue::len(self.as_fd())).flatten();
+        let unacknowledged = if self.is_tcp { send_queue::len(self.as_fd()) } else { None };
         SentBytes { written: self.written, unacknowledged: unacknowledged.unwrap_or(0) }
     }
 

@@ -111,7 +111,9 @@ fn push(queue: &Mutex<ReadinessQueue>, event: ReadinessEvent) {
         queue.events.push_back(event);
         queue.worker.take()
     };
-    worker.into_iter().for_each(Waker::wake);
+    if let Some(worker) = worker {
+        worker.wake();
+    }
 }
 
 /// Wakes a task when a socket that no worker polls becomes ready.

@@ -100,7 +100,7 @@ impl Socket {
                 && skipped >= first.len()
             {
                 rest = others;
-                skipped = skipped - first.len();
+                skipped -= first.len();
             }
             let Some(first) = rest.first() else { return Ok(written) };
             let sent = match count_fitting(rest) {
@@ -109,7 +109,10 @@ impl Socket {
             };
             match sent {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
-                Ok(count) => (written, skipped) = (written + count, skipped + count),
+                Ok(count) => {
+                    written += count;
+                    skipped += count;
+                }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.wait_for(Interest::WRITABLE);
                     return if written == 0 { Err(error) } else { Ok(written) };

@@ -102,11 +102,13 @@ impl HandlerNames {
 
     /// The callback with its handler, such as `handle_message of Echo`.
     pub(super) fn describe(&self, ConnectionActivity { activity, index }: ConnectionActivity) -> String {
-        let number = self.of_connections.get(index as usize).filter(|_| activity.is_of_handler());
-        match number.and_then(|number| self.names.get(usize::from(*number))) {
-            Some(handler) => format!("{} of {handler}", activity.name()),
-            None => activity.name().to_owned(),
+        if activity.is_of_handler()
+            && let Some(&number) = self.of_connections.get(index as usize)
+            && let Some(handler) = self.names.get(usize::from(number))
+        {
+            return format!("{} of {handler}", activity.name());
         }
+        activity.name().to_owned()
     }
 }
 

@@ -28,11 +28,13 @@ pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
     let own = shared.clone();
     let watched = workers.clone();
     match std::thread::Builder::new().name("wingbeat-watchdog".to_owned()).spawn(move || own.run(&watched)) {
-        Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
+        Ok(thread) => {
+            let _ = shared.thread.set(thread.thread().clone());
+        }
         Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
     }
-    let end = |id| Watchdog { observed: workers.inbox(id).observed().clone(), thread: shared.clone(), turns: 0 };
-    workers.ids().map(end).collect()
+    let watchdog = |id| Watchdog { observed: workers.inbox(id).observed().clone(), thread: shared.clone(), turns: 0 };
+    workers.ids().map(watchdog).collect()
 }
 
 impl WatchdogThread {
@@ -67,8 +69,8 @@ impl WatchdogThread {
     /// store, so no wake-up is lost.
     fn sleep(&self, workers: &Workers, watched: &[(WorkerId, WorkerSample)]) {
         self.sleeps.store(true, Ordering::SeqCst);
-        let sleeps = |it: &WorkerStatus| {
-            it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst)
+        let sleeps = |status: &WorkerStatus| {
+            status.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !status.has_ended.load(Ordering::SeqCst)
         };
         if !watched.is_empty() && watched.iter().all(|(id, _)| sleeps(workers.inbox(*id).observed())) {
             std::thread::park();
@@ -98,7 +100,9 @@ fn report(finding: Finding, workers: &Workers, id: WorkerId) {
         Finding::Idle | Finding::Working | Finding::StillStuck => {}
         // Post an empty job. If the tasks are short, the worker runs the job between them, and that turn counts as
         // progress.
-        Finding::InTasks => drop(workers.run_always(id, |_| {})),
+        Finding::InTasks => {
+            let _ = workers.run_always(id, |_| {});
+        }
         Finding::TaskWasSlow(doing, spent) => {
             let _ = workers.run_always(id, move |turn| turn.note_slow(Some(Suspect { doing, blocks: true }), spent));
         }
@@ -121,8 +125,11 @@ impl Turn {
             return;
         }
         let worker = self.worker().index();
-        let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
-        if suspect.is_some_and(|it| it.blocks && it.doing.activity != WorkerActivity::Other) {
+        let callback = match suspect {
+            Some(suspect) => self.watchdog.observed.describe(suspect.doing),
+            None => "unknown".to_owned(),
+        };
+        if suspect.is_some_and(|suspect| suspect.blocks && suspect.doing.activity != WorkerActivity::Other) {
             tracing::warn!(worker, ?spent, callback, "a callback blocks its worker");
         } else {
             tracing::warn!(worker, ?spent, "a turn of a worker was slow; the machine may be overloaded");
@@ -159,19 +166,32 @@ impl WorkerSample {
         let turns = observed.turns.load(Ordering::Relaxed);
         let wakes = observed.wakes.load(Ordering::Relaxed);
         let is_in_turn = turns % 2 == 1;
-        if (turns, wakes) != (self.turns, self.wakes) {
+        let has_progressed = turns != self.turns || wakes != self.wakes;
+        if has_progressed {
             let before = std::mem::replace(self, Self { turns, wakes, ..Self::default() });
             self.sample(observed, is_in_turn);
-            let slow_task = before.longest.filter(|_| before.turns.is_multiple_of(2) && before.standing >= SLOW);
-            return slow_task.map_or(Finding::Working, |(doing, _)| Finding::TaskWasSlow(doing, before.standing));
+            let was_in_tasks = before.turns.is_multiple_of(2);
+            if was_in_tasks
+                && before.standing >= SLOW
+                && let Some((doing, _)) = before.longest
+            {
+                return Finding::TaskWasSlow(doing, before.standing);
+            }
+            return Finding::Working;
         }
-        if wakes.is_multiple_of(2) {
+
+        let is_asleep = wakes.is_multiple_of(2);
+        if is_asleep {
             return Finding::Idle;
         }
+
         self.standing += CHECK_INTERVAL;
         let doing = self.sample(observed, is_in_turn);
-        match CHECK_INTERVAL * (self.times - 1) {
-            _ if self.standing == CHECK_INTERVAL && !is_in_turn => Finding::InTasks,
+        if self.standing == CHECK_INTERVAL && !is_in_turn {
+            return Finding::InTasks;
+        }
+        let time_in_activity = CHECK_INTERVAL * (self.times - 1);
+        match time_in_activity {
             STUCK => Finding::Stuck(doing),
             time if time > STUCK => Finding::StillStuck,
             _ => Finding::Working,
@@ -186,12 +206,18 @@ impl WorkerSample {
         if !is_in_turn && doing.activity != WorkerActivity::AfterAwait {
             doing = ConnectionActivity { activity: WorkerActivity::Task, index: 0 };
         }
-        self.times = if self.doing.replace(doing) == Some(doing) { self.times + 1 } else { 1 };
-        let longest = self.longest.filter(|(_, most)| *most >= self.times).unwrap_or((doing, self.times));
-        self.longest = Some(longest);
+
+        let is_unchanged = self.doing.replace(doing) == Some(doing);
+        self.times = if is_unchanged { self.times + 1 } else { 1 };
+        let (longest, longest_times) = match self.longest {
+            Some((earlier, times)) if times >= self.times => (earlier, times),
+            _ => (doing, self.times),
+        };
+        self.longest = Some((longest, longest_times));
+
         if is_in_turn {
-            observed.suspect.store(longest.0.pack(), Ordering::Relaxed);
-            observed.suspect_blocks.store(longest.1 >= BLOCKING_CHECKS, Ordering::Relaxed);
+            observed.suspect.store(longest.pack(), Ordering::Relaxed);
+            observed.suspect_blocks.store(longest_times >= BLOCKING_CHECKS, Ordering::Relaxed);
             observed.suspect_turn.store(self.turns, Ordering::Release);
         }
         doing
