@@ -52,12 +52,15 @@ impl<T> Alarms<T> {
 
     async fn next(&self) -> T {
         loop {
-            let first = match self.waiting.lock().first_entry() {
+            let next_deadline = match self.waiting.lock().first_entry() {
                 Some(first) if first.key().0 <= tokio::time::Instant::now().into_std() => return first.remove(),
                 first => first.map(|first| first.key().0),
             };
-            match first {
-                Some(at) => drop(timeout_at(at.into(), self.changed.notified()).await),
+            match next_deadline {
+                Some(at) => {
+                    // The deadline and a new, earlier alarm both lead to another look at the first entry.
+                    let _ = timeout_at(at.into(), self.changed.notified()).await;
+                }
                 None => self.changed.notified().await,
             }
         }

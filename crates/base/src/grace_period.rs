@@ -22,5 +22,7 @@ const MAX_PERIODS: u8 = 3;
 #[inline]
 #[must_use]
 pub fn next(periods: u8, late: Duration, min: Duration) -> Option<Duration> {
-    (periods == 0 || (periods < MAX_PERIODS && late >= PAUSE)).then(|| late.clamp(min, MAX_GRACE))
+    let is_first = periods == 0;
+    let was_paused_again = late >= PAUSE;
+    if is_first || (was_paused_again && periods < MAX_PERIODS) { Some(late.clamp(min, MAX_GRACE)) } else { None }
 }

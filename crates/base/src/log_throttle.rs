@@ -52,7 +52,8 @@ impl LogThrottle {
         None
     }
 
-    fn is_closed(&self, now: Instant) -> bool {
+    /// Whether the period of the last logged line is still running.
+    fn is_suppressing(&self, now: Instant) -> bool {
         self.since_first(now) < self.next_at.load(Ordering::Relaxed)
     }
 
@@ -118,7 +119,7 @@ impl<K: PartialEq> LogThrottles<K> {
             return throttle.admit_at(now);
         }
         if throttles.len() == MAX_KEYS {
-            throttles.retain(|(_, throttle)| throttle.is_closed(now));
+            throttles.retain(|(_, throttle)| throttle.is_suppressing(now));
         }
         if throttles.len() == MAX_KEYS {
             return None;

@@ -28,9 +28,14 @@ impl OutageCauses {
     /// Returns whether to log `error` now. Each cause is logged once: the first one at once, and each other one if it
     /// still occurs [`LASTING`](Self::LASTING) after it first did.
     pub fn admit(&mut self, error: &str, now: Instant) -> bool {
-        let text = error.replace(|it: char| it.is_ascii_digit(), "");
+        let text = error.replace(|letter: char| letter.is_ascii_digit(), "");
         if let Some(cause) = self.0.iter_mut().find(|cause| cause.text == text) {
-            return now >= cause.since + Self::LASTING && !core::mem::replace(&mut cause.is_logged, true);
+            let has_lasted = now >= cause.since + Self::LASTING;
+            if cause.is_logged || !has_lasted {
+                return false;
+            }
+            cause.is_logged = true;
+            return true;
         }
         if self.0.len() == MAX_CAUSES {
             self.0.remove(0);

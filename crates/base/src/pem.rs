@@ -88,11 +88,14 @@ pub fn public_keys(input: &[u8]) -> Result<Vec<String>, PemError> {
 pub fn text(input: &[u8]) -> String {
     let mut is_escaped = false;
     let letters = input.iter().filter(|byte| **byte != 0).filter_map(|&byte| {
-        match (core::mem::replace(&mut is_escaped, byte == b'\\'), byte) {
-            (_, b'\\') => None,
-            (true, b'n') => Some('\n'),
-            (true, b'r') => Some('\r'),
-            (true, b't') | (_, 0x80..) => Some(' '),
+        let follows_backslash = is_escaped;
+        is_escaped = byte == b'\\';
+        match byte {
+            b'\\' => None,
+            b'n' if follows_backslash => Some('\n'),
+            b'r' if follows_backslash => Some('\r'),
+            b't' if follows_backslash => Some(' '),
+            0x80.. => Some(' '),
             _ => Some(char::from(byte)),
         }
     });
@@ -136,10 +139,17 @@ fn sections(text: &str) -> impl Iterator<Item = PemSection<'_>> {
             return None;
         }
         let (label, rest) = section.split_once(DASHES)?;
-        let end = rest.split_once(END).and_then(|(body, end)| Some((body, end.split_once(DASHES)?.0)));
-        let body = end.filter(|(_, end)| end.split_whitespace().eq(label.split_whitespace())).map(|(body, _)| body);
+        let body = section_body(rest, label);
         Some(PemSection { label: label.split_whitespace().collect::<Vec<_>>().join(" "), body })
     })
+}
+
+/// Returns the text before the next END line. `None` if there is no such line, or it has another label.
+fn section_body<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+    let (body, after_end) = text.split_once(END)?;
+    let (end_label, _) = after_end.split_once(DASHES)?;
+    let has_same_label = end_label.split_whitespace().eq(label.split_whitespace());
+    has_same_label.then_some(body)
 }
 
 impl PemSection<'_> {
@@ -158,7 +168,9 @@ impl PemSection<'_> {
         let mut strict = format!("{BEGIN} {}{DASHES}", self.label);
         let padding = core::iter::repeat_n('=', digits.len().next_multiple_of(4) - digits.len());
         for (at, digit) in digits.chars().chain(padding).enumerate() {
-            strict.extend((at % LINE_BYTES == 0).then_some('\n'));
+            if at % LINE_BYTES == 0 {
+                strict.push('\n');
+            }
             strict.push(digit);
         }
         Ok(format!("{strict}\n{END} {}{DASHES}\n", self.label))

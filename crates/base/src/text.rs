@@ -69,8 +69,9 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Utf8Error> {
 /// character.
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, is_all: bool, text: &mut String) -> usize {
     let (units, _) = bytes.as_chunks::<2>();
-    let is_torn = !is_all && units.last().is_some_and(|last| matches!(unit(*last), 0xD800..=0xDBFF));
-    let units = &units[..units.len() - usize::from(is_torn)];
+    // Leave the first half of a surrogate pair for the next call, which gets the second half.
+    let ends_within_pair = !is_all && units.last().is_some_and(|last| matches!(unit(*last), 0xD800..=0xDBFF));
+    let units = if ends_within_pair { &units[..units.len() - 1] } else { units };
     let letters = char::decode_utf16(units.iter().copied().map(unit));
     text.extend(letters.map(|letter| letter.unwrap_or(char::REPLACEMENT_CHARACTER)));
     2 * units.len()
@@ -94,9 +95,7 @@ pub struct TextReader<R> {
 impl<R: Read> TextReader<R> {
     /// Reads from `inner`.
     pub fn new(inner: R) -> Self {
-        let raw = Vec::new();
-        let text = Vec::new();
-        Self { inner, encoding: None, needs_mark: false, raw, text, taken: 0, has_ended: false }
+        Self { inner, encoding: None, needs_mark: false, raw: Vec::new(), text: Vec::new(), taken: 0, has_ended: false }
     }
 
     /// The same as [`new`](Self::new), but only text with a byte order mark is read as UTF-16. Use it for text that may
@@ -139,8 +138,10 @@ impl<R: Read> TextReader<R> {
 impl<R: Read> Read for TextReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.taken == self.text.len() {
+            if self.has_ended {
+                return Ok(0);
+            }
             match self.encoding {
-                _ if self.has_ended => return Ok(0),
                 Some(TextEncoding::Utf8) => return self.inner.read(buffer),
                 _ => match self.fill() {
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}

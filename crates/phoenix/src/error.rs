@@ -111,8 +111,9 @@ impl PayloadError {
         let text = text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())).unwrap_or(&text);
         let (path, fault) = split_path(text);
         let message = without_values(fault).unwrap_or_else(|| fault.chars().take(MAX_MESSAGE_CHARS).collect());
-        let named = ["missing field `", "unknown field `", "duplicate field `"].iter();
-        let name = named.filter_map(|start| message.strip_prefix(start)?.split('`').next()).next();
+        // Some of serde's messages name a field, as in "missing field `age`".
+        let prefixes = ["missing field `", "unknown field `", "duplicate field `"];
+        let name = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix)?.split('`').next());
         let field = match (path, name) {
             (Some(path), Some(name)) => Some(format!("{path}.{name}")),
             (path, name) => path.or(name).map(String::from),
@@ -156,7 +157,10 @@ fn split_path(text: &str) -> (Option<&str>, &str) {
         // first colon counts as a path.
         None => text.split_once(": ").filter(|(path, _)| !path.contains(' ')),
     };
-    split.map_or((None, text), |(path, fault)| (Some(path), fault))
+    match split {
+        Some((path, fault)) => (Some(path), fault),
+        None => (None, text),
+    }
 }
 
 fn outline(error: &serde_json::Error) -> String {

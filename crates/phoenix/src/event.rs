@@ -91,7 +91,10 @@ impl<T: DeserializeOwned> FromEvent for T {
         }
         let is_read = Cell::new(false);
         let read = T::deserialize(EventDeserializer { event, payload: Some(FirstReading::Unchecked(text, &is_read)) });
-        read.ok().filter(|_| is_read.get())
+        match read {
+            Ok(event) if is_read.get() => Some(event),
+            _ => None,
+        }
     }
 }
 
@@ -124,10 +127,10 @@ fn read_again<T: DeserializeOwned>(
         None => error,
     };
     let text = error.to_string();
-    match text.starts_with("invalid type: map, expected enum ") {
-        true => Err(de::Error::custom(format_args!("{text}; {UNTAGGED}"))),
-        false => Err(error),
+    if text.starts_with("invalid type: map, expected enum ") {
+        return Err(de::Error::custom(format_args!("{text}; {UNTAGGED}")));
     }
+    Err(error)
 }
 
 /// An event with its unparsed payload. Use it in a channel that forwards payloads, or parses them in its own code.

@@ -9,6 +9,9 @@ use alloc::borrow::Cow;
 use alloc::string::{FromUtf8Error, String};
 use alloc::vec::Vec;
 
+/// The length of an escape such as `\ud83d`.
+const ESCAPE_BYTES: usize = 6;
+
 /// Replaces each escaped half of a surrogate pair in a JSON text, such as `\ud83d` alone, with `\ufffd`. Borrows the
 /// text if there is none.
 pub fn replace_half_surrogates(json: &str) -> Cow<'_, str> {
@@ -18,7 +21,7 @@ pub fn replace_half_surrogates(json: &str) -> Cow<'_, str> {
     while let Some(distance) = json[at..].find('\\') {
         at += distance;
         let is_half = match code_unit(json, at) {
-            Some(0xD800..=0xDBFF) => !matches!(code_unit(json, at + 6), Some(0xDC00..=0xDFFF)),
+            Some(0xD800..=0xDBFF) => !matches!(code_unit(json, at + ESCAPE_BYTES), Some(0xDC00..=0xDFFF)),
             Some(0xDC00..=0xDFFF) => true,
             // Skip both characters: the second one of `\\` does not begin an escape.
             _ => {
@@ -29,9 +32,12 @@ pub fn replace_half_surrogates(json: &str) -> Cow<'_, str> {
         if is_half {
             repaired.push_str(&json[copied..at]);
             repaired.push_str("\\ufffd");
-            copied = at + 6;
+            at += ESCAPE_BYTES;
+            copied = at;
+        } else {
+            // Skip both escapes of a whole pair.
+            at += 2 * ESCAPE_BYTES;
         }
-        at += if is_half { 6 } else { 12 };
     }
     if copied == 0 {
         return Cow::Borrowed(json);
@@ -42,8 +48,12 @@ pub fn replace_half_surrogates(json: &str) -> Cow<'_, str> {
 
 /// The UTF-16 code unit of the escape `\uXXXX` at offset `at`, if there is one.
 fn code_unit(json: &str, at: usize) -> Option<u16> {
-    let digits = json.get(at..at + 6)?.strip_prefix("\\u")?;
-    digits.bytes().all(|digit| digit.is_ascii_hexdigit()).then(|| u16::from_str_radix(digits, 16).ok())?
+    let digits = json.get(at..at + ESCAPE_BYTES)?.strip_prefix("\\u")?;
+    // `from_str_radix` would also accept a plus sign.
+    if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    u16::from_str_radix(digits, 16).ok()
 }
 
 /// Replaces each half of a surrogate pair in bytes that are otherwise UTF-8.

@@ -49,7 +49,8 @@ impl<'a> Incoming<'a> {
     #[must_use]
     pub fn event_within(&self, head: &str) -> Option<Range<usize>> {
         let at = offset_within(&self.event, head)?;
-        Some(at..at + self.event.len()).filter(|range| range.end <= head.len())
+        let end = at + self.event.len();
+        (end <= head.len()).then_some(at..end)
     }
 
     /// Converts a decoded message. `None` if its topic or its event is not a string.
@@ -68,7 +69,7 @@ impl<'a> Incoming<'a> {
 /// The offset of `part` in `whole`, if it is a slice of `whole`.
 pub(crate) fn offset_within(part: &str, whole: &str) -> Option<usize> {
     let at = (part.as_ptr() as usize).checked_sub(whole.as_ptr() as usize)?;
-    Some(at).filter(|at| at + part.len() <= whole.len())
+    (at + part.len() <= whole.len()).then_some(at)
 }
 
 /// The payload of a message from a server, unparsed and unchecked. Invalid JSON is an error only when the application

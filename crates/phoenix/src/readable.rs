@@ -39,16 +39,19 @@ pub fn check_limits(json: &str) -> Result<(), String> {
         match byte {
             b'"' => len = string_len(&json.as_bytes()[at..]),
             b'0'..=b'9' => len = check_number(&json[at..])?,
-            b'{' | b'[' => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
+            b'{' | b'[' => {
+                depth += 1;
+                deepest = deepest.max(depth);
+            }
             b'}' | b']' => depth -= 1,
             _ => {}
         }
         at += len;
     }
-    match deepest {
-        ..=MAX_DEPTH => Ok(()),
-        _ => Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}")),
+    if deepest > MAX_DEPTH {
+        return Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}"));
     }
+    Ok(())
 }
 
 /// The length of the string at the start of `json`, with its quotes.

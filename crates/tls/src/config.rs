@@ -32,7 +32,10 @@ impl Trust {
     /// # Errors
     /// A certificate is malformed.
     pub fn private(certificates: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
-        certificates.iter().try_for_each(|root| RootCertStore::empty().add(root.clone()))?;
+        for root in &certificates {
+            // The store only checks that the certificate can be parsed.
+            RootCertStore::empty().add(root.clone())?;
+        }
         Ok(Self::Private(certificates.into()))
     }
 }

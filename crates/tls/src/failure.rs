@@ -14,7 +14,10 @@ pub fn explain(error: &(dyn error::Error + 'static)) -> String {
         cause.downcast_ref::<Error>().or_else(|| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
     });
     let message = wingbeat_base::Sentence(error);
-    cause.and_then(advice).map_or_else(|| message.to_string(), |advice| format!("{advice} ({message})"))
+    match cause.and_then(advice) {
+        Some(advice) => format!("{advice} ({message})"),
+        None => message.to_string(),
+    }
 }
 
 fn advice(error: &Error) -> Option<&'static str> {

@@ -89,7 +89,7 @@ impl CertificateVerifier {
     fn has_issuer_in(&self, roots: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
         let Ok(signed) = certificate.tbs_certificate.to_der() else { return false };
         let mut algorithms = self.algorithms.all.to_vec();
-        algorithms.retain(|it| is_algorithm(&certificate.signature_algorithm, &it.signature_alg_id()));
+        algorithms.retain(|algorithm| is_algorithm(&certificate.signature_algorithm, &algorithm.signature_alg_id()));
         let roots = roots.iter().filter(|der| may_issue(der) && is_unconstrained(der)).flat_map(parse);
         roots.map(|root| root.tbs_certificate).any(|root| {
             root.subject == certificate.tbs_certificate.issuer
@@ -169,23 +169,29 @@ fn parse(der: &CertificateDer<'_>) -> Result<Certificate, CertificateError> {
 }
 
 fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
-    parse(der).ok().filter(|it| it.tbs_certificate.version == Version::V1 && it.tbs_certificate.extensions.is_none())
+    let certificate = parse(der).ok()?;
+    let fields = &certificate.tbs_certificate;
+    let is_version_1 = fields.version == Version::V1 && fields.extensions.is_none();
+    is_version_1.then_some(certificate)
 }
 
 /// Whether a certificate from the user's file of roots may issue certificates. Its extension `BasicConstraints`
 /// decides. Without that extension, the certificate must be its own issuer.
 fn may_issue(der: &CertificateDer<'_>) -> bool {
-    parse(der).is_ok_and(|Certificate { tbs_certificate: root, .. }| {
-        root.get::<BasicConstraints>().is_ok_and(|found| found.map_or(root.subject == root.issuer, |(_, it)| it.ca))
-    })
+    let Ok(Certificate { tbs_certificate: root, .. }) = parse(der) else { return false };
+    match root.get::<BasicConstraints>() {
+        Ok(Some((_is_critical, constraints))) => constraints.ca,
+        Ok(None) => root.subject == root.issuer,
+        Err(_) => false,
+    }
 }
 
 fn is_unconstrained(der: &CertificateDer<'_>) -> bool {
-    parse(der).is_ok_and(|it| it.tbs_certificate.get::<NameConstraints>() == Ok(None))
+    parse(der).is_ok_and(|certificate| certificate.tbs_certificate.get::<NameConstraints>() == Ok(None))
 }
 
 fn is_out_of_date(der: &CertificateDer<'_>, now: UnixTime) -> bool {
-    parse(der).is_ok_and(|it| check_dates(&it.tbs_certificate, now).is_err())
+    parse(der).is_ok_and(|certificate| check_dates(&certificate.tbs_certificate, now).is_err())
 }
 
 fn check_dates(TbsCertificate { validity, .. }: &TbsCertificate, now: UnixTime) -> Result<(), CertificateError> {
@@ -196,20 +202,27 @@ fn check_dates(TbsCertificate { validity, .. }: &TbsCertificate, now: UnixTime) 
     }
 }
 
+/// Checks that the certificate is for the host `name`. Its common name counts only if it has no alternative names.
 fn check_name(
     der: &CertificateDer<'_>,
     name: &ServerName<'_>,
     allows_common_name: impl Fn() -> bool,
 ) -> Result<(), Error> {
-    let server = parse(der).ok().map(|it| it.tbs_certificate);
-    let Some(server) = server.filter(|it| it.get::<SubjectAltName>() == Ok(None)) else {
-        return verify_server_name(&ParsedCertificate::try_from(der)?, name);
+    let server = match parse(der) {
+        Ok(Certificate { tbs_certificate: server, .. }) if server.get::<SubjectAltName>() == Ok(None) => server,
+        _ => return verify_server_name(&ParsedCertificate::try_from(der)?, name),
     };
-    let common_name = server.subject.0.iter().flat_map(|part| part.0.iter()).find(|it| it.oid == COMMON_NAME);
+
+    let mut attributes = server.subject.0.iter().flat_map(|part| part.0.iter());
+    let common_name = attributes.find(|attribute| attribute.oid == COMMON_NAME);
+    let is_named =
+        |text: &str| common_name.is_some_and(|attribute| attribute.value.value().eq_ignore_ascii_case(text.as_bytes()));
+
     let host = name.to_str();
-    let wildcard =
-        host.split_once('.').filter(|_| matches!(name, ServerName::DnsName(_))).map(|it| format!("*.{}", it.1));
-    let is_named = |text: &str| common_name.is_some_and(|it| it.value.value().eq_ignore_ascii_case(text.as_bytes()));
+    let wildcard = match host.split_once('.') {
+        Some((_, domain)) if matches!(name, ServerName::DnsName(_)) => Some(format!("*.{domain}")),
+        _ => None,
+    };
     if allows_common_name() && (is_named(&host) || wildcard.as_deref().is_some_and(is_named)) {
         return Ok(());
     }
@@ -224,8 +237,9 @@ fn has_signed(
     signature: &[u8],
 ) -> bool {
     let key = &signer.subject_public_key_info;
-    let mut fitting = algorithms.iter().filter(|it| is_algorithm(&key.algorithm, &it.public_key_alg_id()));
-    fitting.any(|it| it.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok())
+    let mut fitting =
+        algorithms.iter().filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
+    fitting.any(|algorithm| algorithm.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok())
 }
 
 /// Whether `algorithm` is the one with this `id`. rustls gives the `id` as DER without the outer tag and length.

@@ -178,7 +178,8 @@ impl Assembler {
 /// must not cost memory (§10.4). So the buffer is at most twice as large as the received data, or 16 times as large
 /// once 64 KiB have arrived. The larger factor saves most of the copies while a large frame arrives.
 fn trusted_bytes(received: usize, announced: usize) -> usize {
-    announced.min(if received < TRUSTED_FROM_BYTES { received } else { 15 * received })
+    let max_extra_bytes = if received < TRUSTED_FROM_BYTES { received } else { 15 * received };
+    announced.min(max_extra_bytes)
 }
 
 #[cfg(test)]

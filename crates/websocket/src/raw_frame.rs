@@ -69,7 +69,9 @@ impl<'a> RawFrame<'a> {
     pub fn encode(&self, output: &mut Vec<u8>) {
         let masked = if self.mask.is_some() { 0x80 } else { 0 };
         output.push(u8::from(self.fin) << 7 | self.reserved << 4 | self.opcode);
-        match self.header_bytes - if self.mask.is_some() { 4 } else { 0 } {
+        // The size of the header shows which form the length had: in the second byte, or in two or eight more bytes.
+        let key_bytes = if self.mask.is_some() { 4 } else { 0 };
+        match self.header_bytes - key_bytes {
             2 => output.push(masked | self.payload_bytes as u8),
             4 => {
                 output.push(masked | 126);
@@ -80,10 +82,11 @@ impl<'a> RawFrame<'a> {
                 output.extend(self.payload_bytes.to_be_bytes());
             }
         }
-        let key = self.mask.unwrap_or_default();
-        if self.mask.is_some() {
+        if let Some(key) = self.mask {
             output.extend(key);
         }
+        // A key of zeros leaves the payload unchanged.
+        let key = self.mask.unwrap_or_default();
         output.extend(self.payload.iter().zip(key.iter().cycle()).map(|(byte, key)| byte ^ key));
     }
 }
@@ -118,10 +121,9 @@ pub struct FrameFinder {
 
 impl Default for FrameFinder {
     fn default() -> Self {
-        let header = [0; MAX_HEADER_BYTES];
         Self {
             unfinished: None,
-            header,
+            header: [0; MAX_HEADER_BYTES],
             header_bytes: 0,
             payload: Vec::new(),
             is_lent: false,
@@ -280,6 +282,7 @@ const KEPT_BYTES: usize = 4 << 10;
 /// A frame header (§5.2), valid or not.
 #[derive(Clone, Copy, Debug)]
 struct RawHeader {
+    /// The first byte: the FIN bit, three reserved bits, and the opcode.
     first: u8,
     mask: Option<[u8; 4]>,
     payload_bytes: u64,

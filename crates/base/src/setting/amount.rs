@@ -32,7 +32,10 @@ const BYTES: [Unit; 7] = [
 /// Reads a time such as `1.5s` or `2h`. A plain number means seconds. `1M` is refused, because it may mean a month.
 #[must_use]
 pub fn duration(text: &str) -> Option<Duration> {
-    let nanoseconds = parse(text, &NANOSECONDS).filter(|_| !text.trim_end().ends_with('M'))?;
+    if text.trim_end().ends_with('M') {
+        return None;
+    }
+    let nanoseconds = parse(text, &NANOSECONDS)?;
     let seconds = (nanoseconds / u128::from(SECOND)).try_into().ok()?;
     Some(Duration::new(seconds, (nanoseconds % u128::from(SECOND)).try_into().ok()?))
 }
@@ -66,7 +69,9 @@ fn parse(text: &str, units: &[Unit]) -> Option<u128> {
     }
     let amount = number.parse::<f64>().ok()? * *factor as f64;
     // The smallest unit has no fractions: `1.5` as a size lacks its unit.
-    (*factor > 1 && (0.0..u128::MAX as f64).contains(&amount)).then_some(amount.round() as u128)
+    let allows_fractions = *factor > 1;
+    let is_in_range = (0.0..u128::MAX as f64).contains(&amount);
+    if allows_fractions && is_in_range { Some(amount.round() as u128) } else { None }
 }
 
 fn with_largest_unit(amount: u128, units: &[Unit]) -> String {

@@ -1,4 +1,9 @@
-//! Finds syntax of an env file inside a value. Shells, systemd, Compose and Docker each pass on other parts of a line.
+//! Finds syntax of an env file that has leaked into the value of a setting: a comment, quotes, a line end, or a
+//! placeholder such as `${NAME}` that nothing has replaced.
+//!
+//! Shells, systemd, Compose and Docker each read such files by their own rules. So a line that works with one of them
+//! can give a wrong value with another. The checks here are heuristics, because topics and random keys may contain the
+//! same characters.
 
 use std::format;
 use std::string::String;
@@ -32,14 +37,17 @@ impl Leak {
         let bare = unquoted(text);
         // systemd turns `"value" #a comment` into `value#a comment`. But topics have `:#`, and URLs `/#`.
         let has_words = |(before, after): (&str, &str)| !before.ends_with([':', '/']) && has_spaces(after);
-        if !split_comment(text).1.is_empty() || text.split_once('#').is_some_and(has_words) {
+        let (_, comment) = split_comment(text);
+        if !comment.is_empty() || text.split_once('#').is_some_and(has_words) {
             Some(Self::Comment)
         } else if without_placeholders(bare) != bare {
             Some(Self::Placeholder)
         } else if bare != text.trim() {
             Some(Self::Quotes)
+        } else if text.contains('\r') || text.ends_with('\n') {
+            Some(Self::LineEnd)
         } else {
-            (text.contains('\r') || text.ends_with('\n')).then_some(Self::LineEnd)
+            None
         }
     }
 
@@ -50,7 +58,8 @@ impl Leak {
     }
 }
 
-/// Splits `text` before its comment. A number, as in `Shop #1`, begins none.
+/// Splits `text` into the value and its comment, which may be empty. A `#` before a number, as in `Shop #1`, does not
+/// begin a comment.
 pub(super) fn split_comment(text: &str) -> (&str, &str) {
     let begins_comment = |at: &usize| {
         let (before, rest) = text.split_at(*at);
@@ -60,9 +69,11 @@ pub(super) fn split_comment(text: &str) -> (&str, &str) {
         };
         let is_number = !before.trim().is_empty() && after.starts_with(|next: char| next.is_ascii_digit());
         // systemd turns `"value" # comment` into `value# comment`.
-        after.starts_with(' ') || begins_word && !is_number
+        after.starts_with(' ') || (begins_word && !is_number)
     };
-    text.split_at(text.match_indices(['#', ';', '/']).map(|(at, _)| at).find(begins_comment).unwrap_or(text.len()))
+    let mut marks = text.match_indices(['#', ';', '/']).map(|(at, _)| at);
+    let comment_start = marks.find(begins_comment).unwrap_or(text.len());
+    text.split_at(comment_start)
 }
 
 /// Whether `text` has several words.
@@ -78,23 +89,40 @@ pub(super) fn unquoted(text: &str) -> &str {
 
 /// Removes the placeholders. Each must begin with a name, because a random key can have `$` and brackets, too.
 pub(super) fn without_placeholders(text: &str) -> String {
+    // First look for `$NAME` or `%NAME%`, alone or at the start of a path.
     let (first, path) = text.split_at(text.find('/').unwrap_or(text.len()));
     let name = first.strip_prefix('$').or_else(|| first.strip_prefix('%')?.strip_suffix('%'));
-    // `$SYS/load` can be a topic.
-    if name.is_some_and(|name| is_variable(name) && (path.is_empty() || is_long(name) || name == "HOME")) {
-        return path.into();
+    if let Some(name) = name
+        && is_variable(name)
+    {
+        // `$SYS/load` can be a topic.
+        let may_be_topic = !path.is_empty() && !is_long(name) && name != "HOME";
+        if !may_be_topic {
+            return path.into();
+        }
     }
-    BRACKETS.iter().fold(without_long_variables(text), |text, (open, close)| {
-        let mut pieces = text.split(open);
-        let mut kept = String::from(pieces.next().unwrap_or_default());
-        for piece in pieces {
-            match piece.split_once(close).filter(|(inside, _)| begins_with_name(inside)) {
-                Some((_, after)) => kept.push_str(after),
-                None => kept.extend([*open, piece]),
+
+    let mut kept = without_long_variables(text);
+    for (open, close) in BRACKETS {
+        kept = without_bracketed_names(&kept, open, close);
+    }
+    kept
+}
+
+/// Removes each placeholder that has the brackets `open` and `close`.
+fn without_bracketed_names(text: &str, open: &str, close: &str) -> String {
+    let mut pieces = text.split(open);
+    let mut kept = String::from(pieces.next().unwrap_or_default());
+    for piece in pieces {
+        match piece.split_once(close) {
+            Some((inside, after)) if begins_with_name(inside) => kept.push_str(after),
+            _ => {
+                kept.push_str(open);
+                kept.push_str(piece);
             }
         }
-        kept
-    })
+    }
+    kept
 }
 
 /// Removes each `$LONG_NAME`. A shorter name may be a part of a random key.
@@ -104,23 +132,34 @@ fn without_long_variables(text: &str) -> String {
     for piece in pieces {
         let after = piece.trim_start_matches(|letter: char| letter.is_ascii_uppercase() || letter == '_');
         let name = &piece[..piece.len() - after.len()];
-        kept.extend(if is_long(name) { ["", after] } else { ["$", piece] });
+        if is_long(name) {
+            kept.push_str(after);
+        } else {
+            kept.push('$');
+            kept.push_str(piece);
+        }
     }
     kept
 }
 
+/// Whether `name` is unlikely to occur in a random key by chance.
 fn is_long(name: &str) -> bool {
     name.len() >= 7 && name.contains('_')
 }
 
+/// Whether `name` looks like the name of a variable, such as `PORT`, `api_key` or `S3_KEY`.
 fn is_variable(name: &str) -> bool {
     let is_all = |is_letter: fn(&u8) -> bool| name.bytes().all(|byte| is_letter(&byte) || byte == b'_');
-    name.len() > 2
-        && (is_all(u8::is_ascii_uppercase)
-            || name.contains('_')
-                && (is_all(u8::is_ascii_lowercase) || is_all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9'))))
+    if name.len() <= 2 {
+        return false;
+    }
+    if is_all(u8::is_ascii_uppercase) {
+        return true;
+    }
+    name.contains('_') && (is_all(u8::is_ascii_lowercase) || is_all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9')))
 }
 
+/// Whether the text between two brackets begins with the name of a variable, a command or a file.
 fn begins_with_name(inside: &str) -> bool {
     let name = inside.trim_start_matches([' ', '<']).split([' ', ':', '?']).next().unwrap_or_default();
     name.len() > 1 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte))

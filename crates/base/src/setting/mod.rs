@@ -34,20 +34,34 @@ pub fn list(text: &str) -> Result<Vec<&str>, String> {
     let mut values = Vec::new();
     for word in text.split_whitespace() {
         // Splitting `place:52,*` would give the pattern `*`.
-        let is_one = word.contains('=') || word.contains(",*");
-        values.extend(word.split(|letter| letter == ',' && !is_one).filter(|value| !value.is_empty()));
+        let is_one_value = word.contains('=') || word.contains(",*");
+        if is_one_value {
+            values.push(word);
+        } else {
+            values.extend(word.split(',').filter(|value| !value.is_empty()));
+        }
     }
-    // `#general #random` and `lang:go lang:c#` are topics. As comments, they would open no topic without a `#`.
+    if let Some(leak) = find_leak(text, &values) {
+        return Err(format!("expected a list, found {text:?}; {leak}"));
+    }
+    if values.is_empty() {
+        return Ok([text.trim()].into());
+    }
+    Ok(values)
+}
+
+/// Finds a comment, a placeholder or quotes in the list `text`, which was split into `values`.
+fn find_leak(text: &str, values: &[&str]) -> Option<Leak> {
+    // A comment counts only if one of its words has no `#`, or is just `#`. `#general #random` and `lang:go lang:c#`
+    // are topics. If they were meant as comments, they would still open no topic without a `#`.
     let has_spaced_mark = text.split_whitespace().any(|word| word.starts_with('#'));
     let mut suspects = values.iter().skip_while(|value| !has_spaced_mark && !may_begin_comment(value));
-    let has_comment = suspects.any(|value| !value.contains('#') || *value == "#");
-    let mut leaks = values.iter().copied().chain([text]).filter_map(Leak::find);
-    let other = leaks.find(|leak| matches!(leak, Leak::Placeholder | Leak::Quotes));
-    match has_comment.then_some(Leak::Comment).or(other) {
-        Some(leak) => Err(format!("expected a list, found {text:?}; {leak}")),
-        None if values.is_empty() => Ok([text.trim()].into()),
-        None => Ok(values),
+    if suspects.any(|value| !value.contains('#') || *value == "#") {
+        return Some(Leak::Comment);
     }
+
+    let mut leaks = values.iter().copied().chain([text]).filter_map(Leak::find);
+    leaks.find(|leak| matches!(leak, Leak::Placeholder | Leak::Quotes))
 }
 
 /// People also write a comment without a space before it, or with the mark of another format. `irc:#rust` is a topic.

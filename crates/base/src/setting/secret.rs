@@ -1,5 +1,9 @@
-//! Reads secrets. No function here removes quotes or a comment, because the other side may use the same bytes. No error
-//! shows a secret.
+//! Reads secrets from settings, and refuses a text that only stands for a secret: the path of a file, a placeholder
+//! such as `${KEY}`, or a comment of an env file. Others could guess such a text. The checks are heuristics, because a
+//! random key may contain any of these characters.
+//!
+//! No function here removes quotes or a comment from a secret, because the program that shares the secret may use the
+//! same bytes. No error shows a secret.
 
 use std::fs::File;
 use std::ops::Deref;
@@ -17,7 +21,7 @@ const MIN_OWN_BYTES: usize = 16;
 /// The limit for a file with a secret.
 const MAX_FILE_BYTES: usize = 64 << 10;
 
-/// A text that begins so is a path, also if its file is not mounted.
+/// A text that begins with one of these is a path, even if no such file exists.
 const FOLDERS: [&str; 9] = ["/run/", "/var/", "/etc/", "/mnt/", "/home/", "/secrets/", "/vault/", "file:/", "C:\\"];
 
 /// The value of a setting that is, or may hold, a secret. `Debug` does not show it.
@@ -52,21 +56,33 @@ impl fmt::Debug for Secret {
 pub fn check(text: &str) -> Result<(), String> {
     // A random key may begin with `#`, but has no spaces.
     let may_have_comment = has_spaces(text) || text.trim().strip_prefix('#').is_some_and(|rest| is_words(rest, "-_"));
-    let bare = unquoted(if may_have_comment { split_comment(text).0 } else { text });
+    let without_comment = if may_have_comment { split_comment(text).0 } else { text };
+    let bare = unquoted(without_comment);
+    // The part of the text that others cannot guess.
     let own = without_placeholders(bare);
     if is_path(&own) {
         return Err("expected a secret, found the path of a file; give the path in the variable whose name ends in \
                     _FILE"
             .into());
     }
-    let min_bytes = if own == unquoted(text) { 1 } else { MIN_OWN_BYTES };
-    // Only a shell runs a command.
-    let is_command = text.starts_with('`') && text.ends_with('`') || bare.starts_with("$(") && bare.ends_with(')');
-    // The name of a placeholder may look random, too, but only its default can be a secret.
+
+    // Only a shell replaces a command by its output. Other readers of an env file pass the command on.
+    let has_backticks = text.starts_with('`') && text.ends_with('`');
+    let is_substitution = bare.starts_with("$(") && bare.ends_with(')');
+    if (has_backticks || is_substitution) && has_spaces(text) {
+        return Err(guessable(Leak::Placeholder));
+    }
+
+    // The name of a placeholder may look random, too, but only its default can be a secret: `${NAME:-default}`.
+    let has_placeholder = own != bare;
     let default = without_placeholders(bare.split_once(":-").map_or("", |(_, default)| default));
+    let candidate = if has_placeholder { default.as_str() } else { text };
+    if looks_random(candidate) {
+        return Ok(());
+    }
+
+    let min_bytes = if own == unquoted(text) { 1 } else { MIN_OWN_BYTES };
     match Leak::find(text) {
-        _ if is_command && has_spaces(text) => Err(guessable(Leak::Placeholder)),
-        _ if looks_random(if own == bare { text } else { &default }) => Ok(()),
         Some(leak) if leak != Leak::LineEnd && own.len() < min_bytes => Err(guessable(leak)),
         _ => Ok(()),
     }
@@ -80,12 +96,17 @@ pub fn list(text: &str) -> Result<Vec<&str>, String> {
     if comment_has_key(text) {
         return Err(guessable(Leak::Comment));
     }
-    if split_comment(text).1.is_empty() {
+    let (_, comment) = split_comment(text);
+    if comment.is_empty() {
         check(text)?;
     }
     // In `"OLD,NEW"`, each secret has only one of the quotes.
-    unquoted(text).split(',').chain(text.split(',')).try_for_each(check)?;
-    if unquoted(text) != text.trim() && text.split(',').any(|key| key.trim().chars().count() == 1) {
+    for secret in unquoted(text).split(',').chain(text.split(',')) {
+        check(secret)?;
+    }
+    // In `"OLD,"`, the closing quote would become a secret of its own.
+    let is_quoted = unquoted(text) != text.trim();
+    if is_quoted && text.split(',').any(|key| key.trim().chars().count() == 1) {
         return Err(guessable(Leak::Quotes));
     }
     Ok(text.split(',').filter(|secret| !secret.is_empty()).collect())
@@ -104,7 +125,8 @@ pub fn from_file(path: &Path, has_value: bool) -> Result<String, String> {
     let text = File::open(path).and_then(|source| files::read_value(source, MAX_FILE_BYTES)).map_err(|error| {
         format!("expected the path of a file, but cannot read it: {error}{}", Leak::hint(&path.to_string_lossy()))
     })?;
-    match &Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()))[..] {
+    let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    match lines.as_slice() {
         [] => Err("expected one line in the file, found it empty".into()),
         // The other side may read the file with these spaces, or without them.
         [line] if line.trim() != *line => Err("expected only the value in the file, found a space around it".into()),
@@ -119,37 +141,55 @@ fn guessable(leak: Leak) -> String {
 
 /// Whether a comma in a comment would make the words after it a secret.
 fn comment_has_key(text: &str) -> bool {
-    // The mark may also be a part of a key, as in `OLD, #NEW`. Then the keys after it decide.
+    let (_, comment) = split_comment(text);
+    if comment.contains(',') && text.split(',').any(has_spaces) {
+        return true;
+    }
+
+    // A `#` or `;` may also be a part of a key, as in `OLD, #NEW`. Then the keys after it decide.
     let after_mark = text.split_once(['#', ';']).map_or("", |(_, after)| after);
-    let is_prose =
-        |key: &str| (1..MIN_OWN_BYTES).contains(&key.trim().len()) || key.starts_with(' ') && has_spaces(key);
-    split_comment(text).1.contains(',') && text.split(',').any(has_spaces)
-        || after_mark.split(',').skip(1).any(is_prose)
+    let is_prose = |key: &str| {
+        let is_short = (1..MIN_OWN_BYTES).contains(&key.trim().len());
+        is_short || (key.starts_with(' ') && has_spaces(key))
+    };
+    after_mark.split(',').skip(1).any(is_prose)
 }
 
-/// A key in base64 can begin with a slash, too. But it has capitals or digits, no `.`, `_` or `-`, and names no file.
+/// Whether `text` looks like the path of a file, or names an existing one. A key in base64 can begin with a slash, too.
+/// But it has capitals or digits, no `.`, `_` or `-`, and names no file.
 fn is_path(text: &str) -> bool {
+    if FOLDERS.iter().any(|folder| text.starts_with(folder)) {
+        return true;
+    }
+
     // `@` is the mark of curl for a file, and `%d` that of systemd for the folder of credentials.
     let path = text.strip_prefix("%d").unwrap_or(text).trim_start_matches(['@', '.', '~']).replace('\\', "/");
     let has_root = path.starts_with('/') || path.starts_with("secrets/") || path.get(1..3) == Some(":/");
+    let is_lowercase = path.bytes().all(|byte| byte.is_ascii_lowercase() || b"/._-~".contains(&byte));
+    let has_names = is_lowercase || (path.contains(['.', '_', '-']) && is_words(&path, "/._-:"));
+    if has_root && has_names && path.len() > 3 {
+        return true;
+    }
+
     let has_extension = path.contains('/') && [".key", ".pem", ".txt"].iter().any(|end| path.ends_with(end));
-    let has_names = path.bytes().all(|byte| byte.is_ascii_lowercase() || b"/._-~".contains(&byte))
-        || path.contains(['.', '_', '-']) && is_words(&path, "/._-:");
-    // Windows would look for `//NAME` in the network.
-    let is_local = text.len() - text.trim_start_matches(['/', '\\']).len() < 2;
-    FOLDERS.iter().any(|folder| text.starts_with(folder))
-        || has_root && has_names && path.len() > 3
-        || has_extension && !looks_random(text)
-        || is_local && Path::new(text).is_file()
+    if has_extension && !looks_random(text) {
+        return true;
+    }
+
+    // Do not ask the file system about `//NAME`: Windows would look for it in the network.
+    let leading_slashes = text.len() - text.trim_start_matches(['/', '\\']).len();
+    leading_slashes < 2 && Path::new(text).is_file()
 }
 
 /// Whether `text` has only short words, with one of `separators` between them.
 fn is_words(text: &str, separators: &str) -> bool {
+    const MAX_WORD_BYTES: usize = 14;
+
     let is_word = |word: &str| {
-        let has = |is_case: fn(char) -> bool| word.chars().skip(1).any(is_case);
-        word.len() < 15
-            && word.chars().all(char::is_alphanumeric)
-            && !(has(char::is_uppercase) && has(char::is_lowercase))
+        // The first letter does not count, because a word may begin with a capital.
+        let has_case = |is_case: fn(char) -> bool| word.chars().skip(1).any(is_case);
+        let has_mixed_case = has_case(char::is_uppercase) && has_case(char::is_lowercase);
+        word.len() <= MAX_WORD_BYTES && word.chars().all(char::is_alphanumeric) && !has_mixed_case
     };
     text.split(|letter| separators.contains(letter)).all(is_word) && !looks_random(text)
 }
@@ -157,12 +197,26 @@ fn is_words(text: &str, separators: &str) -> bool {
 /// Unlike names and prose, random text has many different symbols, or changes often between letters and digits or
 /// from a small letter to a capital.
 fn looks_random(text: &str) -> bool {
+    /// Prose has more than one space in this many bytes.
+    const BYTES_PER_SPACE: usize = 7;
+    /// Random text has at least one change in this many bytes, and `MIN_CHANGES` in all.
+    const BYTES_PER_CHANGE: usize = 8;
+    const MIN_CHANGES: usize = 4;
+    /// Text with this many different symbols is random even without such changes.
+    const MIN_SYMBOLS: usize = 12;
+
+    let is_prose = text.matches(' ').count() > text.len() / BYTES_PER_SPACE;
+    if text.len() < MIN_OWN_BYTES || is_prose {
+        return false;
+    }
+
     let is_change = |pair: &&[u8]| {
-        pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic)
-            || pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase()
+        let is_digit_and_letter = pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic);
+        let is_small_then_capital = pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase();
+        is_digit_and_letter || is_small_then_capital
     };
     let changes = text.as_bytes().windows(2).filter(is_change).count();
+    let min_changes = (text.len() / BYTES_PER_CHANGE).max(MIN_CHANGES);
     let symbols = ('!'..='~').filter(|symbol| symbol.is_ascii_punctuation() && text.contains(*symbol)).count();
-    let is_prose = text.matches(' ').count() > text.len() / 7;
-    text.len() >= MIN_OWN_BYTES && !is_prose && (changes >= (text.len() / 8).max(4) || symbols >= 12)
+    changes >= min_changes || symbols >= MIN_SYMBOLS
 }

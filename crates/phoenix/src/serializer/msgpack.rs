@@ -51,7 +51,10 @@ impl Serializer for Msgpack {
                 // offset of the frame.
                 let repaired = replace_halves(bytes);
                 let payload = to_json(&repaired, scratch).map_err(DecodeError::Msgpack)?;
-                payload.map(|part| &bytes[part.as_ptr() as usize - repaired.as_ptr() as usize..][..part.len()])
+                payload.map(|part| {
+                    let start = part.as_ptr() as usize - repaired.as_ptr() as usize;
+                    &bytes[start..][..part.len()]
+                })
             }
             Ok(payload) => payload,
         };
@@ -108,29 +111,36 @@ fn replace_halves(frame: &[u8]) -> Vec<u8> {
     let mut repaired = frame.to_vec();
     let mut at = 0;
     while let Some(&marker) = frame.get(at) {
+        // Reads the big-endian length that follows the marker.
         let number = |bytes: usize| {
             let digits = frame.get(at + 1..=at + bytes).unwrap_or_default();
             digits.iter().fold(0_usize, |number, digit| number << 8 | usize::from(*digit))
         };
+        // The sizes of the value's head and of its data. The comments use the names of the MessagePack specification.
         let (head, length) = match marker {
+            // fixstr
             0xA0..=0xBF => (1, usize::from(marker & 0x1F)),
+            // bin and str, with a length of 8, 16 or 32 bits
             0xC4 | 0xD9 => (2, number(1)),
             0xC5 | 0xDA => (3, number(2)),
             0xC6 | 0xDB => (5, number(4)),
-            // Extensions have one more byte, for their type.
+            // ext and fixext, which have one more byte for their type
             0xC7 => (3, number(1)),
             0xC8 => (4, number(2)),
             0xC9 => (6, number(4)),
             0xD4..=0xD8 => (2, 1 << (marker - 0xD4)),
+            // int, uint and float, and the number of items of an array or a map
             0xCC | 0xD0 => (1, 1),
             0xCD | 0xD1 | 0xDC | 0xDE => (1, 2),
             0xCA | 0xCE | 0xD2 | 0xDD | 0xDF => (1, 4),
             0xCB | 0xCF | 0xD3 => (1, 8),
+            // All other markers have no data.
             _ => (1, 0),
         };
         let start = at + head;
         at = start.saturating_add(length);
-        if matches!(marker, 0xA0..=0xBF | 0xD9..=0xDB) && at <= repaired.len() {
+        let is_string = matches!(marker, 0xA0..=0xBF | 0xD9..=0xDB);
+        if is_string && at <= repaired.len() {
             replace_in_utf8(&mut repaired[start..at]);
         }
     }
@@ -152,7 +162,8 @@ impl<'de> Visitor<'de> for MsgpackArrayVisitor<'_> {
         let mut payload = None;
         for index in 0..5 {
             self.0.push(if index == 0 { b'[' } else { b',' });
-            let bytes = (index == 4).then_some(&mut payload);
+            let is_payload = index == 4;
+            let bytes = is_payload.then_some(&mut payload);
             let item = Transcode { to: &mut serde_json::Serializer::new(&mut *self.0), bytes };
             items.next_element_seed(item)?.ok_or_else(|| de::Error::invalid_length(index, &self))?;
         }
@@ -169,6 +180,7 @@ fn write<const REPAIRS: bool>(
     output: &mut Vec<u8>,
 ) -> Result<(), encode::Error> {
     let mut serializer = rmp_serde::Serializer::new(output);
+    // Writes the five items of the message's array.
     let mut five = |join_ref: &Ref<'_>, message_ref: &Ref<'_>, topic, event, payload: MsgpackItem<'_, REPAIRS>| {
         let join_ref = MsgpackItem::Json(join_ref.as_json());
         let message_ref = MsgpackItem::Json(message_ref.as_json());

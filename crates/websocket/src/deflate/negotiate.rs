@@ -188,9 +188,8 @@ fn window_bits(text: &str) -> Option<u8> {
 
 /// Whether `answer` is valid for `offer` (RFC 7692 §7.1).
 pub(crate) fn may_answer(offer: &Extension<'_>, answer: &Extension<'_>) -> bool {
-    let (Some(offer), Some(answer)) = (HeaderParameters::read(offer), HeaderParameters::read(answer)) else {
-        return false;
-    };
+    let Some(offer) = HeaderParameters::read(offer) else { return false };
+    let Some(answer) = HeaderParameters::read(answer) else { return false };
     let server_limit = offer.server_bits.unwrap_or(DeflateWindow::MAX_BITS);
     // An answer must repeat the parameters that the offer asks for (RFC 7692 §7.1.1.1, §7.1.2.1).
     let grants_takeover = !offer.server_no_takeover || answer.server_no_takeover;
@@ -245,22 +244,26 @@ impl DeflateConfig {
     /// defaults of RFC 7692.
     pub fn offer(&self) -> String {
         let mut offer = DEFLATE_EXTENSION.to_string();
-        let mut name = |wanted: bool, name: &str, bits: Option<u8>| {
-            if wanted {
-                offer.push_str("; ");
-                offer.push_str(name);
-            }
-            if let Some(bits) = bits.filter(|_| wanted) {
+        let mut append = |name: &str, bits: Option<u8>| {
+            offer.push_str("; ");
+            offer.push_str(name);
+            if let Some(bits) = bits
+                && bits < DeflateWindow::MAX_BITS
+            {
                 offer.push('=');
                 offer.push_str(&bits.to_string());
             }
         };
-        let limit = |bits: u8| Some(bits).filter(|&bits| bits < DeflateWindow::MAX_BITS);
-        let server_limit = limit(self.server_max_window_bits());
-        name(!self.has_server_takeover(), SERVER_NO_CONTEXT_TAKEOVER, None);
-        name(!self.has_client_takeover(), CLIENT_NO_CONTEXT_TAKEOVER, None);
-        name(server_limit.is_some(), SERVER_MAX_WINDOW_BITS, server_limit);
-        name(true, CLIENT_MAX_WINDOW_BITS, limit(self.client_max_window_bits()));
+        if !self.has_server_takeover() {
+            append(SERVER_NO_CONTEXT_TAKEOVER, None);
+        }
+        if !self.has_client_takeover() {
+            append(CLIENT_NO_CONTEXT_TAKEOVER, None);
+        }
+        if self.server_max_window_bits() < DeflateWindow::MAX_BITS {
+            append(SERVER_MAX_WINDOW_BITS, Some(self.server_max_window_bits()));
+        }
+        append(CLIENT_MAX_WINDOW_BITS, Some(self.client_max_window_bits()));
         offer
     }
 
@@ -281,7 +284,8 @@ impl DeflateConfig {
         let server_bits = match answer.server_bits {
             None if server_limit < DeflateWindow::MAX_BITS => return None,
             None => DeflateWindow::MAX_BITS,
-            Some(bits) => Some(bits).filter(|&bits| bits <= server_limit)?,
+            Some(bits) if bits > server_limit => return None,
+            Some(bits) => bits,
         };
         if !self.has_server_takeover() && !answer.server_no_takeover {
             return None;

@@ -290,11 +290,14 @@ fn check_headers(options: &ClientOptions) -> Result<(), InvalidRequest> {
     let headers = &options.headers;
     let reserved = [&HOST, &UPGRADE, &CONNECTION, &CONTENT_LENGTH, &TRANSFER_ENCODING];
     let is_reserved = |name: &&HeaderName| reserved.contains(name) || name.as_str().starts_with("sec-websocket-");
-    let origins = headers.get_all(ORIGIN).iter().count() + usize::from(options.origin.is_some());
-    match headers.keys().find(is_reserved).or_else(|| (origins > 1).then_some(&ORIGIN)) {
-        Some(name) => Err(InvalidRequest::ReservedHeader(name.to_string())),
-        None => Ok(()),
+    if let Some(name) = headers.keys().find(is_reserved) {
+        return Err(InvalidRequest::ReservedHeader(name.to_string()));
     }
+    let max_origin_headers = if options.origin.is_some() { 0 } else { 1 };
+    if headers.get_all(ORIGIN).iter().count() > max_origin_headers {
+        return Err(InvalidRequest::ReservedHeader(ORIGIN.to_string()));
+    }
+    Ok(())
 }
 
 fn extension_names(offers: &[String]) -> Result<Vec<String>, InvalidRequest> {

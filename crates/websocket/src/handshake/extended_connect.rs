@@ -160,9 +160,11 @@ impl ConnectRequest {
             headers.insert(SEC_WEBSOCKET_EXTENSIONS, value.ok_or(ConnectError::ExtensionNotOffered)?);
         }
         if let Some(subprotocol) = subprotocol {
-            let offered = self.subprotocols.iter().any(|offered| **offered == *subprotocol);
-            let value = HeaderValue::from_str(subprotocol).ok().filter(|_| offered);
-            headers.insert(SEC_WEBSOCKET_PROTOCOL, value.ok_or(ConnectError::SubprotocolNotOffered)?);
+            if !self.subprotocols.iter().any(|offered| **offered == *subprotocol) {
+                return Err(ConnectError::SubprotocolNotOffered);
+            }
+            let value = HeaderValue::from_str(subprotocol).map_err(|_| ConnectError::SubprotocolNotOffered)?;
+            headers.insert(SEC_WEBSOCKET_PROTOCOL, value);
         }
         Ok(response)
     }
@@ -170,12 +172,14 @@ impl ConnectRequest {
     /// Whether each of the `extensions` was offered and is used once (RFC 7692 §5).
     fn has_offered(&self, extensions: &HeaderValue) -> bool {
         let mut seen: Vec<&str> = Vec::new();
-        extension::parse_line(extensions.as_bytes()).all(|extension| {
+        for extension in extension::parse_line(extensions.as_bytes()) {
             let Ok(Extension { name, .. }) = extension else { return false };
-            let is_good = !seen.contains(&name) && self.extension_offers().any(|offer| offer.name == name);
+            if seen.contains(&name) || !self.extension_offers().any(|offer| offer.name == name) {
+                return false;
+            }
             seen.push(name);
-            is_good
-        })
+        }
+        true
     }
 }
 
@@ -227,9 +231,8 @@ fn check_host(request: &Parts) -> Result<(), ConnectError> {
     let default_port = if request.uri.scheme() == Some(&Scheme::HTTPS) { 443 } else { 80 };
     let port = |authority: &Authority| authority.port_u16().unwrap_or(default_port);
     let is_same = |host: &HeaderValue| {
-        let (Some(asked), Ok(host)) = (request.uri.authority(), Authority::try_from(host.as_bytes())) else {
-            return false;
-        };
+        let Some(asked) = request.uri.authority() else { return false };
+        let Ok(host) = Authority::try_from(host.as_bytes()) else { return false };
         host.host().eq_ignore_ascii_case(asked.host()) && port(&host) == port(asked)
     };
     if request.headers.get_all(HOST).iter().all(is_same) {

@@ -32,14 +32,18 @@ pub(crate) fn parse_line(line: &[u8]) -> impl Iterator<Item = Result<Extension<'
         if cursor.0.is_empty() {
             return None;
         }
-        let extension = cursor.extension().filter(|_| cursor.0.is_empty() || cursor.0[0] == b',');
-        if extension.is_none() {
-            cursor.0 = &[];
+        if let Some(extension) = cursor.extension()
+            && matches!(cursor.0.first(), None | Some(b','))
+        {
+            return Some(Ok(extension));
         }
-        Some(extension.ok_or(MalformedExtensions))
+        // Skip the rest of the line, so that the iterator ends.
+        cursor.0 = &[];
+        Some(Err(MalformedExtensions))
     })
 }
 
+/// Holds the part of a header line that is not parsed yet.
 struct ExtensionParser<'a>(&'a [u8]);
 
 impl<'a> ExtensionParser<'a> {

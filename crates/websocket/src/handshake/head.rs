@@ -190,10 +190,9 @@ fn header_map(lines: &[httparse::Header<'_>]) -> Result<HeaderMap, HeadError> {
     let mut headers = HeaderMap::with_capacity(lines.len());
     for line in lines {
         let name = HeaderName::from_bytes(line.name.as_bytes()).map_err(|_| HeadError::Malformed)?;
-        let value = match line.value.contains(&b'\n') {
-            true => HeaderValue::from_bytes(&unfold(line.value)),
-            false => HeaderValue::from_bytes(line.value),
-        };
+        let is_folded = line.value.contains(&b'\n');
+        let value =
+            if is_folded { HeaderValue::from_bytes(&unfold(line.value)) } else { HeaderValue::from_bytes(line.value) };
         let value = value.map_err(|_| HeadError::Malformed)?;
         headers.try_append(name, value).map_err(|_| HeadError::TooLarge)?;
     }

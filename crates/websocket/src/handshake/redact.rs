@@ -48,14 +48,24 @@ pub fn url(text: &str) -> String {
     };
     let (scheme, rest) = text.split_at(start);
     let (authority, resource) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-    let (user, host) = authority.rsplit_once('@').map_or(("", authority), |(_, host)| ("***@", host));
+    let (user, host) = match authority.rsplit_once('@') {
+        Some((_, host)) => ("***@", host),
+        None => ("", authority),
+    };
     // An `@` after the authority may mean that the password contains `/`, `?` or `#`. The end of the password is then
     // unknown, so everything after the scheme is hidden.
     let is_path = start == 0 && authority.is_empty();
-    if resource.contains('@') && !is_path && (start == 0 || !user.is_empty() || split_authority(host).is_err()) {
-        return [scheme, HIDDEN].concat();
+    if resource.contains('@') && !is_path {
+        let is_plain_host = start > 0 && user.is_empty() && split_authority(host).is_ok();
+        if !is_plain_host {
+            return [scheme, HIDDEN].concat();
+        }
     }
-    let (resource, fragment) = resource.split_once('#').map_or((resource, ""), |(resource, _)| (resource, "#***"));
+
+    let (resource, fragment) = match resource.split_once('#') {
+        Some((resource, _)) => (resource, "#***"),
+        None => (resource, ""),
+    };
     let Some((path, query)) = resource.split_once('?') else {
         return [scheme, user, host, resource, fragment].concat();
     };

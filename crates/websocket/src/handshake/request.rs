@@ -50,8 +50,9 @@ impl UpgradeRequest {
             return Err(HandshakeError::NoConnectionUpgrade);
         }
         // A request with a body is refused: the body could be read as frames (RFC 9110 §7.8).
-        if headers.contains_key(TRANSFER_ENCODING) || headers.get_all(CONTENT_LENGTH).iter().any(|length| length != "0")
-        {
+        let has_body = headers.contains_key(TRANSFER_ENCODING)
+            || headers.get_all(CONTENT_LENGTH).iter().any(|length| length != "0");
+        if has_body {
             return Err(HandshakeError::Body);
         }
         check_version(headers)?;
@@ -110,9 +111,11 @@ impl UpgradeRequest {
         let accept = HeaderValue::try_from(self.accept).expect("base64 is a header value");
         headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
         if let Some(subprotocol) = subprotocol {
-            let offered = self.subprotocols.iter().any(|offered| **offered == *subprotocol);
-            let value = HeaderValue::from_str(subprotocol).ok().filter(|_| offered);
-            headers.insert(SEC_WEBSOCKET_PROTOCOL, value.ok_or(HandshakeError::SubprotocolNotOffered)?);
+            if !self.subprotocols.iter().any(|offered| **offered == *subprotocol) {
+                return Err(HandshakeError::SubprotocolNotOffered);
+            }
+            let value = HeaderValue::from_str(subprotocol).map_err(|_| HandshakeError::SubprotocolNotOffered)?;
+            headers.insert(SEC_WEBSOCKET_PROTOCOL, value);
         }
         Ok(response)
     }
@@ -122,9 +125,13 @@ impl UpgradeRequest {
         let mut seen: Vec<&str> = Vec::new();
         for extension in extensions {
             let mut parsed = extension::parse_line(extension.as_bytes());
-            let (Some(Ok(Extension { name, .. })), None) = (parsed.next(), parsed.next()) else {
+            let Some(Ok(Extension { name, .. })) = parsed.next() else {
                 return Err(HandshakeError::ExtensionNotOffered);
             };
+            // Each string must be exactly one extension.
+            if parsed.next().is_some() {
+                return Err(HandshakeError::ExtensionNotOffered);
+            }
             if seen.contains(&name) || !self.extension_offers().any(|offer| offer.name == name) {
                 return Err(HandshakeError::ExtensionNotOffered);
             }

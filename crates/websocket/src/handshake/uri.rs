@@ -34,11 +34,10 @@ impl WebSocketUri {
     /// A part of the URI is missing or invalid. A client must not connect then (§4.1, item 1).
     pub fn parse(text: &str) -> Result<Self, InvalidUri> {
         let (scheme, rest) = text.split_once("://").ok_or(InvalidUri::Scheme)?;
-        let is_secure = match scheme {
-            _ if scheme.eq_ignore_ascii_case("ws") => false,
-            _ if scheme.eq_ignore_ascii_case("wss") => true,
-            _ => return Err(InvalidUri::Scheme),
-        };
+        let is_secure = scheme.eq_ignore_ascii_case("wss");
+        if !is_secure && !scheme.eq_ignore_ascii_case("ws") {
+            return Err(InvalidUri::Scheme);
+        }
         if rest.contains('#') {
             return Err(InvalidUri::Fragment);
         }

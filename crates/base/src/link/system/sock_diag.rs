@@ -42,10 +42,12 @@ fn request(local: SocketAddr, peer: SocketAddr) -> [u8; HEADER_BYTES + REQUEST_B
         bytes[at..at + part.len()].copy_from_slice(part);
         at += part.len();
     };
+    // `struct nlmsghdr`: length, type and flags, then a sequence number and a port id of zero.
     put(&((HEADER_BYTES + REQUEST_BYTES) as u32).to_ne_bytes());
     put(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     put(&NLM_F_REQUEST.to_ne_bytes());
     put(&[0; 8]);
+    // `struct inet_diag_req_v2`: family, protocol, a bit for each wanted attribute, and padding.
     let family = if local.is_ipv4() { AF_INET } else { AF_INET6 };
     put(&[family, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0]);
     // Match the connection in any TCP state.
@@ -71,11 +73,13 @@ fn octets(address: IpAddr) -> [u8; 16] {
 }
 
 fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
+    // The field `nlmsg_type`. An error has another type.
     if u16_at(answer, 4)? != SOCK_DIAG_BY_FAMILY {
         return None;
     }
     // The field `idiag_wqueue`: the written bytes that the peer has not acknowledged.
     let waiting = u32_at(answer, HEADER_BYTES + 60)?;
+    // Each attribute has two bytes of length, two bytes of kind, and a value, padded to a multiple of four bytes.
     let mut attributes = answer.get(HEADER_BYTES + MESSAGE_BYTES..)?;
     loop {
         let length = usize::from(u16_at(attributes, 0)?);

@@ -11,25 +11,43 @@ use crate::payload::PayloadRef;
 use crate::serializer::v2_binary::{BROADCAST, PUSH, REPLY, encode, names};
 
 pub(super) fn read(bytes: &[u8]) -> Result<Incoming<'_>, DecodeError> {
-    let text = Cow::Borrowed;
-    let some = |name| Some(name).filter(|name: &&str| !name.is_empty()).map(Cow::Borrowed);
-    let (join_ref, message_ref, topic, event, status, payload) = match bytes.first() {
+    match bytes.first() {
         Some(&PUSH) => {
             let ([join_ref, topic, event], payload) = names(bytes)?;
-            (some(join_ref), None, topic, event, None, payload)
+            Ok(Incoming { join_ref: read_ref(join_ref), ..without_refs(topic, event, payload) })
         }
         Some(&REPLY) => {
             let ([join_ref, message_ref, topic, status], payload) = names(bytes)?;
-            (some(join_ref), some(message_ref), topic, events::REPLY, Some(text(status)), payload)
+            Ok(Incoming {
+                join_ref: read_ref(join_ref),
+                message_ref: read_ref(message_ref),
+                status: Some(Cow::Borrowed(status)),
+                ..without_refs(topic, events::REPLY, payload)
+            })
         }
         Some(&BROADCAST) => {
             let ([topic, event], payload) = names(bytes)?;
-            (None, None, topic, event, None, payload)
+            Ok(without_refs(topic, event, payload))
         }
-        _ => return Err(DecodeError::Bytes { expected: "expected a push, reply or broadcast: 0, 1 or 2", at: 0 }),
-    };
-    let payload = PayloadRef::Binary(payload).into();
-    Ok(Incoming { join_ref, message_ref, topic: text(topic), event: text(event), status, payload })
+        _ => Err(DecodeError::Bytes { expected: "expected a push, reply or broadcast: 0, 1 or 2", at: 0 }),
+    }
+}
+
+/// A message that has neither refs nor a status.
+fn without_refs<'a>(topic: &'a str, event: &'a str, payload: &'a [u8]) -> Incoming<'a> {
+    Incoming {
+        join_ref: None,
+        message_ref: None,
+        topic: Cow::Borrowed(topic),
+        event: Cow::Borrowed(event),
+        status: None,
+        payload: PayloadRef::Binary(payload).into(),
+    }
+}
+
+/// An empty field stands for a null ref.
+fn read_ref(field: &str) -> Option<Cow<'_, str>> {
+    if field.is_empty() { None } else { Some(Cow::Borrowed(field)) }
 }
 
 pub(super) fn write(message: &Message<'_>, payload: &[u8], output: &mut Vec<u8>) -> Result<(), EncodeError> {

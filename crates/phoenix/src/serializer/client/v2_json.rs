@@ -57,14 +57,19 @@ fn read_plain(text: &str) -> Option<Incoming<'_>> {
     let (event, rest) = v2_json::plain_item(rest)?;
     let payload = rest.strip_suffix(']').filter(|payload| !payload.is_empty())?;
     let event = unquoted(event)?;
-    let (status, payload) = if event == events::REPLY { plain_reply(payload).unzip() } else { (None, Some(payload)) };
+    let (status, payload) = if event == events::REPLY {
+        let (status, response) = plain_reply(payload)?;
+        (Some(status), response)
+    } else {
+        (None, payload)
+    };
     Some(Incoming {
         join_ref: unquoted(join_ref).map(Cow::Borrowed),
         message_ref: unquoted(message_ref).map(Cow::Borrowed),
         topic: Cow::Borrowed(unquoted(topic)?),
         event: Cow::Borrowed(event),
         status: status.map(Cow::Borrowed),
-        payload: RawPayload::from_text(payload?),
+        payload: RawPayload::from_text(payload),
     })
 }
 
