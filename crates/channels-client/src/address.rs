@@ -63,15 +63,20 @@ fn pairs(params: &Value) -> String {
 }
 
 fn write_pairs(query: &mut String, name: &str, value: &Value) {
-    let inner = |key: &str| if name.is_empty() { key.to_owned() } else { format!("{name}[{key}]") };
+    let inner_name = |key: &str| if name.is_empty() { key.to_owned() } else { format!("{name}[{key}]") };
     let text = match value {
         Value::Null => return,
         Value::Object(entries) => {
-            return entries.iter().for_each(|(key, value)| write_pairs(query, &inner(key), value));
+            for (key, value) in entries {
+                write_pairs(query, &inner_name(key), value);
+            }
+            return;
         }
         Value::Array(items) => {
-            let items = items.iter().enumerate();
-            return items.for_each(|(index, value)| write_pairs(query, &inner(&index.to_string()), value));
+            for (index, value) in items.iter().enumerate() {
+                write_pairs(query, &inner_name(&index.to_string()), value);
+            }
+            return;
         }
         Value::String(text) => text.clone(),
         Value::Bool(_) | Value::Number(_) => value.to_string(),

@@ -231,7 +231,7 @@ impl Channel {
         callback: impl FnMut(&ReceivedEvent<'_>) + MaybeSend + 'static,
     ) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| ChannelListener::Event(it, event.into(), Box::new(move |received| callback(received))))
+        self.add(|id| ChannelListener::Event(id, event.into(), Box::new(move |received| callback(received))))
     }
 
     /// Sets the handler for the server's question `event`, in place of an earlier one. The handler gets the payload of
@@ -267,7 +267,7 @@ impl Channel {
             let running = payload.parse().map(&mut *handler);
             Box::pin(async move { Ok(to_raw_value(&running?.await?)?) })
         });
-        self.add(|it| ChannelListener::Question(it, event.into(), handler))
+        self.add(|id| ChannelListener::Question(id, event.into(), handler))
     }
 
     /// Removes a callback of this channel, of any kind.
@@ -283,27 +283,27 @@ impl Channel {
     /// Calls `callback` with the result of each join, including automatic rejoins.
     pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| ChannelListener::Join(it, Box::new(move |result| callback(result))))
+        self.add(|id| ChannelListener::Join(id, Box::new(move |result| callback(result))))
     }
 
     /// Calls `callback` when the channel crashed on the server or the connection was lost. The channel rejoins
     /// automatically.
     pub fn on_error(&self, callback: impl FnMut(&ChannelError) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| ChannelListener::Error(it, Box::new(move |error| callback(error))))
+        self.add(|id| ChannelListener::Error(id, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` after each join of a channel [with history](Self::with_history), before the missed messages
     /// arrive. Also calls it when the server has dropped messages because the client read too slowly.
     pub fn on_history(&self, callback: impl FnMut(HistoryState) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| ChannelListener::History(it, Box::new(move |state| (*callback)(state))))
+        self.add(|id| ChannelListener::History(id, Box::new(move |state| (*callback)(state))))
     }
 
     /// Calls `callback` when the channel is closed: you left it, or the server closed it.
     pub fn on_close(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| ChannelListener::Close(it, Box::new(move || (*callback)())))
+        self.add(|id| ChannelListener::Close(id, Box::new(move || (*callback)())))
     }
 
     /// Sets a hook that gets the event and payload of every message of this channel before anything else does,
@@ -315,9 +315,9 @@ impl Channel {
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> ChannelListener) -> CallbackRef {
-        let it = CallbackRef(self.0.socket.next_id());
-        self.add_listener(listener(it));
-        it
+        let id = CallbackRef(self.0.socket.next_id());
+        self.add_listener(listener(id));
+        id
     }
 
     pub(crate) fn add_listener(&self, listener: ChannelListener) {

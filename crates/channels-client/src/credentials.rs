@@ -28,11 +28,12 @@ impl ConnectCredentials {
     }
 
     pub(crate) fn has_token(&self) -> bool {
-        self.token.as_ref().is_some_and(|token| !token.is_empty())
-            || self.params.get("token").is_some_and(|token| !token.is_null() && token.as_str() != Some(""))
+        let has_auth_token = self.token.as_ref().is_some_and(|token| !token.is_empty());
+        has_auth_token || self.params.get("token").is_some_and(|token| !token.is_null() && token.as_str() != Some(""))
     }
 
-    /// Params with only other names are not for the standalone server, and may be a signature of the whole URL.
+    /// Whether these credentials may get a token later: there is an auth token, or the params are empty or have the
+    /// key `token`. Other params are not for the standalone server, and may be a signature of the whole URL.
     pub(crate) fn has_place_for_token(&self) -> bool {
         self.token.is_some() || self.params.as_object().is_none_or(|map| map.is_empty() || map.contains_key("token"))
     }

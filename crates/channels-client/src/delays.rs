@@ -87,8 +87,9 @@ impl Delays {
             DelaySource::Backoff => return backoff::delay(FIRST, MAX, attempt, random),
             DelaySource::Attempt(delay) => delay(attempt),
             DelaySource::Table(delays) => {
-                let at = (attempt.max(1) as usize).min(delays.len());
-                at.checked_sub(1).map_or(Duration::ZERO, |at| delays[at])
+                // The last delay repeats.
+                let index = attempt.saturating_sub(1) as usize;
+                delays.get(index).or(delays.last()).copied().unwrap_or(Duration::ZERO)
             }
         };
         let factor = 1.0 - self.jitter + 2.0 * self.jitter * random;

@@ -134,7 +134,9 @@ impl Dispatcher {
             Ok(incoming) if self.has_hooks => self.handle_with_hook(incoming, now),
             Ok(incoming) => {
                 let channel = self.handle_message(&incoming, now);
-                if let (Some(channel), Received::Text(text)) = (channel, received)
+                // Cache only an ordinary event, which needs nothing but the listeners of its channel.
+                if let Some(channel) = channel
+                    && let Received::Text(text) = received
                     && self.serializer.has_heads()
                     && incoming.message_ref.is_none()
                     && incoming.event != events::ASK
@@ -169,9 +171,14 @@ impl Dispatcher {
     /// Passes a decoded message to the protocol's state machine, and then to the application's callbacks and event
     /// queues. Returns the channel whose callbacks and queues got the message, if any.
     fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
-        let channel = self.session.handle_message(incoming, now);
-        let channel =
-            channel.filter(|channel| incoming.event != events::ASK || !self.take_question(*channel, incoming));
+        let mut channel = self.session.handle_message(incoming, now);
+        if let Some(id) = channel
+            && incoming.event == events::ASK
+            && self.take_question(id, incoming)
+        {
+            // A handler has got the question, so the channel's callbacks do not get it.
+            channel = None;
+        }
         if let Some(channel) = channel
             && let Some(entry) = self.channels.get_mut(&channel)
         {
@@ -194,13 +201,9 @@ impl Dispatcher {
     /// itself.
     #[cold]
     fn take_question(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
-        let (Some(question), Some(join_ref), Some(entry)) = (
-            ServerQuestion::read(incoming.payload),
-            self.session.accepted_join(channel),
-            self.channels.get_mut(&channel),
-        ) else {
-            return false;
-        };
+        let Some(question) = ServerQuestion::read(incoming.payload) else { return false };
+        let Some(join_ref) = self.session.accepted_join(channel) else { return false };
+        let Some(entry) = self.channels.get_mut(&channel) else { return false };
         let has_callback = entry.listeners.has_callback(events::ASK);
         let handler = entry.listeners.handler(&question.event);
         let has_handler = handler.is_some();

@@ -78,6 +78,7 @@ pub(crate) struct SocketDriver {
     output: Vec<u8>,
 }
 
+/// The channel, the number of its attempt to join, and the payload that the application's function has returned.
 type ResolvedJoinPayload = (ChannelId, u64, Result<Payload, PushError>);
 
 enum DriverConnection {
@@ -118,8 +119,10 @@ impl SocketDriver {
                 || options.auth_token.as_ref().is_some_and(ParamSource::is_function),
         };
         let by_long_poll = options.transport == Transport::LongPoll;
-        let fallback = options.long_poll_fallback.filter(|_| !by_long_poll);
-        let fallback = fallback.map(|after| Fallback::new(after, options.fallback_memory.clone()));
+        let fallback = match options.long_poll_fallback {
+            Some(after) if !by_long_poll => Some(Fallback::new(after, options.fallback_memory.clone())),
+            _ => None,
+        };
         let seed = options.seed.unwrap_or_else(random_seed);
         let dispatcher =
             Dispatcher::new(options.serializer.clone(), ProtocolSession::new(policy, seed, by_long_poll, fallback));
@@ -263,6 +266,7 @@ impl SocketDriver {
         let queues = mem::take(&mut self.dispatcher.full_queues);
         if matches!(&self.connection, DriverConnection::Open(connection) if connection.can_pause()) {
             self.pause = Some(Box::pin(async move {
+                // Wait for all queues at the same time. `count` only drives the futures to their end.
                 queues.iter().map(|queue| queue.space()).collect::<FuturesUnordered<_>>().count().await;
             }));
         }
@@ -290,7 +294,10 @@ impl SocketDriver {
     /// makes the channel join again. They do not pause while the task waits for the application to read a full `Events`
     /// stream, because the code that reads the stream may itself wait for a handler.
     fn must_answers_wait(&self) -> bool {
-        let (DriverConnection::Open(connection), None) = (&self.connection, &self.pause) else { return false };
+        if self.pause.is_some() {
+            return false;
+        }
+        let DriverConnection::Open(connection) = &self.connection else { return false };
         !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
     }
 
@@ -454,7 +461,10 @@ impl SocketDriver {
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
         let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
-        let skip_cache = self.dispatcher.session.rights(channel).is_some_and(|it| it.token.take_skip_cache(now()));
+        let skip_cache = match self.dispatcher.session.rights(channel) {
+            Some(rights) => rights.token.take_skip_cache(now()),
+            None => false,
+        };
         match entry.payload.clone() {
             ParamSource::Value(payload) => {
                 self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
@@ -511,8 +521,8 @@ impl SocketDriver {
                 }
             }
             DriverCommand::ListenToSocket(mut listener) => {
-                if let (SocketListener::Open(_, callback), DriverConnection::Open(_)) =
-                    (&mut listener, &self.connection)
+                if let SocketListener::Open(_, callback) = &mut listener
+                    && matches!(self.connection, DriverConnection::Open(_))
                 {
                     call(callback);
                 }
@@ -567,10 +577,13 @@ impl DriverConnection {
                 Err(error) => ConnectionProgress::Opened(Err(error)),
             },
             Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
-            Self::Open(connection) => match connection.ready().await {
-                true => ConnectionProgress::Received,
-                false => ConnectionProgress::Ended,
-            },
+            Self::Open(connection) => {
+                if connection.ready().await {
+                    ConnectionProgress::Received
+                } else {
+                    ConnectionProgress::Ended
+                }
+            }
         }
     }
 }

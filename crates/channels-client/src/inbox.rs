@@ -90,8 +90,13 @@ impl Responder {
     /// Sends the reply. If the application has dropped the receiver, nothing happens.
     pub(crate) fn respond(self, answer: Result<Payload, PushError>, now: Instant) {
         match self {
-            Self::Push(to) => drop(to.send(answer)),
-            Self::Ping(to, since) => drop(to.send(answer.map(|_| now.saturating_duration_since(since)))),
+            Self::Push(sender) => {
+                let _ = sender.send(answer);
+            }
+            Self::Ping(sender, sent_at) => {
+                let round_trip = answer.map(|_| now.saturating_duration_since(sent_at));
+                let _ = sender.send(round_trip);
+            }
         }
     }
 }

@@ -51,10 +51,10 @@ impl ChannelListeners {
     pub(crate) fn add(&mut self, listener: ChannelListener) {
         match listener {
             ChannelListener::Hook(hook) => self.hook = Some(hook),
-            ChannelListener::Question(it, event, handler) => {
+            ChannelListener::Question(id, event, handler) => {
                 self.listeners
                     .retain(|other| !matches!(other, ChannelListener::Question(_, name, _) if *name == event));
-                self.listeners.push(ChannelListener::Question(it, event, handler));
+                self.listeners.push(ChannelListener::Question(id, event, handler));
             }
             listener => self.listeners.push(listener),
         }
@@ -63,12 +63,12 @@ impl ChannelListeners {
     /// Removes the callback whose `CallbackRef` is `callback`, or all callbacks of `event`.
     pub(crate) fn forget(&mut self, callback: Option<u64>, event: Option<&str>) {
         self.listeners.retain(|listener| match listener {
-            ChannelListener::Event(CallbackRef(it), name, _) => callback != Some(*it) && event != Some(&**name),
-            ChannelListener::Question(CallbackRef(it), ..)
-            | ChannelListener::Join(CallbackRef(it), _)
-            | ChannelListener::Error(CallbackRef(it), _)
-            | ChannelListener::History(CallbackRef(it), _)
-            | ChannelListener::Close(CallbackRef(it), _) => callback != Some(*it),
+            ChannelListener::Event(CallbackRef(id), name, _) => callback != Some(*id) && event != Some(&**name),
+            ChannelListener::Question(CallbackRef(id), ..)
+            | ChannelListener::Join(CallbackRef(id), _)
+            | ChannelListener::Error(CallbackRef(id), _)
+            | ChannelListener::History(CallbackRef(id), _)
+            | ChannelListener::Close(CallbackRef(id), _) => callback != Some(*id),
             ChannelListener::Queue(_) | ChannelListener::Hook(_) => true,
         });
     }
@@ -106,12 +106,18 @@ impl ChannelListeners {
             match listener {
                 ChannelListener::Event(_, event, callback) if **event == *received.event => call(|| callback(received)),
                 ChannelListener::Queue(queue) if queue.is_abandoned() => is_abandoned = true,
-                ChannelListener::Queue(queue) => full.extend(queue.push(received).then(|| queue.0.clone())),
+                ChannelListener::Queue(queue) => {
+                    let must_wait = queue.push(received);
+                    if must_wait {
+                        full.push(queue.0.clone());
+                    }
+                }
                 _ => {}
             }
         }
         if is_abandoned {
-            let is_wanted = |it: &ChannelListener| !matches!(it, ChannelListener::Queue(queue) if queue.is_abandoned());
+            let is_wanted =
+                |listener: &ChannelListener| !matches!(listener, ChannelListener::Queue(queue) if queue.is_abandoned());
             self.listeners.retain(is_wanted);
         }
     }
@@ -144,7 +150,10 @@ impl ChannelListeners {
             match (listener, state) {
                 (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),
                 (ChannelListener::Queue(queue), _) => {
-                    full.extend(queue.move_to(position, state).then(|| queue.0.clone()));
+                    let must_wait = queue.move_to(position, state);
+                    if must_wait {
+                        full.push(queue.0.clone());
+                    }
                 }
                 _ => {}
             }
@@ -173,11 +182,11 @@ impl SocketListeners {
 
     pub(crate) fn forget(&mut self, callback: Option<u64>) {
         self.0.retain(|listener| {
-            let (SocketListener::Open(CallbackRef(it), _)
-            | SocketListener::Close(CallbackRef(it), _)
-            | SocketListener::Error(CallbackRef(it), _)
-            | SocketListener::Message(CallbackRef(it), _)) = listener;
-            callback != Some(*it)
+            let (SocketListener::Open(CallbackRef(id), _)
+            | SocketListener::Close(CallbackRef(id), _)
+            | SocketListener::Error(CallbackRef(id), _)
+            | SocketListener::Message(CallbackRef(id), _)) = listener;
+            callback != Some(*id)
         });
     }
 

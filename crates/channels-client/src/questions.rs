@@ -116,8 +116,9 @@ impl RunningHandlers {
         let question_bytes = question.payload.get().len();
         let answer = move |response| HandlerAnswer { channel, join_ref, id, response };
         let Some(handler) = handler else { return Some(answer(Err("no handler".into()))) };
-        let bytes: usize = self.handlers.iter().map(|running| running.question_bytes).sum();
-        if self.handlers.len() >= MAX_RUNNING || bytes > 0 && bytes + question_bytes > MAX_RUNNING_BYTES {
+        let running_bytes: usize = self.handlers.iter().map(|running| running.question_bytes).sum();
+        let exceeds_bytes = running_bytes > 0 && running_bytes + question_bytes > MAX_RUNNING_BYTES;
+        if self.handlers.len() >= MAX_RUNNING || exceeds_bytes {
             return Some(answer(Err("busy".into())));
         }
         let mut running = None;

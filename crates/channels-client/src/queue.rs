@@ -133,7 +133,11 @@ impl EventStreamQueue {
             if matches!(state, Some(HistoryState::Gap { .. })) {
                 return contents.push(BufferedEvent { event: Err(EventError::Gap), position });
             }
-            *contents.events.back_mut().map_or(&mut contents.position, |last| &mut last.position) = position;
+            // The reader reaches the position when it has taken all queued events.
+            match contents.events.back_mut() {
+                Some(last) => last.position = position,
+                None => contents.position = position,
+            }
             false
         })
     }
@@ -181,7 +185,9 @@ impl EventStreamQueue {
             if next.position.is_some() {
                 contents.position = next.position;
             }
-            contents.is_lagging &= !contents.events.is_empty();
+            if contents.events.is_empty() {
+                contents.is_lagging = false;
+            }
             if contents.has_space() {
                 wake_writer(contents);
             }
@@ -224,7 +230,9 @@ impl QueueContents {
     fn push(&mut self, event: BufferedEvent) -> bool {
         while self.is_full() {
             self.lost += 1;
-            self.bytes -= self.events.pop_front().as_ref().map_or(0, BufferedEvent::len);
+            if let Some(oldest) = self.events.pop_front() {
+                self.bytes -= oldest.len();
+            }
         }
         self.bytes += event.len();
         self.events.push_back(event);

@@ -10,6 +10,9 @@ impl SocketError {
     #[must_use]
     pub fn status(&self) -> Option<u16> {
         let Self::Connect(error) = self else { return None };
-        error.downcast_ref::<NoSession>().map_or_else(|| system::refusal_status(error), |refusal| Some(refusal.status))
+        match error.downcast_ref::<NoSession>() {
+            Some(refusal) => Some(refusal.status),
+            None => system::refusal_status(error),
+        }
     }
 }

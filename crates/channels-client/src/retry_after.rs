@@ -15,7 +15,10 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 /// The delay that the server asked for when it refused an attempt to connect.
 pub(crate) fn of_error(error: &SocketError) -> Option<Duration> {
     let SocketError::Connect(error) = error else { return None };
-    error.downcast_ref::<NoSession>().map_or_else(|| system::retry_after(error), |refusal| refusal.retry_after)
+    match error.downcast_ref::<NoSession>() {
+        Some(refusal) => refusal.retry_after,
+        None => system::retry_after(error),
+    }
 }
 
 /// The delay in the reason of a Close frame, such as `retry_after_ms=1500; rate_limited` with the code 4429.

@@ -190,25 +190,25 @@ impl Socket {
     /// Calls `callback` each time the connection opens, and at once if it is already open.
     pub fn on_open(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| SocketListener::Open(it, Box::new(move || (*callback)())))
+        self.add(|id| SocketListener::Open(id, Box::new(move || (*callback)())))
     }
 
     /// Calls `callback` each time a connection has ended.
     pub fn on_close(&self, callback: impl FnMut(&ConnectionEnd) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| SocketListener::Close(it, Box::new(move |end| callback(end))))
+        self.add(|id| SocketListener::Close(id, Box::new(move |end| callback(end))))
     }
 
     /// Calls `callback` with errors that concern no channel, such as a failed attempt to connect.
     pub fn on_error(&self, callback: impl FnMut(&SocketError) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| SocketListener::Error(it, Box::new(move |error| callback(error))))
+        self.add(|id| SocketListener::Error(id, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` with every received message, after the callbacks of its channel.
     pub fn on_message(&self, callback: impl FnMut(&Incoming<'_>) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
-        self.add(|it| SocketListener::Message(it, Box::new(move |message| callback(message))))
+        self.add(|id| SocketListener::Message(id, Box::new(move |message| callback(message))))
     }
 
     /// Removes a callback of the socket.
@@ -217,9 +217,9 @@ impl Socket {
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> SocketListener) -> CallbackRef {
-        let it = CallbackRef(self.0.next_id());
-        self.0.inbox.send(DriverCommand::ListenToSocket(listener(it)));
-        it
+        let id = CallbackRef(self.0.next_id());
+        self.0.inbox.send(DriverCommand::ListenToSocket(listener(id)));
+        id
     }
 }
 

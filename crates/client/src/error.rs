@@ -149,8 +149,10 @@ impl ConnectError {
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
 fn location<T>(response: &Response<T>) -> Option<&str> {
-    let location = response.headers().get(LOCATION).filter(|_| response.status().is_redirection());
-    location?.to_str().ok()
+    if !response.status().is_redirection() {
+        return None;
+    }
+    response.headers().get(LOCATION)?.to_str().ok()
 }
 
 fn redirected<T>(response: &Response<T>) -> String {

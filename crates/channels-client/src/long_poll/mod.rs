@@ -92,8 +92,10 @@ impl LongPoll {
         // Limit the total time of this request. A poll only times out if the server is silent, but an attempt to
         // connect must end even if the server keeps sending.
         let answer = timeout(options.long_poll_timeout, requester.request(None, None, None)).await??;
-        let token = answer.token.filter(|_| answer.status == 410);
-        let token = token.ok_or(NoSession { status: answer.status, retry_after: answer.retry_after })?;
+        let token = match answer.token {
+            Some(token) if answer.status == 410 => token,
+            _ => return Err(NoSession { status: answer.status, retry_after: answer.retry_after }.into()),
+        };
         Ok(Self {
             requester,
             token,
@@ -125,7 +127,10 @@ impl LongPoll {
             if self.closed.is_some() {
                 return Poll::Ready(!self.received.is_empty());
             }
-            if let Some(code) = self.closing.filter(|_| self.lines.is_empty() && self.posting.is_none()) {
+            if let Some(code) = self.closing
+                && self.lines.is_empty()
+                && self.posting.is_none()
+            {
                 self.end(code, "");
                 continue;
             }
@@ -136,20 +141,7 @@ impl LongPoll {
                 && let Poll::Ready(answer) = posting.as_mut().poll(cx)
             {
                 self.posting = None;
-                let posted_bytes = std::mem::take(&mut self.posted_bytes);
-                self.retry_after =
-                    answer.as_ref().filter(|answer| answer.status != 200).and_then(|answer| answer.retry_after);
-                match answer.map(|answer| answer.status) {
-                    Some(200) => {}
-                    Some(410) => self.end(SESSION_GONE, "session_gone"),
-                    // The request's body was probably too large. This includes the case without a response, because a
-                    // server that refuses a body may close the connection before the client has read the status.
-                    None | Some(400 | 413) if posted_bytes > USUAL_BODY_LIMIT_BYTES => {
-                        tracing::warn!(bytes = posted_bytes, "{TOO_BIG}");
-                        self.end(CloseCode::TOO_BIG, TOO_BIG);
-                    }
-                    _ => self.end(CloseCode::INTERNAL_ERROR, "a message was not taken"),
-                }
+                self.handle_post_answer(answer);
                 continue;
             }
             // Start the next poll only after the driver has taken the received messages. This slows the server down if
@@ -161,7 +153,7 @@ impl LongPoll {
                 let polling = self.polling.get_or_insert_with(|| poll(&self.requester, &self.token, self.cursor, None));
                 if let Poll::Ready(answer) = polling.as_mut().poll(cx) {
                     self.polling = None;
-                    self.handle_answer(answer);
+                    self.handle_poll_answer(answer);
                     continue;
                 }
             }
@@ -169,9 +161,30 @@ impl LongPoll {
         }
     }
 
-    fn handle_answer(&mut self, answer: Option<LongPollResponse>) {
+    /// Handles the response to a POST; `None` if there was none. Every failure ends the session.
+    fn handle_post_answer(&mut self, answer: Option<LongPollResponse>) {
+        let posted_bytes = std::mem::take(&mut self.posted_bytes);
+        self.retry_after = match &answer {
+            Some(answer) if answer.status != 200 => answer.retry_after,
+            _ => None,
+        };
+        match answer.map(|answer| answer.status) {
+            Some(200) => {}
+            Some(410) => self.end(SESSION_GONE, "session_gone"),
+            // The request's body was probably too large. This includes the case without a response, because a server
+            // that refuses a body may close the connection before the client has read the status.
+            None | Some(400 | 413) if posted_bytes > USUAL_BODY_LIMIT_BYTES => {
+                tracing::warn!(bytes = posted_bytes, "{TOO_BIG}");
+                self.end(CloseCode::TOO_BIG, TOO_BIG);
+            }
+            _ => self.end(CloseCode::INTERNAL_ERROR, "a message was not taken"),
+        }
+    }
+
+    /// Handles the response to a poll; `None` if there was none.
+    fn handle_poll_answer(&mut self, answer: Option<LongPollResponse>) {
         let Some(answer) = answer else {
-            let retry = RETRY_MILLIS.get(self.failures).filter(|_| self.can_repeat);
+            let retry = if self.can_repeat { RETRY_MILLIS.get(self.failures) } else { None };
             self.failures += 1;
             match retry {
                 Some(millis) => {
@@ -183,12 +196,14 @@ impl LongPoll {
             return;
         };
         self.failures = 0;
-        self.retry_after = answer.retry_after.filter(|_| !matches!(answer.status, 200 | 204));
+        self.retry_after = if matches!(answer.status, 200 | 204) { None } else { answer.retry_after };
         match answer.status {
             200 | 204 => {
                 self.cursor = answer.cursor;
                 self.can_repeat = answer.cursor.is_some();
-                self.token = answer.token.unwrap_or(std::mem::take(&mut self.token));
+                if let Some(token) = answer.token {
+                    self.token = token;
+                }
                 let marks_bytes = answer.marks_bytes;
                 self.received.extend(answer.messages.into_iter().map(|message| frame(message, marks_bytes)));
             }

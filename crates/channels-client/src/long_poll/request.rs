@@ -90,7 +90,9 @@ pub(super) struct Requester {
 impl Requester {
     pub(super) fn new(url: &str, auth_token: Option<&str>, options: &ClientSocketOptions) -> Result<Self, BoxError> {
         let mut fields = vec![("accept", "application/json")];
-        fields.extend(auth_token.map(|token| ("x-phoenix-authtoken", token)));
+        if let Some(token) = auth_token {
+            fields.push(("x-phoenix-authtoken", token));
+        }
         Ok(Self {
             client: HttpClient::new(options.network(), url, &fields)?,
             timeout: options.long_poll_timeout,

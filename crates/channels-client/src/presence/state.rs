@@ -113,16 +113,21 @@ impl PresenceMirror {
     }
 }
 
+/// Changes `presences` to `state`, by computing the diff between the two and applying it.
 fn sync_state(presences: &mut Presences, state: Presences) -> Vec<KeyChange> {
+    // Each key counts as a leave, until it is found in `state`.
     let mut diff = DiffPayload { joins: Presences::new(), leaves: presences.clone() };
     for (key, entry) in state {
-        let before = diff.leaves.remove(&key);
-        let joined = before.as_ref().map_or_else(|| entry.metas.clone(), |before| metas_only_in(&entry, before));
-        let gone = before.as_ref().map(|before| metas_only_in(before, &entry)).unwrap_or_default();
-        if let Some(before) = before.as_ref().filter(|_| !gone.is_empty()) {
-            diff.leaves.insert(key.clone(), with_metas(before, gone));
+        let Some(before) = diff.leaves.remove(&key) else {
+            diff.joins.insert(key, with_metas(&entry, entry.metas.clone()));
+            continue;
+        };
+        let joined = metas_only_in(&entry, &before);
+        let gone = metas_only_in(&before, &entry);
+        if !gone.is_empty() {
+            diff.leaves.insert(key.clone(), with_metas(&before, gone));
         }
-        if before.is_none() || !joined.is_empty() {
+        if !joined.is_empty() {
             diff.joins.insert(key, with_metas(&entry, joined));
         }
     }
@@ -138,12 +143,14 @@ fn sync_diff(presences: &mut Presences, DiffPayload { joins, leaves }: DiffPaylo
         if before.as_ref().is_some_and(|before| metas_only_in(&joined, before).is_empty()) {
             continue;
         }
-        let all = before.as_ref().map_or_else(
-            || joined.clone(),
-            |before| {
-                with_metas(&joined, metas_only_in(before, &joined).into_iter().chain(joined.metas.clone()).collect())
-            },
-        );
+        let all = match &before {
+            Some(before) => {
+                let mut metas = metas_only_in(before, &joined);
+                metas.extend_from_slice(&joined.metas);
+                with_metas(&joined, metas)
+            }
+            None => joined.clone(),
+        };
         presences.insert(key.clone(), all);
         changes.push(KeyChange::Joined(key, before, joined));
     }

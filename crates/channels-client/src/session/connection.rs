@@ -1,5 +1,8 @@
 //! Decides when to connect and reconnect, detects a dead server with heartbeats, and tells the channels when the
 //! connection opens or ends.
+//!
+//! The trial is the test of a new WebSocket, after which the client may use long poll instead; see `fallback.rs`.
+//! `token.rs` explains the phases of the socket's token.
 
 use std::time::Duration;
 
@@ -48,13 +51,13 @@ impl<A> ProtocolSession<A> {
             return;
         }
         let is_live = matches!(self.connection, ConnectionState::Opening | ConnectionState::Open);
-        let holds_pushes = |(channel, record): (_, &super::ChannelRecord<A>)| {
+        let holds_pushes = |(channel, record): (&super::ChannelId, &super::ChannelRecord<A>)| {
             let is_unanswered = record.join_ref.is_none_or(|join_ref| self.messages.contains_key(&join_ref));
             matches!(record.state, ChannelState::Joining | ChannelState::Leaving)
                 && is_unanswered
-                && self.has_pushes(channel)
+                && self.has_pushes(*channel)
         };
-        if !is_live || !self.channels.iter().map(|(channel, record)| (*channel, record)).any(holds_pushes) {
+        if !is_live || !self.channels.iter().any(holds_pushes) {
             self.close_connection(now);
         }
     }
@@ -80,7 +83,9 @@ impl<A> ProtocolSession<A> {
     /// fallback to long poll starts only now, because a slow function of the application says nothing about the
     /// transport.
     pub(crate) fn handle_dialing(&mut self, now: Instant) {
-        if self.fallback.as_mut().is_some_and(super::Fallback::handle_dialing) {
+        if let Some(fallback) = &mut self.fallback
+            && fallback.handle_dialing()
+        {
             self.await_trial(now);
         }
     }
@@ -97,12 +102,15 @@ impl<A> ProtocolSession<A> {
         if needs_heartbeat {
             self.await_heartbeat(now);
         }
-        if self.fallback.as_mut().is_some_and(super::Fallback::handle_open) {
+        if let Some(fallback) = &mut self.fallback
+            && fallback.handle_open()
+        {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
         // Catch up on a `reauth` that came too late for this attempt, or whose call has failed.
-        if self.token.phase == Phase::Stale || (self.token.phase == Phase::Failed && self.token.backoff.is_none()) {
+        let may_repeat_call = self.token.phase == Phase::Failed && self.token.backoff.is_none();
+        if self.token.phase == Phase::Stale || may_repeat_call {
             self.token.expire();
             self.begin_renewal(now);
         }
@@ -133,12 +141,16 @@ impl<A> ProtocolSession<A> {
         // A proxy that blocks WebSockets may answer 403, too. Then long poll decides, with the same token.
         let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
         let is_refused = self.login.handle_end(code, has_opened, may_be_blocked);
-        let kind = if retry_after.is_some() { TokenFault::Temporary } else { TokenFault::Invalid };
-        if is_refused && self.token.handle_refusal(kind, now) {
-            self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
-        } else if has_opened && !is_refused {
+        if is_refused {
+            let fault = if retry_after.is_some() { TokenFault::Temporary } else { TokenFault::Invalid };
+            let is_final = self.token.handle_refusal(fault, now);
+            if is_final {
+                self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
+            }
+        } else if has_opened {
             self.end_token(false);
         }
+
         self.connection = ConnectionState::Down;
         self.stop_watching();
         let channels: Vec<_> = self.channels.keys().copied().collect();
@@ -147,7 +159,9 @@ impl<A> ProtocolSession<A> {
         }
         self.fail_sent(None);
         self.finish_renewal(self.token.round, &Err(PushError::Lost), now);
-        self.is_wanted &= code != CloseCode::NORMAL || self.policy.reconnects_after_normal_close;
+        if code == CloseCode::NORMAL && !self.policy.reconnects_after_normal_close {
+            self.is_wanted = false;
+        }
         if !self.is_wanted {
             return self.fail_joiners();
         }
@@ -161,8 +175,14 @@ impl<A> ProtocolSession<A> {
                 return self.open(now);
             }
         }
+        self.schedule_reconnect(retry_after, now);
+    }
+
+    fn schedule_reconnect(&mut self, retry_after: Option<Duration>, now: Instant) {
         let random = self.random.fraction();
-        let delay = self.token.limit(self.policy.reconnect.delay(self.reconnect.next_attempt(now), random), now);
+        let attempt = self.reconnect.next_attempt(now);
+        let delay = self.policy.reconnect.delay(attempt, random);
+        let delay = self.token.limit(delay, now);
         let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);

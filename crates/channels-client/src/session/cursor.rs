@@ -37,8 +37,11 @@ impl HistoryCursor {
         self.is_confirmed = false;
         let Some(members) = payload.as_json().and_then(|json| json.strip_prefix('{')) else { return payload };
         let comma = if members.trim_start().starts_with('}') { "" } else { "," };
-        let asked = serde_json::to_string(self).map(|cursor| format!(r#"{{"phx_history":{cursor}{comma}{members}"#));
-        asked.and_then(RawValue::from_string).map_or(payload, Payload::Json)
+        let Ok(cursor) = serde_json::to_string(self) else { return payload };
+        match RawValue::from_string(format!(r#"{{"phx_history":{cursor}{comma}{members}"#)) {
+            Ok(json) => Payload::Json(json),
+            Err(_) => payload,
+        }
     }
 
     /// Sets the newest known position. Reuses the string's memory, because this runs for every message.

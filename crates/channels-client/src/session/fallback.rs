@@ -120,7 +120,8 @@ impl Fallback {
         if long_poll_failed {
             self.memory.remember(false);
         }
-        self.is_active = trial_failed || (self.is_active && !long_poll_failed && !self.is_proven);
+        let keeps_long_poll = self.is_active && !long_poll_failed && !self.is_proven;
+        self.is_active = trial_failed || keeps_long_poll;
         trial_failed
     }
 }

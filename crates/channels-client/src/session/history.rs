@@ -54,7 +54,9 @@ impl<A> ProtocolSession<A> {
         };
         if record.state == ChannelState::Joined && (cursor.is_confirmed || state.is_some()) {
             cursor.is_confirmed = true;
-            cursor.client = event.client.or(cursor.client.take());
+            if let Some(client) = event.client {
+                cursor.client = Some(client);
+            }
             cursor.move_to(&event.at);
             let not_kept = (&*event.at == NO_POSITION).then(|| event.at.clone());
             self.actions.push_back(SessionAction::HistoryMoved { channel, at: event.at, state });

@@ -59,7 +59,8 @@ impl<A> ProtocolSession<A> {
         if let Some(known) = known {
             return self.actions.push_back(SessionAction::Answer(answer, known));
         }
-        if !std::mem::replace(&mut record.has_begun, true) {
+        if !record.has_begun {
+            record.has_begun = true;
             record.timeout = timeout;
             self.begin_join(channel, now);
         }
@@ -82,7 +83,9 @@ impl<A> ProtocolSession<A> {
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let is_leaving = record.unsent_leave.is_some();
-        if join != record.joins || !(record.state == ChannelState::Joining || is_leaving) || !is_open {
+        let is_latest_attempt = join == record.joins;
+        let needs_payload = record.state == ChannelState::Joining || is_leaving;
+        if !is_latest_attempt || !needs_payload || !is_open {
             return;
         }
         let payload = match payload {
@@ -159,7 +162,8 @@ impl<A> ProtocolSession<A> {
     pub(super) fn handle_joiner_overdue(&mut self, channel: ChannelId) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if let Some(index) = record.joiners.iter().position(|(_, timeout)| self.timers.has_fired(*timeout)) {
-            self.actions.push_back(SessionAction::Answer(record.joiners.remove(index).0, Err(PushError::Timeout)));
+            let (joiner, _) = record.joiners.remove(index);
+            self.actions.push_back(SessionAction::Answer(joiner, Err(PushError::Timeout)));
         }
     }
 
@@ -225,8 +229,9 @@ impl<A> ProtocolSession<A> {
         self.answer_joiners(record.joiners, &Err(PushError::Closed));
         self.actions.push_back(SessionAction::StateChanged(channel, ChannelState::Closed));
         self.actions.push_back(SessionAction::Closed(channel));
-        self.actions
-            .extend(record.leavers.into_iter().map(|leaver| SessionAction::Answer(leaver, Ok(Payload::empty()))));
+        for leaver in record.leavers {
+            self.actions.push_back(SessionAction::Answer(leaver, Ok(Payload::empty())));
+        }
         if record.unsent_leave.is_some() {
             self.start_next_join(&record.topic);
         }
@@ -290,9 +295,11 @@ impl<A> ProtocolSession<A> {
         if is_open {
             let random = self.random.fraction();
             let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), random);
+            // After failures of the channel's token, also wait for the rest of its pause, with up to 25 % of jitter.
             let pause = if record.rights.has_function { record.rights.token.pause_left(now) } else { Duration::ZERO };
-            let pause = pause.mul_f64(1.0 + random / 4.0);
-            let delay = self.token.limit(record.rights.token.limit(delay.saturating_add(pause), now), now);
+            let delay = delay.saturating_add(pause.mul_f64(1.0 + random / 4.0));
+            let delay = record.rights.token.limit(delay, now);
+            let delay = self.token.limit(delay, now);
             let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
             record.rejoin.timer = self.timers.set(now, delay, Deadline::Rejoin(channel));
         }

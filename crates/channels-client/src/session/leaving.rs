@@ -18,22 +18,26 @@ impl<A> ProtocolSession<A> {
         self.leave_replaced(channel);
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else {
-            self.actions.extend(answer.map(|answer| SessionAction::Answer(answer, Ok(Payload::empty()))));
+            if let Some(answer) = answer {
+                self.actions.push_back(SessionAction::Answer(answer, Ok(Payload::empty())));
+            }
             return;
         };
-        record.leavers.extend(answer);
+        if let Some(answer) = answer {
+            record.leavers.push(answer);
+        }
         if record.state == ChannelState::Leaving {
             return;
         }
-        let is_known = is_open && matches!(record.state, ChannelState::Joining | ChannelState::Joined);
-        let is_known = is_known && record.join_ref.is_some();
+        let is_active = matches!(record.state, ChannelState::Joining | ChannelState::Joined);
+        let is_known_to_server = is_open && is_active && record.join_ref.is_some();
         let has_pushes_to_send = record.state == ChannelState::Joining && !record.buffer.is_empty();
         Self::reset(&mut self.timers, &mut record.rejoin);
         self.timers.cancel(&mut record.overdue);
         if self.topics.get(&record.topic) == Some(&channel) {
             self.topics.remove(&record.topic);
         }
-        if !is_known && !has_pushes_to_send {
+        if !is_known_to_server && !has_pushes_to_send {
             return self.close(channel);
         }
         self.refs += 1;
@@ -43,7 +47,7 @@ impl<A> ProtocolSession<A> {
         let overdue = self.timers.set_timeout(now, timeout, Deadline::Overdue(message_ref));
         let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Leave, unsent: None, overdue };
         self.messages.insert(message_ref, pending);
-        if is_known {
+        if is_known_to_server {
             self.finish_leave(channel);
         }
     }
@@ -62,7 +66,10 @@ impl<A> ProtocolSession<A> {
     /// Of the channels that have left this topic before their join was sent, returns the one that left first.
     pub(super) fn first_unsent_leave(&self, topic: &Topic) -> Option<ChannelId> {
         let of_topic = self.channels.iter().filter(|(_, record)| record.topic == *topic);
-        of_topic.filter_map(|(channel, record)| Some((record.unsent_leave?, *channel))).min().map(|(_, first)| first)
+        let leaves = of_topic.filter_map(|(channel, record)| Some((record.unsent_leave?, *channel)));
+        // Refs grow, so the earliest leave has the lowest one.
+        let (_leave_ref, first) = leaves.min()?;
+        Some(first)
     }
 
     /// Starts the join of the next channel that waits for `topic`. Call this when an earlier channel of the topic has

@@ -153,7 +153,7 @@ pub(crate) struct ProtocolSession<A> {
     pub(crate) login: Login,
     pub(crate) token: TokenState,
     renewal: Option<Renewal<A>>,
-    /// The latest round of `token` that the server has accepted in a renewal.
+    /// The latest round of `token` that the server has accepted in a renewal; see the module `token`.
     accepted_round: u64,
     /// Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token.
     renews_channels: bool,
@@ -381,11 +381,8 @@ impl<A> ProtocolSession<A> {
             }
             events::ERROR => {
                 if let Some(channel) = self.channel_ended_by(incoming) {
-                    self.fail(
-                        channel,
-                        ChannelError::Server(incoming.payload.to_payload().unwrap_or(Payload::empty())),
-                        now,
-                    );
+                    let payload = incoming.payload.to_payload().unwrap_or(Payload::empty());
+                    self.fail(channel, ChannelError::Server(payload), now);
                 }
                 None
             }
@@ -394,7 +391,11 @@ impl<A> ProtocolSession<A> {
                 None
             }
             events::HISTORY => self.handle_history(incoming),
-            _ => self.channel_for(incoming).filter(|channel| self.handle_position(*channel, incoming)),
+            _ => {
+                let channel = self.channel_for(incoming)?;
+                let must_deliver = self.handle_position(channel, incoming);
+                must_deliver.then_some(channel)
+            }
         }
     }
 

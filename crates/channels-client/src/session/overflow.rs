@@ -23,7 +23,7 @@ impl<A> ProtocolSession<A> {
         let mut refused = vec![message_ref];
         self.actions.retain(|action| match action {
             SessionAction::Send(later)
-                if self.messages.get(&later.message_ref).is_some_and(|it| it.is_push_of(channel)) =>
+                if self.messages.get(&later.message_ref).is_some_and(|pending| pending.is_push_of(channel)) =>
             {
                 refused.push(later.message_ref);
                 false
@@ -39,8 +39,11 @@ impl<A> ProtocolSession<A> {
     /// Lets a channel accept pushes again after a push has failed with `BufferFull`, once all earlier pushes have a
     /// result. A joined channel then joins again.
     pub(super) fn end_overflow(&mut self, channel: ChannelId, now: Instant) {
-        let is_over = self.channels.get(&channel).is_some_and(|it| it.has_overflowed) && !self.has_pushes(channel);
-        let Some(record) = self.channels.get_mut(&channel).filter(|_| is_over) else { return };
+        let has_overflowed = self.channels.get(&channel).is_some_and(|record| record.has_overflowed);
+        if !has_overflowed || self.has_pushes(channel) {
+            return;
+        }
+        let Some(record) = self.channels.get_mut(&channel) else { return };
         record.has_overflowed = false;
         // Only a joined channel needs a new join. In any other state, the next push follows a new join anyway.
         if record.state == ChannelState::Joined && self.connection == ConnectionState::Open {

@@ -41,7 +41,8 @@ impl<A> ProtocolSession<A> {
     /// probe only if it ends sooner.
     pub(crate) fn probe(&mut self, hint: Hint, now: Instant) {
         let Some(timeout) = self.timeout_after(hint, now) else { return };
-        let timeout = timeout.saturating_add(self.unconfirmed.time_left(now).max(upload_time(self.waiting_bytes)));
+        let output_time = self.unconfirmed.time_left(now).max(upload_time(self.waiting_bytes));
+        let timeout = timeout.saturating_add(output_time);
         let is_sooner = self.probe.overdue.is_some_and(|(at, _)| timeout < at.saturating_duration_since(now));
         if self.probe.begun_at.is_some() && !is_sooner {
             return;
@@ -55,12 +56,17 @@ impl<A> ProtocolSession<A> {
     /// How long a probe waits if no output is on its way. `None` if `hint` starts no probe.
     fn timeout_after(&self, hint: Hint, now: Instant) -> Option<Duration> {
         let is_old = |at| now.saturating_duration_since(at) >= self.heartbeat_cycle();
-        // The last connection may have been slow and not dead. The same message must get through on this one.
+        // Probes pause after one of them has ended a connection. That connection may have been only slow, and the same
+        // large message must get through on this one.
         let is_paused = self.probe.failed_at.is_some_and(|at| self.has_heartbeats || !is_old(at));
+        if is_paused || !self.is_open() {
+            return None;
+        }
+
+        // If the client sees only whole messages, silence may just mean that a large one is arriving.
         let sees_parts = WebSocket::SHOWS_PARTS || !self.has_heartbeats;
         let has_slept = self.probe.heard_at.is_some_and(is_old);
         match hint {
-            _ if is_paused || !self.is_open() => None,
             Hint::NewNetwork => Some(self.probe_timeout()),
             Hint::Doubt if sees_parts || has_slept => Some(self.probe_timeout()),
             Hint::Doubt | Hint::NoReply => self.has_heartbeats.then_some(self.policy.heartbeat_timeout),

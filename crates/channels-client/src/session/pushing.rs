@@ -50,9 +50,11 @@ impl<A> ProtocolSession<A> {
     /// server's reply to the answer is ignored.
     pub(crate) fn answer(&mut self, channel: ChannelId, join_ref: u64, payload: Payload) {
         let is_current = self.is_open() && self.accepted_join(channel) == Some(join_ref);
-        let Some(topic) = self.channels.get(&channel).filter(|_| is_current).map(|record| record.topic.clone()) else {
+        if !is_current {
             return;
-        };
+        }
+        let Some(record) = self.channels.get(&channel) else { return };
+        let topic = record.topic.clone();
         let join_ref = Some(join_ref);
         let message_ref = self.next_ref();
         let event = events::ANSWER.into();
@@ -142,7 +144,9 @@ impl<A> ProtocolSession<A> {
         {
             record.buffer.retain(|buffered| *buffered != message_ref);
         }
-        if let (None, Ok(response)) = (channel, &answer) {
+        if channel.is_none()
+            && let Ok(response) = &answer
+        {
             self.handle_heartbeat_response(response);
         }
         match (pending.purpose, channel) {
@@ -175,10 +179,11 @@ impl<A> ProtocolSession<A> {
         self.give_up(error, |pending| pending.channel == Some(channel));
     }
 
-    fn give_up(&mut self, error: &PushError, is_meant: impl Fn(&PendingMessage<A>) -> bool) {
-        let meant = self.messages.iter().filter(|(_, pending)| is_meant(pending));
-        let meant: Vec<_> = meant.map(|(message_ref, _)| *message_ref).collect();
-        for mut pending in meant.iter().filter_map(|message_ref| self.messages.remove(message_ref)) {
+    fn give_up(&mut self, error: &PushError, must_fail: impl Fn(&PendingMessage<A>) -> bool) {
+        let failing = self.messages.iter().filter(|(_, pending)| must_fail(pending));
+        let failing_refs: Vec<_> = failing.map(|(message_ref, _)| *message_ref).collect();
+        for message_ref in failing_refs {
+            let Some(mut pending) = self.messages.remove(&message_ref) else { continue };
             self.timers.cancel(&mut pending.overdue);
             if let Purpose::Push(to) | Purpose::Ping(to) = pending.purpose {
                 self.actions.push_back(SessionAction::Answer(to, Err(error.clone())));

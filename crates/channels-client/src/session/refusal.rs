@@ -29,10 +29,16 @@ impl RefusalKind {
     }
 
     fn read(response: &Value) -> Self {
+        if response["other_user"] == true {
+            return Self::OtherUser;
+        }
         let reason = response["reason"].as_str().unwrap_or_default();
-        let stale = response["stale"].as_str().filter(|stale| !stale.is_empty()).or_else(|| stale_in(reason));
+        // `right` names the right that is missing, and `stale` the token that the client should replace.
+        let stale = match response["stale"].as_str() {
+            None | Some("") => stale_in(reason),
+            named => named,
+        };
         match (response["right"].as_str(), stale) {
-            _ if response["other_user"] == true => Self::OtherUser,
             (Some("join"), None) => Self::NoRight,
             (Some("join"), Some("socket")) => Self::RevokedSocket,
             (Some("join"), Some(_)) => Self::RevokedToken,
@@ -44,7 +50,7 @@ impl RefusalKind {
     }
 }
 
-/// Earlier releases of the server name the stale token only in the reason.
+/// Releases of the server up to 0.1.1 name the stale token only in the reason.
 fn stale_in(reason: &str) -> Option<&'static str> {
     if reason.ends_with("revoked for this topic") {
         Some("socket")

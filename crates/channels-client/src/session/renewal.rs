@@ -1,5 +1,8 @@
-//! Sends fresh credentials over the open connection: when the server asks, when a join lacks a right, and when the
-//! application wants it. Requests that come together share one renewal, because a server checks only one at a time.
+//! Renews a socket: gets fresh credentials from the application, and sends them over the open connection in a `reauth`.
+//! `token.rs` explains the rounds and phases of a token.
+//!
+//! A renewal begins when the server asks, when a join lacks a right, and when the application wants it. Requests that
+//! come together share one renewal, because a server checks only one at a time.
 //! A connection cannot change its user, so the credentials of another user lead to a new connection.
 
 use wingbeat_phoenix::{Incoming, Payload, events};
@@ -22,7 +25,9 @@ struct ExpiryNotice {
     expires_in_ms: Option<u64>,
 }
 
+/// A running renewal of the socket.
 pub(super) struct Renewal<A> {
+    /// The calls of `Socket::reauth` that wait for the result.
     callers: Vec<A>,
     overdue: Option<DeadlineKey>,
 }
@@ -86,7 +91,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// That reply says who the user is. A cached or late token must not take its place.
+    /// Whether the `reauth` with the newest token still waits for its reply. That reply says who the user is, so a
+    /// cached or late token must not replace that `reauth`.
     fn awaits_reply_to_newest_token(&self) -> bool {
         self.messages.values().any(|sent| matches!(sent.purpose, Purpose::Reauth(call) if self.token.is_newest(call)))
     }
@@ -116,25 +122,39 @@ impl<A> ProtocolSession<A> {
     fn answer_callers(&mut self, answer: &Result<Payload, PushError>) {
         if let Some(Renewal { callers, mut overdue }) = self.renewal.take() {
             self.timers.cancel(&mut overdue);
-            self.actions.extend(callers.into_iter().map(|caller| SessionAction::Answer(caller, answer.clone())));
+            for caller in callers {
+                self.actions.push_back(SessionAction::Answer(caller, answer.clone()));
+            }
         }
     }
 
+    /// Handles the result of the renewal with the token of `round`: the server's reply, or an error such as a timeout.
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
+        // Refused joins wait for this renewal, and the application has not asked for it.
         let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
             && self.channels.values().any(|record| record.rights.held.is_some());
         let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
         self.renews_channels = response.is_some_and(|response| response["renews_channels"] == true);
+
         let refusal = answer.as_ref().err().filter(|error| error.response().is_some());
-        if let Some(error) = refusal.filter(|_| self.login.has_token || !is_for_joins) {
+        // A guest has no token to renew, so the refusal of a renewal for its joins is expected.
+        let is_expected = is_for_joins && !self.login.has_token;
+        if !is_expected && let Some(error) = refusal {
             self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));
         }
+
         if round != self.token.round {
+            // A later call of the application's function has begun, and its result ends the renewal.
             return;
-        } else if self.token.phase == Phase::Stale && self.is_open() {
+        }
+        if self.token.phase == Phase::Stale && self.is_open() {
+            // An even newer token was demanded meanwhile.
             return self.request_credentials(now);
-        } else if refusal.is_some() {
-            self.token.handle_refusal(if is_for_joins { TokenFault::NoRight } else { TokenFault::Invalid }, now);
+        }
+
+        if refusal.is_some() {
+            let fault = if is_for_joins { TokenFault::NoRight } else { TokenFault::Invalid };
+            self.token.handle_refusal(fault, now);
         } else if answer.is_ok() && self.token.is_fresh() {
             self.accepted_round = round;
         }

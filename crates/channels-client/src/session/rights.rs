@@ -1,4 +1,9 @@
-//! Gets a channel the rights that it needs, from the token in its payload and from the socket's token.
+//! Gets fresh tokens for a channel that lacks a right, such as the right to join.
+//!
+//! The server grants rights by two tokens: the one in the payload of the join, and the one of the socket. To renew a
+//! token means to get a fresh one from the application, and to send it in a `reauth`. This file renews the channel's
+//! token, and `renewal.rs` the socket's. If a renewal of the socket may help a refused join, the refusal is held back
+//! until that renewal has ended. `token.rs` explains the rounds and pauses of a token.
 
 use serde_json::Value;
 use wingbeat_phoenix::{Payload, events};
@@ -23,6 +28,7 @@ pub(crate) struct ChannelRights {
     pub(super) round: Option<u64>,
 }
 
+/// A call of the application's function for a fresh payload, to renew the token of a joined channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChannelRenewal {
     pub(crate) channel: ChannelId,
@@ -65,13 +71,17 @@ impl<A> ProtocolSession<A> {
     pub(crate) fn reauth_channel(&mut self, call: ChannelRenewal, payload: Result<Payload, PushError>, now: Instant) {
         let ChannelRenewal { channel, join_ref, is_asked, .. } = call;
         let is_current = self.is_open() && self.accepted_join(channel) == Some(join_ref);
-        let Some(rights) = self.rights(channel).filter(|_| is_current) else { return };
+        if !is_current {
+            return;
+        }
+        let Some(rights) = self.rights(channel) else { return };
         let Ok(payload) = payload else { return self.finish_channel_reauth(channel, payload.err(), now) };
         rights.token.handle_fetched();
         match text_field(&payload, "token") {
             None if !is_asked => return,
             None => {}
-            // The same JWT cannot extend the expiry, and would replace a later one that the application has pushed.
+            // The same JWT (which begins with `eyJ`) cannot extend the expiry, and would replace a later one that the
+            // application has pushed.
             Some(token) if token.starts_with("eyJ") && rights.sent_token.as_ref() == Some(&token) => return,
             token => rights.sent_token = token,
         }
@@ -86,7 +96,9 @@ impl<A> ProtocolSession<A> {
     pub(super) fn finish_channel_reauth(&mut self, channel: ChannelId, error: Option<PushError>, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let Some(error) = error else { return record.rights.token.reset() };
-        record.rights.sent_token.iter_mut().for_each(String::clear);
+        if let Some(token) = &mut record.rights.sent_token {
+            token.clear();
+        }
         if error.response().is_some() {
             record.rights.token.handle_refusal(TokenFault::Invalid, now);
         }
@@ -96,30 +108,40 @@ impl<A> ProtocolSession<A> {
 
     /// Gives the reply to a join to the application, unless a new token of the socket may change it.
     pub(super) fn handle_join_reply(&mut self, channel: ChannelId, answer: Result<Payload, PushError>, now: Instant) {
-        let is_joining = self.is_joining(channel);
-        let Some(record) = self.channels.get_mut(&channel).filter(|_| is_joining) else { return };
+        if !self.is_joining(channel) {
+            return;
+        }
+        let Some(record) = self.channels.get_mut(&channel) else { return };
         let rights = &mut record.rights;
-        let is_renewed = Some(self.accepted_round) > rights.round;
+        // Whether the server has accepted a fresh token of the socket since the channel began its attempts to join.
+        let is_socket_renewed = rights.round.is_none_or(|round| self.accepted_round > round);
+
         let Err(error) = answer else {
             rights.token.reset();
             rights.round = None;
             self.handle_join_answer(channel, answer, now);
-            return self.handle_renewal(channel, is_renewed, true, now);
+            return self.handle_renewal(channel, is_socket_renewed, true, now);
         };
         let kind = RefusalKind::of(&error);
         rights.handle_refused(kind, now);
-        let is_untried = rights.round == Some(self.token.round);
+
+        // True if the client has not asked for a fresh token of the socket during these attempts.
+        let is_renewal_untried = rights.round == Some(self.token.round);
+        let is_renewal_running = self.renewal.is_some();
         let may_renewal_help = match kind {
-            RefusalKind::NoRight => is_untried || !is_renewed,
-            RefusalKind::RevokedToken => is_untried || (!is_renewed && self.renewal.is_some()),
+            RefusalKind::NoRight => is_renewal_untried || !is_socket_renewed,
+            RefusalKind::RevokedToken => is_renewal_untried || (is_renewal_running && !is_socket_renewed),
             RefusalKind::RevokedSocket => true,
-            _ => false,
-        };
-        if may_renewal_help && self.policy.can_renew && self.demand_renewal(is_untried, now) {
-            if let Some(record) = self.channels.get_mut(&channel) {
-                record.rights.held = record.join_ref.map(|join_ref| (join_ref, error));
+            RefusalKind::InvalidToken | RefusalKind::TooManyChannels | RefusalKind::OtherUser | RefusalKind::Other => {
+                false
             }
-            return self.begin_renewal(now);
+        };
+        if may_renewal_help && self.policy.can_renew {
+            let can_renew_now = self.demand_renewal(is_renewal_untried, now);
+            if can_renew_now {
+                self.hold_refusal(channel, error);
+                return self.begin_renewal(now);
+            }
         }
         self.handle_join_answer(channel, Err(error), now);
     }
@@ -134,12 +156,23 @@ impl<A> ProtocolSession<A> {
         self.renewal.is_some() || self.token.is_due(now)
     }
 
-    /// Call this when a renewal of the socket has ended.
+    /// Keeps the refusal of a join from the application until `handle_renewal`.
+    fn hold_refusal(&mut self, channel: ChannelId, error: PushError) {
+        if let Some(record) = self.channels.get_mut(&channel) {
+            record.rights.held = record.join_ref.map(|join_ref| (join_ref, error));
+        }
+    }
+
+    /// Call this when a renewal of the socket has ended. `is_renewed` says whether the server has accepted it. With
+    /// `ends_pause`, a channel that needs a fresh token of its own gets one now, without waiting for its pause.
     pub(super) fn handle_renewal(&mut self, channel: ChannelId, is_renewed: bool, ends_pause: bool, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let ChannelRights { token, held, .. } = &mut record.rights;
-        let must_fetch = is_renewed && ends_pause && (token.phase == Phase::Stale || token.backoff.is_some());
-        match (record.state, held.take().filter(|(join_ref, _)| record.join_ref == Some(*join_ref))) {
+        let needs_fresh_token = token.phase == Phase::Stale || token.backoff.is_some();
+        let must_fetch = is_renewed && ends_pause && needs_fresh_token;
+        // The refusal of an earlier join no longer counts.
+        let held_refusal = held.take().filter(|(join_ref, _)| record.join_ref == Some(*join_ref));
+        match (record.state, held_refusal) {
             (ChannelState::Joining, Some(_)) if is_renewed => self.begin_join(channel, now),
             (ChannelState::Joining, Some((_, error))) => self.handle_join_answer(channel, Err(error), now),
             (ChannelState::Errored, _) if must_fetch => self.begin_join(channel, now),

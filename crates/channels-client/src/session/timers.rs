@@ -81,7 +81,8 @@ impl<T> Timers<T> {
 
     pub(super) fn next(&self) -> Option<Instant> {
         let delay = self.delays.keys().next().copied();
-        delay.into_iter().chain(self.next_timeout()).min().map(|(at, _)| at)
+        let (at, _) = [delay, self.next_timeout()].into_iter().flatten().min()?;
+        Some(at)
     }
 
     /// When the earliest timeout is due: at its deadline, or at the end of the latest grace period if that is later.
@@ -95,10 +96,14 @@ impl<T> Timers<T> {
     pub(super) fn take_due(&mut self, now: Instant) -> Option<T> {
         self.begin_grace(now);
         let timeout = self.next_timeout().filter(|(at, _)| *at <= now);
-        match self.delays.first_entry().filter(|delay| delay.key().0 <= now) {
-            Some(delay) if timeout.is_none_or(|timeout| *delay.key() < timeout) => Some(delay.remove()),
-            _ => timeout.and_then(|_| self.timeouts.pop_first()).map(|(_, what)| what),
+        if let Some(delay) = self.delays.first_entry() {
+            let (at, _) = *delay.key();
+            let is_before_timeout = timeout.is_none_or(|timeout| *delay.key() < timeout);
+            if at <= now && is_before_timeout {
+                return Some(delay.remove());
+            }
         }
+        if timeout.is_some() { self.timeouts.pop_first().map(|(_, what)| what) } else { None }
     }
 
     /// If the earliest timeout is due, gives it extra time in which the process can read its input. A timeout always

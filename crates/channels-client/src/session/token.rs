@@ -1,5 +1,12 @@
-//! The one rule for the token of a socket and of a topic: when the application must skip its cache, and when a refusal
-//! is final. The browser client has the same in `token.js`.
+//! Decides when the application must provide a fresh token, and when a refusal is final. The socket and each channel
+//! have a `TokenState` of their own. The browser client has the same rule in `token.js`.
+//!
+//! The client gets tokens from a function of the application, which may keep them in a cache.
+//!
+//! - A **call** is a call of that function. The client can tell it to skip its cache, and the token is then **fresh**.
+//! - A **round** begins with each call that skips the cache.
+//! - If a fresh token does not help, the client waits for a **pause** before the next round. Pauses grow during a
+//!   **series** of failures, to protect the application's backend.
 
 use std::time::Duration;
 
@@ -24,7 +31,7 @@ pub(crate) struct TokenState {
     pub(super) backoff: Option<TokenBackoff>,
 }
 
-/// A call of the application's function. One that may use the cache has the round of the latest that has not.
+/// A call of the application's function. A call that may use the cache belongs to the latest round.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenCall {
     pub(crate) round: u64,
@@ -33,20 +40,20 @@ pub(crate) struct TokenCall {
 
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Phase {
-    /// Nothing speaks against the application's cache.
+    /// The application may use its cache.
     #[default]
     Cached,
     /// The next call skips the cache.
     Stale,
-    /// That call began at this time.
+    /// A call that skips the cache has been running since this time.
     Fetching(Instant),
-    /// That call has not returned, so the next one has tried the cache.
+    /// The call that skips the cache has not returned, so a later call has used the cache.
     Failed,
-    /// That call has returned.
+    /// The call that skipped the cache has returned. It began at this time.
     Fresh(Instant),
-    /// That call has not helped. The first call after a pause skips the cache again.
+    /// Skipping the cache has not helped. The first call after a pause skips the cache again.
     Waiting,
-    /// The same, and the refusal is final.
+    /// As `Waiting`, and the refusal is final: the user must log in again.
     Refused,
 }
 
@@ -54,7 +61,9 @@ pub(super) enum Phase {
 pub(super) enum TokenFault {
     /// The server has named a time to try again.
     Temporary,
+    /// The token is missing, expired or invalid.
     Invalid,
+    /// The token does not give the right to join.
     NoRight,
 }
 
@@ -99,9 +108,13 @@ impl TokenState {
 
     /// Shortens the delay of a retry, so that one follows soon after the first pause.
     pub(super) fn limit(&self, delay: Duration, now: Instant) -> Duration {
-        let first = self.backoff.filter(|backoff| self.phase == Phase::Waiting && backoff.pause <= DOUBT);
-        let retry_at = first.map(|backoff| backoff.until + BASE_PAUSE / 2).filter(|at| *at > now);
-        retry_at.map_or(delay, |at| delay.min(at.saturating_duration_since(now)))
+        let Some(backoff) = self.backoff else { return delay };
+        let is_first_pause = self.phase == Phase::Waiting && backoff.pause <= DOUBT;
+        if !is_first_pause {
+            return delay;
+        }
+        let retry_at = backoff.until + BASE_PAUSE / 2;
+        if retry_at > now { delay.min(retry_at.saturating_duration_since(now)) } else { delay }
     }
 
     pub(crate) fn handle_fetched(&mut self) {
@@ -115,10 +128,12 @@ impl TokenState {
         let backoff = self.series(now);
         // Time in which the client could not try does not count as outage.
         backoff.since += now.saturating_duration_since(backoff.until + RETRY_WITHIN);
-        backoff.until = now + (now.saturating_duration_since(backoff.since) / 8).min(MAX_PAUSE);
+        let outage = now.saturating_duration_since(backoff.since);
+        backoff.until = now + (outage / 8).min(MAX_PAUSE);
     }
 
-    /// Returns whether the refusal is final.
+    /// Call this when the server has refused the token. Returns whether the refusal is final, which it is if the token
+    /// was fresh, and was fetched at least `DOUBT` after the series of failures began.
     pub(super) fn handle_refusal(&mut self, kind: TokenFault, now: Instant) -> bool {
         if matches!(self.phase, Phase::Fresh(at) if now >= at + FRESH_FOR) {
             self.reset();
@@ -176,6 +191,7 @@ impl TokenState {
         self.phase = Phase::Stale;
     }
 
+    /// The current series of failures. Begins one if there is none.
     fn series(&mut self, now: Instant) -> &mut TokenBackoff {
         self.backoff.get_or_insert(TokenBackoff { since: now, pause: BASE_PAUSE, until: now })
     }

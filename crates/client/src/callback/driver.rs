@@ -1,5 +1,8 @@
 //! The background task of a client: it connects, calls the callbacks, and reconnects. A panic in a callback ends the
 //! client, and all callers that wait for it get an answer.
+//!
+//! A `Handle` sends two kinds of things to this task: commands, such as "send" or "close", and infos. An info is a
+//! value of the application's own type, which the task passes to `Client::handle_info`.
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -166,8 +169,12 @@ impl<C: Client> CallbackDriver<C> {
         }
         loop {
             self.call(socket, deliver_input);
-            let until = pending.front().map(|(until, _)| *until);
-            let until = until.or_else(|| is_congested(socket).then(|| socket.state.fed_until()));
+            // Wake up when the oldest pending send is written, or else when the output has space for infos again.
+            let until = match pending.front() {
+                Some((until, _)) => Some(*until),
+                None if is_congested(socket) => Some(socket.state.fed_until()),
+                None => None,
+            };
             tokio::select! {
                 progress = socket.progress_until(until) => match progress {
                     Progress::Received => {}
@@ -224,9 +231,8 @@ impl<C: Client> CallbackDriver<C> {
         let state = &mut socket.state;
         let (sent, answer) = match command {
             HandleCommand::Send(messages, answer) => {
-                let feed =
-                    |message: &wingbeat_websocket::OwnedMessage| state.feed(message.as_message(), Compression::Auto);
-                (messages.iter().try_for_each(feed), answer)
+                let sent = messages.iter().try_for_each(|message| state.feed(message.as_message(), Compression::Auto));
+                (sent, answer)
             }
             HandleCommand::Ping(payload, answer) => (state.feed_ping(&payload), answer),
             HandleCommand::Close(code, reason) => return self.close(code, &reason, socket),
@@ -237,7 +243,9 @@ impl<C: Client> CallbackDriver<C> {
         };
         match sent {
             Ok(()) => pending.push_back((socket.state.fed_until(), answer)),
-            Err(error) => _ = answer.send(Err(error)),
+            Err(error) => {
+                let _ = answer.send(Err(error));
+            }
         }
     }
 }
@@ -288,7 +296,7 @@ async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequ
     while let Some(command) = commands.recv().await {
         match command {
             HandleCommand::Send(_, answer) | HandleCommand::Ping(_, answer) => {
-                _ = answer.send(Err(ClientSendError::Opening));
+                let _ = answer.send(Err(ClientSendError::Opening));
             }
             HandleCommand::Close(..) => return stop(false),
             HandleCommand::Stop => return stop(true),
@@ -298,6 +306,11 @@ async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequ
 }
 
 fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "something that is no text".to_owned())
+    if let Some(text) = panic.downcast_ref::<&str>() {
+        (*text).to_owned()
+    } else if let Some(text) = panic.downcast_ref::<String>() {
+        text.clone()
+    } else {
+        "something that is no text".to_owned()
+    }
 }

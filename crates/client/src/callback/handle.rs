@@ -141,11 +141,13 @@ impl<I> Handle<I> {
 
 impl<I> Clone for Handle<I> {
     fn clone(&self) -> Self {
-        let Self { id, commands, infos, end, runtime } = self;
-        let commands = commands.clone();
-        let infos = infos.clone();
-        let end = end.clone();
-        Self { id: *id, commands, infos, end, runtime: runtime.clone() }
+        Self {
+            id: self.id,
+            commands: self.commands.clone(),
+            infos: self.infos.clone(),
+            end: self.end.clone(),
+            runtime: self.runtime.clone(),
+        }
     }
 }
 

@@ -99,9 +99,13 @@ impl ConnectionDriver {
         tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
         inner.notify(&ObserverEvent::Up(protocol));
         let _ = self.events.send(Event::Up(protocol));
+        // Remove the tasks of earlier connections that have ended.
         while self.sessions.try_join_next().is_some() {}
         self.sessions.spawn(session);
-        let reason = report.await.ok().filter(|_| !inner.closing.is_cancelled())?;
+        let reason = report.await.ok()?;
+        if inner.closing.is_cancelled() {
+            return None;
+        }
         inner.phase.send_replace(DriverPhase::Waiting);
 
         let killed = if reason == Lost::GoAway { Vec::new() } else { link.killed() };
@@ -111,6 +115,7 @@ impl ConnectionDriver {
             self.failures = 0;
         }
         inner.notify(&ObserverEvent::Down(&reason, &killed));
+        // The state of the attempts for the case that this end does not count as a failure.
         let mut uncounted = self.attempts;
         uncounted.handle_cancel();
         let retry_in = if reason == Lost::Cancelled {
@@ -202,7 +207,10 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> 
         let round_trip = dialed.tcp.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
         let session =
             Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), receipts, round_trip };
-        session.run().map(|reason| _ = reporter.send(reason)).boxed()
+        let report_end = |reason| {
+            let _ = reporter.send(reason);
+        };
+        session.run().map(report_end).boxed()
     };
     if let Some(lock) = dialed.address_lock {
         lock.handle_answer();

@@ -109,7 +109,11 @@ pub enum ObserverEvent<'a> {
 impl fmt::Debug for ObserverEvent<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut write = |name, fields: &[&dyn fmt::Debug]| {
-            fields.iter().fold(&mut f.debug_tuple(name), |tuple, field| tuple.field(field)).finish()
+            let mut tuple = f.debug_tuple(name);
+            for field in fields {
+                tuple.field(field);
+            }
+            tuple.finish()
         };
         match self {
             Self::Step(step) => write("Step", &[step]),

@@ -65,9 +65,16 @@ pub enum Part {
 
 impl Exchange {
     pub(super) fn new(ticket: RequestTicket, pieces: Option<PieceSender>, framing: BodyFraming) -> Self {
-        let grace = Grace::default();
-        let stage = ResponseStage::Receiving;
-        Self { ticket, pieces, framing, http2_body: None, waits_since: None, grace, head: None, stage }
+        Self {
+            ticket,
+            pieces,
+            framing,
+            http2_body: None,
+            waits_since: None,
+            grace: Grace::default(),
+            head: None,
+            stage: ResponseStage::Receiving,
+        }
     }
 
     /// The ID of the request in the events of its connection.
@@ -93,7 +100,10 @@ impl Exchange {
                     self.handle_part(&part);
                     return Ok(Some(part));
                 }
-                None => (self.stage, self.http2_body) = (ResponseStage::Uploading, None),
+                None => {
+                    self.stage = ResponseStage::Uploading;
+                    self.http2_body = None;
+                }
             }
         }
         if matches!(self.stage, ResponseStage::Uploading) {
@@ -161,7 +171,12 @@ impl Exchange {
             // server may refuse the body, or may read more of it only after the client has read the response. If the
             // end cannot be sent, `recv` returns the error.
             let end = (UploadPiece::End(None), oneshot::channel().0);
-            self.pieces.take_if(|pieces| !matches!(pieces.try_send(end), Err(TrySendError::Full(_))));
+            if let Some(pieces) = &self.pieces {
+                let is_queue_full = matches!(pieces.try_send(end), Err(TrySendError::Full(_)));
+                if !is_queue_full {
+                    self.pieces = None;
+                }
+            }
         }
         let mut body = BytesMut::new();
         let max_bytes = self.ticket.inner.options.max_body_bytes;
@@ -217,13 +232,25 @@ impl Exchange {
             if let UploadPiece::Data(data) = &piece {
                 self.framing.add_piece(data.len())?;
             }
-            let is_taken = permit.map(|permit| permit.send((piece, receipt))).is_ok();
+            let is_taken = permit.is_ok();
+            match permit {
+                Ok(permit) => permit.send((piece, receipt)),
+                // Without its sender, `passed_on` returns at once.
+                Err(_) => drop((piece, receipt)),
+            }
             let _ = passed_on.await;
             Ok(is_taken)
         };
         let sent = self.ticket.run(sending).await.and_then(|sent| sent);
-        self.pieces.take_if(|_| is_end);
-        let sent = match self.ticket.error().map_or(sent, Err) {
+        if is_end {
+            self.pieces = None;
+        }
+        // A failure of the request takes precedence over the result for this piece.
+        let sent = match self.ticket.error() {
+            Some(error) => Err(error),
+            None => sent,
+        };
+        let sent = match sent {
             Ok(true) => Ok(()),
             // The connection no longer takes pieces of the body. hyper drops their receiver when the body has reached
             // its `Content-Length`, and when the connection ends. `written` succeeds in the first case, and fails in

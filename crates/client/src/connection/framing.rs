@@ -71,7 +71,11 @@ impl BodyFraming {
         if self.length_bytes.is_some() && !self.is_complete() {
             return Err(self.wrong_length(self.sent_bytes));
         }
-        for name in trailers.iter().filter(|_| protocol == Protocol::Http1).flat_map(|trailers| trailers.keys()) {
+        let Some(trailers) = trailers else { return Ok(()) };
+        if protocol != Protocol::Http1 {
+            return Ok(());
+        }
+        for name in trailers.keys() {
             let remedy = if HEADER_ONLY.contains(name) {
                 "send it as a header"
             } else if self.length_bytes.is_some() {

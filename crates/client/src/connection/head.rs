@@ -49,11 +49,14 @@ impl PendingHead {
             _ => self.request.clone(),
         };
         let (host, authorization) = self.authority().unzip();
-        let authorization =
-            authorization.flatten().or_else(|| inner.authorization.clone().filter(|_| self.is_own(inner)));
+        let mut authorization = authorization.flatten();
+        if authorization.is_none() && inner.authorization.is_some() && self.is_own(inner) {
+            authorization = inner.authorization.clone();
+        }
         add_default_headers(request.headers_mut(), authorization.as_ref());
-        if let (Some(cookies), Some(url)) = (&inner.options.cookies, self.cookie_url(inner))
-            && let Some(cookies) = cookies.0.cookies(&url)
+        if let Some(store) = &inner.options.cookies
+            && let Some(url) = self.cookie_url(inner)
+            && let Some(cookies) = store.0.cookies(&url)
         {
             request.headers_mut().entry(COOKIE).or_insert(cookies);
         }
@@ -114,7 +117,9 @@ impl PendingHead {
     /// The URL under which the cookies of this request are looked up and stored. `None` if there is no cookie store, or
     /// the request names another server.
     pub(super) fn cookie_url(&self, inner: &ConnectionInner) -> Option<Uri> {
-        inner.options.cookies.as_ref().filter(|_| self.is_own(inner))?;
+        if inner.options.cookies.is_none() || !self.is_own(inner) {
+            return None;
+        }
         let origin = Uri::builder().scheme(scheme(&inner.origin)).authority(inner.origin.host_header());
         origin.path_and_query(self.path()).build().ok()
     }

@@ -64,6 +64,8 @@ impl Http1Session {
             Ok(opened) => opened,
             Err(error) => return lost(&error),
         };
+        // Two futures run side by side: `transfer` drives hyper, and `requests` gives it the requests of the queue.
+        // Dropping `done` tells `requests` that hyper has finished.
         let (done, is_done) = oneshot::channel();
         let mut transfer = pin!(transfer(connection, self.socket.clone()).inspect(move |_| drop(done)));
         let (end, result) = {
@@ -110,13 +112,14 @@ impl Http1Session {
             let outcome = tokio::select! {
                 biased;
                 outcome = self.exchange(&mut sender, &mut job) => outcome,
-                () = replies.closed() => match self.socket.is_blocked() {
+                () = replies.closed() => if self.socket.is_blocked() {
                     // The caller has cancelled the request while output is blocked. End the connection, or hyper would
                     // go on writing the body that it has buffered.
-                    true => RequestOutcome::Failed(RequestError::Over(None), Lost::Cancelled),
+                    RequestOutcome::Failed(RequestError::Over(None), Lost::Cancelled)
+                } else {
                     // The caller has cancelled the request. hyper keeps the connection if the rest of the response has
                     // already arrived, and closes it otherwise.
-                    false => RequestOutcome::Done,
+                    RequestOutcome::Done
                 },
                 () = self.socket.stalled(limit) => RequestOutcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
             };
@@ -316,8 +319,8 @@ fn failed(stream: &ListedStream, error: &hyper::Error) -> RequestOutcome {
 }
 
 fn lost(error: &hyper::Error) -> Lost {
-    if error.is_incomplete_message() || error.source().and_then(|source| source.downcast_ref()).is_some_and(is_hang_up)
-    {
+    let io_error = error.source().and_then(|source| source.downcast_ref());
+    if error.is_incomplete_message() || io_error.is_some_and(is_hang_up) {
         Lost::HungUp
     } else if error.is_user() {
         Lost::Cancelled

@@ -81,17 +81,32 @@ impl RequestJob {
         protocol: Protocol,
         send: impl FnOnce(Request<()>, &mut Upload) -> Result<T, RequestError>,
     ) -> Option<T> {
-        let request = self.head.complete(inner, protocol, &self.upload).map_err(|error| self.fail(error)).ok()?;
+        let request = match self.head.complete(inner, protocol, &self.upload) {
+            Ok(request) => request,
+            Err(error) => {
+                self.fail(error);
+                return None;
+            }
+        };
         let observed = inner.options.observer.is_some().then(|| request.clone());
         let mut sent = None;
         self.status.send_modify(|status| {
-            if status.error.is_none() {
-                sent = send(request, &mut self.upload).map_err(|error| status.error = Some(error)).ok();
-                status.is_sent = sent.is_some();
-                status.protocol = status.is_sent.then_some(protocol).or(status.protocol);
+            if status.error.is_some() {
+                return;
             }
-            if let (Some(_), Some(request)) = (&sent, &observed) {
-                inner.notify(&ObserverEvent::Request(self.id, request));
+            match send(request, &mut self.upload) {
+                Ok(started) => {
+                    sent = Some(started);
+                    status.is_sent = true;
+                    status.protocol = Some(protocol);
+                    if let Some(request) = &observed {
+                        inner.notify(&ObserverEvent::Request(self.id, request));
+                    }
+                }
+                Err(error) => {
+                    status.error = Some(error);
+                    status.is_sent = false;
+                }
             }
         });
         sent
@@ -100,7 +115,10 @@ impl RequestJob {
     /// Call this when the server has not processed the request. Returns whether it can be sent again.
     pub(super) fn rewind(&mut self) -> bool {
         let is_rewound = self.upload.rewind();
-        self.status.send_modify(|status| (status.is_sent, status.is_written) = (!is_rewound, None));
+        self.status.send_modify(|status| {
+            status.is_sent = !is_rewound;
+            status.is_written = None;
+        });
         is_rewound
     }
 
@@ -112,7 +130,9 @@ impl RequestJob {
 
     /// Fails the request with `error`, unless it has already failed.
     pub(super) fn fail(&self, error: RequestError) {
-        self.status.send_modify(|status| _ = status.error.get_or_insert(error));
+        self.status.send_modify(|status| {
+            status.error.get_or_insert(error);
+        });
     }
 }
 
@@ -124,6 +144,7 @@ pub(super) fn send_interim(replies: &mpsc::Sender<JobReply>, response: Response<
     }
 }
 
+/// The error for a request whose connection has ended before the request did.
 pub(super) fn cut() -> RequestError {
     RequestError::Lost("it was closed before the request had ended".to_owned())
 }
@@ -176,25 +197,36 @@ impl RequestTicket {
     /// failed.
     pub(super) async fn left_queue(&self) {
         let mut status = self.status.subscribe();
-        let _ = self.run(async { _ = status.wait_for(|status| status.is_sent).await }).await;
+        let sending_started = async {
+            let _ = status.wait_for(|status| status.is_sent).await;
+        };
+        let _ = self.run(sending_started).await;
     }
 
     /// Waits until a connection has sent the request.
     pub(super) async fn sent(&self) -> Result<(), RequestError> {
         self.left_queue().await;
         let status = self.status.borrow();
-        status.error.clone().filter(|_| status.protocol.is_none()).map_or(Ok(()), Err)
+        // If a connection has started to send the request, the caller gets a later error from `recv`.
+        match &status.error {
+            Some(error) if status.protocol.is_none() => Err(error.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// Waits until the connection has written the whole body. The write timeout limits this. Cancel-safe.
     pub(super) async fn written(&self) -> Result<(), RequestError> {
         let mut status = self.status.subscribe();
-        let ended = self.run(async { _ = status.wait_for(|status| status.is_written.is_some()).await }).await;
+        let upload_ended = async {
+            let _ = status.wait_for(|status| status.is_written.is_some()).await;
+        };
+        let ended = self.run(upload_ended).await;
         let status = self.status.borrow();
-        match status.is_written {
-            Some(true) => Ok(()),
-            _ => ended.and(Err(status.error.clone().unwrap_or_else(cut))),
+        if status.is_written == Some(true) {
+            return Ok(());
         }
+        ended?;
+        Err(status.error.clone().unwrap_or_else(cut))
     }
 
     /// The protocol of the latest connection that started to send the request.
@@ -222,14 +254,18 @@ impl RequestTicket {
 
     /// Call this when the head of a response or interim response has arrived.
     pub(super) fn handle_response_head(&self, response: &Response<()>) {
-        if let (Some(cookies), Some(url)) = (&self.inner.options.cookies, &self.cookie_url) {
+        if let Some(cookies) = &self.inner.options.cookies
+            && let Some(url) = &self.cookie_url
+        {
             cookies.0.handle_response(url, response.headers());
         }
         self.inner.notify(&ObserverEvent::Response(self.id, response));
     }
 
     pub(super) fn cancel(&mut self) {
-        self.status.send_modify(|status| _ = status.error.get_or_insert(RequestError::Over(None)));
+        self.status.send_modify(|status| {
+            status.error.get_or_insert(RequestError::Over(None));
+        });
         self.replies.close();
         while self.replies.try_recv().is_ok() {}
         if !self.is_sent() {

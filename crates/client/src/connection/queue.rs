@@ -92,7 +92,9 @@ impl WaitingRequests {
     pub(super) fn close(&self, error: RequestError) {
         let mut state = self.lock();
         let error = state.closed.get_or_insert(error).clone();
-        state.jobs.drain(..).for_each(|job| job.fail(error.clone()));
+        for job in state.jobs.drain(..) {
+            job.fail(error.clone());
+        }
         state.wake();
     }
 }

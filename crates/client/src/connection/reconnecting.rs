@@ -172,7 +172,9 @@ async fn reopen(
         failures = failures.saturating_add(1).min(attempts.count());
         match retry.delay(failures, error.as_ref(), delay) {
             // Stop waiting if the application closes the HTTP connection. The attempt below then fails at once.
-            Some(delay) => _ = inner.closing.run_until_cancelled(sleep(delay)).await,
+            Some(delay) => {
+                inner.closing.run_until_cancelled(sleep(delay)).await;
+            }
             None => break Err(error.unwrap_or_else(|| super::RequestError::Over(None).into())),
         }
         match inner.websocket(&path, &options).await {

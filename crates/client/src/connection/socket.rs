@@ -101,7 +101,11 @@ impl SharedStream {
         if !matches!(timeout(inner.options.delivery_timeout.unwrap_or(Duration::MAX), finishing).await, Ok(Ok(()))) {
             let mut state = self.lock();
             state.stream = None;
-            state.wakers.iter_mut().filter_map(Option::take).for_each(Waker::wake);
+            for slot in &mut state.wakers {
+                if let Some(waker) = slot.take() {
+                    waker.wake();
+                }
+            }
         }
     }
 
@@ -123,7 +127,7 @@ impl SharedStream {
     /// §3.6.1). Call this after the stream has ended. `round_trip` is `None` if the stream is not TCP.
     pub(super) async fn was_reset(&mut self, round_trip: Option<Duration>) -> bool {
         let is_known = self.lock().is_reset;
-        if let (false, Some(round_trip)) = (is_known, round_trip) {
+        if !is_known && let Some(round_trip) = round_trip {
             // If the server closed before the request arrived, its reset follows its FIN, and only a write reveals the
             // reset. So wait one round trip and write an empty line, which servers ignore (RFC 9112 §2.2).
             sleep(round_trip).await;
@@ -147,7 +151,11 @@ impl SharedStreamState {
             Poll::Ready(result) => self.is_reset |= result.as_ref().is_err_and(is_reset),
         }
         if direction == WRITE {
-            self.blocked_since = polled.is_pending().then(|| self.blocked_since.unwrap_or_else(Instant::now));
+            if polled.is_pending() {
+                self.blocked_since.get_or_insert_with(Instant::now);
+            } else {
+                self.blocked_since = None;
+            }
         }
         polled
     }
@@ -167,7 +175,8 @@ impl AsyncRead for SharedStream {
         let mut state = self.lock();
         let before = buffer.filled().len();
         ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer)))?;
-        if let count @ 1.. = buffer.filled().len() - before {
+        let count = buffer.filled().len() - before;
+        if count > 0 {
             state.read_bytes = state.read_bytes.wrapping_add(count);
             state.last_read = Instant::now();
         }

@@ -68,12 +68,16 @@ impl UploadPieces {
             return Poll::Ready(Some(piece.clone()));
         }
         self.handle_passed_on();
-        self.kept.take_if(|_| self.kept_bytes > MAX_KEPT_BYTES);
+        if self.kept_bytes > MAX_KEPT_BYTES {
+            self.kept = None;
+        }
         let Some((piece, receipt)) = ready!(self.new.poll_recv(cx)) else { return Poll::Ready(None) };
         self.receipt = Some(receipt);
         if let Some(kept) = &mut self.kept {
-            self.kept_bytes +=
-                size_of::<UploadPiece>() + if let UploadPiece::Data(data) = &piece { data.len() } else { 0 };
+            self.kept_bytes += size_of::<UploadPiece>();
+            if let UploadPiece::Data(data) = &piece {
+                self.kept_bytes += data.len();
+            }
             kept.push(piece.clone());
             self.next += 1;
         }

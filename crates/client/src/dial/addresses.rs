@@ -49,19 +49,19 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
 
 /// Alternates IPv6 and IPv4 addresses. The first address stays first: the system prefers it (RFC 8305 §4).
 fn interleave(addresses: Vec<SocketAddr>) -> VecDeque<SocketAddr> {
-    let Some(first) = addresses.first().map(SocketAddr::is_ipv6) else { return VecDeque::new() };
-    let (one, other): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|address| address.is_ipv6() == first);
-    let mut one = one.into_iter();
-    let mut other = other.into_iter();
+    let Some(prefers_ipv6) = addresses.first().map(SocketAddr::is_ipv6) else { return VecDeque::new() };
+    let (preferred, others): (Vec<_>, Vec<_>) =
+        addresses.into_iter().partition(|address| address.is_ipv6() == prefers_ipv6);
+    let mut others = others.into_iter();
     let mut mixed = VecDeque::new();
-    loop {
-        let before = mixed.len();
-        mixed.extend(one.next());
-        mixed.extend(other.next());
-        if mixed.len() == before {
-            return mixed;
+    for address in preferred {
+        mixed.push_back(address);
+        if let Some(other) = others.next() {
+            mixed.push_back(other);
         }
     }
+    mixed.extend(others);
+    mixed
 }
 
 #[cfg(test)]

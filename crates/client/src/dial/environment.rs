@@ -46,25 +46,30 @@ impl Proxy {
 fn find(variable: impl Fn(&str) -> Option<String>, server: &WebSocketUri) -> Result<Option<Proxy>, InvalidProxy> {
     let value = |name: &str| variable(name).filter(|value| !value.is_empty());
     let read = |name: &str| value(name).or_else(|| value(&name.to_uppercase()));
-    let own = match server.is_secure() {
-        true => read("https_proxy"),
+    let for_scheme = if server.is_secure() {
+        read("https_proxy")
+    } else if value("REQUEST_METHOD").is_some() {
         // In a CGI program, ignore the upper-case `HTTP_PROXY`. CGI sets it from the request header `Proxy`, so an
         // attacker could choose the proxy.
-        false if value("REQUEST_METHOD").is_some() => value("http_proxy"),
-        false => read("http_proxy"),
+        value("http_proxy")
+    } else {
+        read("http_proxy")
     };
-    let Some(url) = own.or_else(|| read("all_proxy")) else { return Ok(None) };
+    let Some(url) = for_scheme.or_else(|| read("all_proxy")) else { return Ok(None) };
     if read("no_proxy").is_some_and(|hosts| is_listed(server.host(), &hosts)) {
         return Ok(None);
     }
-    Proxy::parse(&if url.contains("://") { url } else { format!("http://{url}") }).map(Some)
+    let url = if url.contains("://") { url } else { format!("http://{url}") };
+    Proxy::parse(&url).map(Some)
 }
 
 /// Whether `list`, the value of `no_proxy`, includes `host`. Names are not resolved, so an address never matches a name.
 fn is_listed(host: &str, list: &str) -> bool {
+    if list.trim() == "*" {
+        return true;
+    }
     let mut entries = list.split(',').map(str::trim);
     match host.parse() {
-        _ if list.trim() == "*" => true,
         Ok(address) => entries.any(|network| is_in_network(address, network)),
         Err(_) => entries.any(|domain| is_in_domain(host, domain)),
     }
@@ -72,13 +77,19 @@ fn is_listed(host: &str, list: &str) -> bool {
 
 /// Whether `address` is in `network`, which is an IP address with an optional prefix length, such as `10.0.0.0/8`.
 fn is_in_network(address: IpAddr, network: &str) -> bool {
-    let (base, prefix) = network.split_once('/').map_or((network, None), |(base, prefix)| (base, Some(prefix)));
+    let (base, prefix) = match network.split_once('/') {
+        Some((base, prefix)) => (base, Some(prefix)),
+        None => (network, None),
+    };
     let (equal_bits, all_bits) = match (address, base.parse()) {
         (IpAddr::V4(address), Ok(IpAddr::V4(base))) => ((address.to_bits() ^ base.to_bits()).leading_zeros(), 32),
         (IpAddr::V6(address), Ok(IpAddr::V6(base))) => ((address.to_bits() ^ base.to_bits()).leading_zeros(), 128),
         _ => return false,
     };
-    prefix.map_or(Ok(all_bits), str::parse).is_ok_and(|prefix_bits| equal_bits >= prefix_bits)
+    match prefix {
+        Some(prefix) => prefix.parse::<u32>().is_ok_and(|prefix_bits| equal_bits >= prefix_bits),
+        None => equal_bits == all_bits,
+    }
 }
 
 fn is_in_domain(name: &str, domain: &str) -> bool {

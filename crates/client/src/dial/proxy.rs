@@ -69,7 +69,8 @@ impl Proxy {
         if text.contains('#') {
             return Err(InvalidProxy("a # that is not written as %23"));
         }
-        let authority = uri.authority().filter(|it| !it.host().is_empty()).ok_or(InvalidProxy("no host"))?;
+        let authority =
+            uri.authority().filter(|authority| !authority.host().is_empty()).ok_or(InvalidProxy("no host"))?;
         // `Uri` returns `None` both for an invalid port and for a missing port, so check the text itself for a port.
         let host_and_port = authority.as_str().rsplit('@').next().unwrap_or_default();
         let has_port = host_and_port.trim_end_matches(':') != authority.host();

@@ -84,9 +84,13 @@ impl WebSocket {
         observer(ConnectEvent::Step(Step::Handshake));
         observer(ConnectEvent::Request(handshake.request()));
         let socket = Self::perform_handshake(dialed.stream, &handshake, &options.socket).await;
-        if let (Some(lock), Ok(_) | Err(ConnectError::Refused(_))) = (dialed.address_lock, &socket) {
+        let has_server_answered = matches!(socket, Ok(_) | Err(ConnectError::Refused(_)));
+        if let Some(lock) = dialed.address_lock
+            && has_server_answered
+        {
             lock.handle_answer();
         }
+
         if socket.is_ok() {
             tracing::debug!(host = uri.host(), port = uri.port(), "a WebSocket is open");
         }
@@ -130,7 +134,8 @@ fn handshake(
     let mut hosts = options.request.headers.get_all(HOST).iter();
     let Some(host) = hosts.next() else { return Ok(options.handshake(uri, authorization)?) };
     let scheme = if uri.is_secure() { "wss" } else { "ws" };
-    let host = host.to_str().ok().filter(|host| hosts.next().is_none() && !host.contains(['/', '?', '#', '@']));
+    let is_only_host = hosts.next().is_none();
+    let host = host.to_str().ok().filter(|host| is_only_host && !host.contains(['/', '?', '#', '@']));
     let named = host.and_then(|host| WebSocketUri::parse(&format!("{scheme}://{host}{}", uri.resource())).ok());
     let named = named.ok_or_else(|| ConnectError::Io {
         step: Step::Handshake,

@@ -81,7 +81,10 @@ impl fmt::Display for WebSocketEnd {
             EndCause::Lost => f.write_str("the server dropped the connection without a Close"),
             EndCause::Io(kind) => write!(f, "the connection broke: {kind}"),
         }?;
-        self.timeout.map_or(Ok(()), |option| write!(f, " ({option} has expired)"))
+        if let Some(option) = self.timeout {
+            write!(f, " ({option} has expired)")?;
+        }
+        Ok(())
     }
 }
 

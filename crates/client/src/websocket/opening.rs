@@ -40,7 +40,8 @@ pub(crate) async fn exchange(
         let before = input.len();
         let read = stream.read_buf(&mut input).await;
         if !matches!(read, Ok(1..)) {
-            sent.and(read).map_err(failed)?;
+            sent.map_err(failed)?;
+            read.map_err(failed)?;
             return Err(failed(io::Error::new(
                 ErrorKind::UnexpectedEof,
                 "the server closed the connection before it answered",
@@ -83,7 +84,7 @@ pub(crate) async fn read_body(stream: &mut dyn Io, response: &Response<()>, body
 /// The refusal as an error, with its body cut to the limit.
 pub(crate) fn refusal(response: Response<()>, mut body: Vec<u8>) -> ConnectError {
     if is_chunked(&response) {
-        body = join_chunks(&body).0;
+        (body, _) = join_chunks(&body);
     }
     body.truncate(content_length(&response).unwrap_or(MAX_BODY_BYTES).min(MAX_BODY_BYTES));
     ConnectError::Refused(Box::new(response.map(|()| Bytes::from(body))))
@@ -91,7 +92,8 @@ pub(crate) fn refusal(response: Response<()>, mut body: Vec<u8>) -> ConnectError
 
 fn is_whole(response: &Response<()>, body: &[u8]) -> bool {
     if is_chunked(response) {
-        return join_chunks(body).1;
+        let (_, is_over) = join_chunks(body);
+        return is_over;
     }
     let has_none = matches!(response.status().as_u16(), 204 | 304);
     has_none || content_length(response).is_some_and(|length| body.len() >= length)

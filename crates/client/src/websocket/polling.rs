@@ -345,7 +345,9 @@ impl WebSocket {
         phase.end(ending, output);
         let closed = phase.outcome().expect("the connection has just ended");
         tracing::debug!(code = closed.code.value(), cause = ?closed.cause, "a WebSocket has ended");
-        if let (Some(option), EndCause::Local | EndCause::Peer) = (closed.timeout, closed.cause) {
+        if let Some(option) = closed.timeout
+            && matches!(closed.cause, EndCause::Local | EndCause::Peer)
+        {
             tracing::warn!(option, "a WebSocket timed out while closing; its last messages may be missing");
         }
         self.stream = Box::new(tokio::io::empty());

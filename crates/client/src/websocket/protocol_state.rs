@@ -118,11 +118,13 @@ impl ProtocolState {
     }
 
     fn check_space(&self) -> Result<(), ClientSendError> {
-        match self.output.waiting_bytes() > self.max_output_bytes {
-            _ if !self.can_send() => Err(ClientSendError::Closed),
-            true => Err(ClientSendError::Full),
-            false => Ok(()),
+        if !self.can_send() {
+            return Err(ClientSendError::Closed);
         }
+        if self.output.waiting_bytes() > self.max_output_bytes {
+            return Err(ClientSendError::Full);
+        }
+        Ok(())
     }
 
     pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {

@@ -36,7 +36,9 @@ impl UnreadMessages {
     pub(super) fn pop(&mut self) -> Option<Received<'static>> {
         let received = self.entries.pop_front()?;
         self.bytes -= size(&received);
-        self.control_frames -= usize::from(is_ping_or_pong(&received));
+        if is_ping_or_pong(&received) {
+            self.control_frames -= 1;
+        }
         if self.entries.is_empty() {
             self.entries.shrink_to(MAX_CONTROL_FRAMES);
         }
@@ -57,10 +59,10 @@ const fn is_ping_or_pong(received: &Received<'_>) -> bool {
 }
 
 fn size(received: &Received<'_>) -> usize {
-    OVERHEAD_BYTES
-        + match received {
-            Received::Text(text) => text.len(),
-            Received::Binary(bytes) | Received::Ping(bytes) | Received::Pong(bytes) => bytes.len(),
-            Received::Close(_) => 0,
-        }
+    let payload_bytes = match received {
+        Received::Text(text) => text.len(),
+        Received::Binary(bytes) | Received::Ping(bytes) | Received::Pong(bytes) => bytes.len(),
+        Received::Close(_) => 0,
+    };
+    OVERHEAD_BYTES + payload_bytes
 }

@@ -102,9 +102,9 @@ impl HttpClient {
                 Ok(response) => return Ok((sender, response)),
                 // The server closed the idle connection before the request was sent. Sending it again cannot duplicate
                 // it.
-                Err(mut error) => match error.take_message().filter(|_| !is_new) {
-                    Some(unsent) => request = unsent,
-                    None => return Err(error.into_error().into()),
+                Err(mut error) => match error.take_message() {
+                    Some(unsent) if !is_new => request = unsent,
+                    _ => return Err(error.into_error().into()),
                 },
             }
         }

@@ -82,9 +82,14 @@ impl BodySender<'_> {
         let Some(mut receipt) = receipt else { return Ok(()) };
         self.wait(is_whole, |output, cx| {
             let written = ready!(Pin::new(&mut receipt).poll(cx));
-            Poll::Ready(
-                written.map_err(|_| if let Poll::Ready(error) = poll_reset(output, cx) { error } else { cut() }),
-            )
+            if written.is_ok() {
+                return Poll::Ready(Ok(()));
+            }
+            // The output was dropped before it was written. Report the stream's error, if it has one.
+            match poll_reset(output, cx) {
+                Poll::Ready(error) => Poll::Ready(Err(error)),
+                Poll::Pending => Poll::Ready(Err(cut())),
+            }
         })
         .await
     }
@@ -101,7 +106,10 @@ impl BodySender<'_> {
         let limit = self.options.write_timeout;
         let link = self.link;
         let end = deadline_after(begin, self.options.response_timeout);
-        let latest = || link.lock().uploaded_at.filter(|_| is_whole).unwrap_or(begin).clamp(begin, end);
+        let latest = || match link.lock().uploaded_at {
+            Some(uploaded_at) if is_whole => uploaded_at.clamp(begin, end),
+            _ => begin,
+        };
         let waited = idle_timeout(limit, latest, poll_fn(|cx| poll(self.output, cx))).await;
         waited.map_err(|_| RequestError::TimedOut(limit))?
     }
@@ -109,5 +117,8 @@ impl BodySender<'_> {
 
 /// Ready when the server has reset the stream, or the connection has failed.
 fn poll_reset(output: &mut SendStream<OutputChunk>, cx: &mut Context<'_>) -> Poll<RequestError> {
-    output.poll_reset(cx).map(|reset| reset.map_or_else(|error| failed(&error), RequestError::Reset))
+    match ready!(output.poll_reset(cx)) {
+        Ok(reason) => Poll::Ready(RequestError::Reset(reason)),
+        Err(error) => Poll::Ready(failed(&error)),
+    }
 }

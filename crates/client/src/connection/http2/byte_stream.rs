@@ -36,10 +36,15 @@ pub(super) struct Http2Bytes {
 
 impl Http2Bytes {
     pub(super) fn new(input: RecvStream, output: SendStream<OutputChunk>, receipts: Receipts) -> Self {
-        let input = Some(input);
-        let rest = Bytes::new();
-        let runtime = Handle::current();
-        Self { input, rest, output, receipts, written: None, has_lost_output: false, runtime }
+        Self {
+            input: Some(input),
+            rest: Bytes::new(),
+            output,
+            receipts,
+            written: None,
+            has_lost_output: false,
+            runtime: Handle::current(),
+        }
     }
 
     fn send(&mut self, bytes: Bytes, is_last: bool) -> Result<(), h2::Error> {
@@ -136,7 +141,9 @@ impl OutputChunk {
     }
 
     fn hand_in_receipt(&mut self) {
-        if let Some((receipt, receipts)) = self.receipt.take_if(|_| self.bytes.is_empty()) {
+        if self.bytes.is_empty()
+            && let Some((receipt, receipts)) = self.receipt.take()
+        {
             let _ = receipts.send(receipt);
         }
     }

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use h2::client::ResponseFuture;
@@ -65,11 +66,14 @@ impl Http2Stream {
                 // The server has sent `REFUSED_STREAM`. Retry at once the first time, because the usual cause is a
                 // stream limit that the client did not know yet. After further refusals, wait with a backoff.
                 let inner = self.inner;
-                let delay =
-                    (job.refusals > 0).then(|| inner.options.retry.backoff.delay(job.refusals, random_fraction()));
+                let delay = if job.refusals == 0 {
+                    Duration::ZERO
+                } else {
+                    inner.options.retry.backoff.delay(job.refusals, random_fraction())
+                };
                 job.refusals += 1;
                 tokio::spawn(async move {
-                    inner.closing.run_until_cancelled(sleep(delay.unwrap_or_default())).await;
+                    inner.closing.run_until_cancelled(sleep(delay)).await;
                     inner.queue.put_back(job);
                 });
             }
@@ -189,7 +193,9 @@ impl Http2Body {
             None => self.input.trailers().await.map(|trailers| trailers.map(Part::Trailers)),
         };
         let part = part.map_err(|error| failed(&error));
-        if let (Err(RequestError::Lost(_)), Some(open_stream)) = (&part, &self.open_stream) {
+        if matches!(part, Err(RequestError::Lost(_)))
+            && let Some(open_stream) = &self.open_stream
+        {
             open_stream.handle_lost();
         }
         part

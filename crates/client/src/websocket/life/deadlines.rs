@@ -7,6 +7,9 @@
 //! | orderly, after the server's Close | 5 s | the same |
 //! | dismissal or failure | 5 s of silence, or 5 s after the final input | 15 s without a write |
 //!
+//! A close is orderly if the application closes with 1000, or the server closes first. It is a dismissal if the
+//! application closes with another code, and a failure after a protocol error or a failed write.
+//!
 //! No close takes longer than 600 s in all. Each wait of 300 s ends after 75 s if the kernel shows that the link is
 //! lost.
 
