@@ -91,7 +91,9 @@ impl ConnectionMut<'_> {
 
     /// The sender of the unfinished message.
     pub(crate) fn fragment_sender(&self) -> Option<FragmentSenderId> {
-        Some(self.connection.rare.as_ref()?.unfinished.as_ref()?.by)
+        let unfinished = self.connection.rare.as_ref().and_then(|rare| rare.unfinished.as_ref());
+        debug_assert_eq!(unfinished.is_some(), self.connection.is_streaming);
+        Some(unfinished?.by)
     }
 
     /// Call this after the last fragment of a message. Sends the other messages, which had to wait because they must

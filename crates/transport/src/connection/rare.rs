@@ -44,6 +44,7 @@ pub(crate) struct RareConnectionState {
 
 impl RareConnectionState {
     fn is_empty(&self) -> bool {
+        debug_assert!(self.arrival.is_none() || self.input.is_some(), "an arriving message needs a claim");
         self.waiting.is_empty()
             && self.input.is_none()
             && self.dropped == 0

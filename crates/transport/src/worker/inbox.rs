@@ -163,6 +163,7 @@ pub(crate) fn take_commands() -> Option<VecDeque<Command>> {
 
 /// Puts back the commands that [`take_commands`] has removed. The queue must be empty.
 pub(crate) fn put_back_commands(later: VecDeque<Command>) {
+    debug_assert!(!has_commands(), "the commands in the queue would be lost");
     COMMANDS.set(later);
     HAS_COMMANDS.set(true);
 }
@@ -170,6 +171,7 @@ pub(crate) fn put_back_commands(later: VecDeque<Command>) {
 #[cold]
 fn take_first() -> Option<Command> {
     COMMANDS.with_borrow_mut(|commands| {
+        debug_assert!(!commands.is_empty(), "`HAS_COMMANDS` is set without a command");
         let first = commands.pop_front();
         HAS_COMMANDS.set(!commands.is_empty());
         first
