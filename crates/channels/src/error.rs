@@ -9,6 +9,9 @@ use crate::token::SecretError;
 
 /// The endpoint cannot start. Errors of clients are never reported here, only on their own connection.
 ///
+/// The type [`wingbeat_transport::Error`] covers only the start of the WebSocket server below the channels, and appears
+/// here as [`Transport`](Self::Transport).
+///
 /// ```
 /// # use wingbeat_channels::*;
 /// let endpoint = Endpoint::new(Config::new().with_secret_key_base("too short"));

@@ -32,6 +32,9 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
 ///
+/// The type [`wingbeat_transport::Context`] is different: it belongs to the handler of a plain WebSocket connection,
+/// and knows no topics.
+///
 /// ```
 /// # use serde_json::json;
 /// # use wingbeat_channels::*;
@@ -154,7 +157,8 @@ impl<C: Channel> Context<C> {
     /// the route has no value of the type `T`. Every call looks up the route, so store a value that you need often in
     /// the channel.
     pub fn assigns<T: Any>(&self) -> Option<&T> {
-        self.client.mounted.routes.find(C::Socket::unscope(&self.topic))?.assigns.as_ref()?.downcast_ref()
+        let route = self.client.mounted.routes.find(C::Socket::unscope(&self.topic))?;
+        route.assigns.as_ref()?.downcast_ref()
     }
 
     /// The topic joined.
@@ -364,12 +368,16 @@ impl<C: Channel> Context<C> {
         &self,
         post: impl FnOnce(&ConnectionHandle) -> Result<(), SendError>,
     ) -> Result<(), SendError> {
-        let sent = match is_dismissed(&self.client, &self.topic) {
-            true => Ok(()),
-            false if self.has_lost_message.load(Ordering::Relaxed) => Err(SendError::Busy),
-            false => post(&self.client.connection),
-        };
-        if sent == Err(SendError::Busy) { sent } else { Ok(()) }
+        if is_dismissed(&self.client, &self.topic) {
+            return Ok(());
+        }
+        if self.has_lost_message.load(Ordering::Relaxed) {
+            return Err(SendError::Busy);
+        }
+        match post(&self.client.connection) {
+            Err(SendError::Busy) => Err(SendError::Busy),
+            _ => Ok(()),
+        }
     }
 
     /// Sends a message that must not be dropped. Ends the channel if the message cannot be sent.
@@ -535,8 +543,10 @@ impl<C: Channel> Context<C> {
     pub(crate) fn deliver(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
         if let Some(frame) = intercepted.frame(&delivery, self.client.serializer, &self.join_ref) {
             let slow = self.client.mounted.routes.slow(C::Socket::unscope(&self.topic));
-            let shedding =
-                slow.filter(|slow| slow.may_drop(intercepted.event())).map(|slow| intercepted.shedding(slow));
+            let shedding = match slow {
+                Some(slow) if slow.may_drop(intercepted.event()) => Some(intercepted.shedding(slow)),
+                _ => None,
+            };
             if self.try_send(frame, shedding).is_err() {
                 self.end_after_loss();
             }

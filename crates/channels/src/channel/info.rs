@@ -5,6 +5,9 @@ use crate::callback::discard;
 /// A value that was sent to a channel: by other code of the application, or a [`Broadcast`](crate::Broadcast) to a
 /// topic that the channel has subscribed to.
 ///
+/// The type [`wingbeat_transport::Info`] is different: it is a boxed value for the handler of a whole connection, not
+/// for one channel.
+///
 /// ```
 /// # use serde_json::json;
 /// # use wingbeat_channels::*;

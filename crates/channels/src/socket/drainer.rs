@@ -66,6 +66,9 @@ impl DrainOptions {
 ///
 /// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
 /// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
+///
+/// The trait [`wingbeat_transport::Drainer`] does the same job for a mount of the plain WebSocket server, while this
+/// struct is a ready-made setting for a mount of channels.
 #[derive(Clone)]
 pub struct Drainer {
     plan: Plan,

@@ -13,8 +13,8 @@ use crate::reason::Reason;
 use crate::refusal::Refusal;
 
 /// Gets the events of all sockets and channels of an endpoint; see
-/// [`Endpoint::with_observer`](crate::Endpoint::with_observer). For frames and connections, use the [observer of the
-/// transport](wingbeat_transport::Observer).
+/// [`Endpoint::with_observer`](crate::Endpoint::with_observer). The trait [`wingbeat_transport::Observer`] is
+/// different: it gets the frames and the connections below the channels.
 ///
 /// Each callback runs where the event happens, usually on the thread of a worker, so it must not block. Copy the data
 /// that you want to keep. Secrets are not masked. If a callback panics, the server only logs an error.
