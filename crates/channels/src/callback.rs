@@ -88,13 +88,14 @@ pub(crate) async fn within<F: Future>(limit: Duration, future: F) -> Option<F::O
     }
     // Yield once before creating the timer, so that it is created in the task that continues this future. The first
     // poll may run outside a tokio runtime, where no timer can be created.
-    let mut is_back = false;
-    poll_fn(|cx| match std::mem::replace(&mut is_back, true) {
-        true => Poll::Ready(()),
-        false => {
-            cx.waker().wake_by_ref();
-            Poll::Pending
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if has_yielded {
+            return Poll::Ready(());
         }
+        has_yielded = true;
+        cx.waker().wake_by_ref();
+        Poll::Pending
     })
     .await;
     timeout(limit, future).await.ok()

@@ -91,9 +91,10 @@ impl Envelope {
             PayloadRef::Binary(bytes) => (BINARY, bytes),
         };
         TooLarge::check("an envelope", bytes, max_bytes)?;
-        let origin_len = u8::try_from(origin.len());
         let too_large = |what, text: &str, max| TooLarge { what, bytes: text.len(), max };
-        let origin_len = origin_len.map_err(|_| too_large("a node's name", origin, usize::from(u8::MAX)))?;
+        let origin_len =
+            u8::try_from(origin.len()).map_err(|_| too_large("a node's name", origin, usize::from(u8::MAX)))?;
+
         let mut output = Vec::with_capacity(bytes);
         output.extend_from_slice(&[VERSION, kind, origin_len]);
         output.extend_from_slice(origin.as_bytes());
@@ -108,6 +109,7 @@ impl Envelope {
 
     /// The size of the encoded envelope, in bytes.
     pub(crate) fn size(origin: &str, topic: &str, event: &str, payload: PayloadRef<'_>) -> usize {
+        // The version and the kind take one byte each, and each text follows its length.
         2 + 1 + origin.len() + 2 + topic.len() + 2 + event.len() + payload.len()
     }
 

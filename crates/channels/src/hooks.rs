@@ -89,6 +89,7 @@ pub fn memory(endpoint: &EndpointHandle) -> &ServerMemory {
 /// Too many pushes of this sender wait for the broker or for a worker. The channel must not broadcast the push.
 pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Result<(), Refusal> {
     let connection = cx.member().connection;
+    // The sender is the socket id, or the connection if the socket has no id.
     let sender = cx.socket_id().ok_or(connection);
     cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes)
 }
@@ -111,7 +112,8 @@ pub fn is_revoked_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_
 /// Whether `envelope` holds a logout or a kick of at most `max_bytes`.
 #[must_use]
 pub fn is_removal(envelope: &[u8], max_bytes: usize) -> bool {
-    Envelope::decode(envelope, max_bytes).is_ok_and(|it| matches!(it.event(), events::DISCONNECT | events::KICK))
+    let Ok(envelope) = Envelope::decode(envelope, max_bytes) else { return false };
+    matches!(envelope.event(), events::DISCONNECT | events::KICK)
 }
 
 /// The position of a broadcast in its history.
@@ -147,7 +149,10 @@ fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {
 /// Creates the handle through which a room sends to the channel of `cx`; `None` if the channel's `join` has already
 /// ended.
 pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
-    (!cx.has_joined).then(|| Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
+    if cx.has_joined {
+        return None;
+    }
+    Some(Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
 }
 
 /// Lets `forwarder` handle the pushes that wait for the channel of `cx`, as long as it exists. Call this once, in `join`.

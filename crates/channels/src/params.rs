@@ -198,7 +198,7 @@ fn decode(text: &str) -> Result<String, ParamsError> {
             b'%' => match tail {
                 [high, low, tail @ ..] => {
                     rest = tail;
-                    hex(*high)? << 4 | hex(*low)?
+                    (hex(*high)? << 4) | hex(*low)?
                 }
                 _ => return Err(ParamsError::Escape),
             },

@@ -156,7 +156,10 @@ impl Refusal {
     #[must_use]
     pub fn with_retry_after(mut self, retry_after: Duration) -> Self {
         self.retry_after = Some(retry_after);
-        let object = self.payload.as_ref().map_or_else(|| Ok(serde_json::Map::new()), Payload::parse);
+        let object = match &self.payload {
+            Some(payload) => payload.parse(),
+            None => Ok(serde_json::Map::new()),
+        };
         if let Ok(mut object) = object {
             object.insert("retry_after_ms".into(), to_millis(retry_after).into());
             self.payload = object.into_payload().ok();
@@ -198,8 +201,11 @@ impl Refusal {
     /// If this refusal was made from a [`PayloadError`], adds the name of the invalid field and serde's message to the
     /// payload that the client gets.
     pub(crate) fn explained(self) -> Self {
+        if matches!(self.kind, RefusalKind::Internal) {
+            return self;
+        }
         let error = self.source.as_ref().and_then(|RefusalSource(source)| source.downcast_ref::<PayloadError>());
-        match error.filter(|_| !matches!(self.kind, RefusalKind::Internal)) {
+        match error {
             Some(error) => Self { payload: error.explain().into_payload().ok(), ..self },
             None => self,
         }

@@ -57,7 +57,10 @@ impl Iterator for SerializerSet {
     type Item = SerializerId;
 
     fn next(&mut self) -> Option<SerializerId> {
-        let next = (self.0 != 0).then_some(SerializerId(self.0.trailing_zeros() as u8))?;
+        if self.0 == 0 {
+            return None;
+        }
+        let next = SerializerId(self.0.trailing_zeros() as u8);
         self.remove(next);
         Some(next)
     }
@@ -91,13 +94,15 @@ impl Serializers {
     /// Registers each serializer a second time, under a separate id for clients that get each broadcast with its
     /// position in the history.
     pub(crate) fn add_positions(&self) -> Result<(), TooManySerializers> {
-        let plain = |id: &SerializerId| self.0[id.index()].get().is_some_and(|known| !known.sends_positions);
-        SerializerId::all().filter(plain).collect::<Vec<_>>().into_iter().try_for_each(|id| {
+        let is_plain = |id: &SerializerId| self.0[id.index()].get().is_some_and(|known| !known.sends_positions);
+        let plain: Vec<_> = SerializerId::all().filter(is_plain).collect();
+        for id in plain {
             self.with_positions(id)?;
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
+    /// Returns the id of the entry for `serializer`. If there is no such entry, the search fills the first free one.
     fn number(
         &self,
         serializer: &Arc<dyn Serializer>,

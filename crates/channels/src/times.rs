@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The time between two renewals.
 pub const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-/// From then on, rooms save their changes without their usual delay.
+/// After this long without a renewal, rooms save their changes without their usual delay.
 pub(crate) const LEASE_IN_DOUBT: Duration = Duration::from_millis(2_500);
 /// How long the broker may take to answer a request about a lease.
 pub(crate) const LEASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -34,7 +34,7 @@ pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(5 * 60);
 
 /// How often a node sends its changes.
 pub(crate) const PRESENCE_PERIOD: Duration = Duration::from_millis(1_500);
-/// After this many periods without a change, it sends a heartbeat.
+/// After this many periods without a change, a node sends a heartbeat.
 pub(crate) const PRESENCE_SILENT_PERIODS: u32 = 10;
 /// The presences of a node that is silent for this long leave.
 pub(crate) const PRESENCE_GONE_AFTER: Duration = Duration::from_secs(30);

@@ -105,9 +105,10 @@ pub(super) fn respond(status: StatusCode, json: impl Into<bytes::Bytes>) -> Resp
 
 impl From<InvalidField> for ApiFailure {
     fn from(InvalidField { field, why, is_too_large }: InvalidField) -> Self {
-        match is_too_large {
-            true => Self::too_large(&field, why),
-            false => Self::new(StatusCode::BAD_REQUEST, "invalid", why).at(&field),
+        if is_too_large {
+            Self::too_large(&field, why)
+        } else {
+            Self::new(StatusCode::BAD_REQUEST, "invalid", why).at(&field)
         }
     }
 }

@@ -86,7 +86,9 @@ impl RecentCalls {
         now: Instant,
         send: impl FnOnce(BatchAttempt) -> Result<Option<ConfirmReceiver>, BatchError>,
     ) -> Result<Option<ConfirmReceiver>, ApiFailure> {
-        while let Some(&(_, oldest)) = self.expiries.front().filter(|(at, _)| *at <= now) {
+        while let Some(&(expires_at, oldest)) = self.expiries.front()
+            && expires_at <= now
+        {
             self.expiries.pop_front();
             self.calls.remove(&oldest);
         }
@@ -100,7 +102,8 @@ impl RecentCalls {
             }),
             None if self.expiries.len() >= MAX_KEYS => {
                 let why = format!("expected at most {MAX_KEYS} calls with an {HEADER} in {KNOWN_FOR:?}, found more");
-                Err(ApiFailure::rate_limited(&why, self.expiries[0].0 - now))
+                let (first_expiry, _) = self.expiries[0];
+                Err(ApiFailure::rate_limited(&why, first_expiry - now))
             }
             None => {
                 let confirmed = send(BatchAttempt { id: Some(id), is_retry: false })?;
@@ -114,7 +117,9 @@ impl RecentCalls {
     /// Records that the broker has confirmed the messages of `call`. A retry then succeeds without contacting the
     /// broker.
     pub(super) fn handle_confirmed(&mut self, call: KeyedCall) {
-        if let Some(begun) = self.calls.get_mut(&call.key).filter(|begun| begun.id == call.id) {
+        if let Some(begun) = self.calls.get_mut(&call.key)
+            && begun.id == call.id
+        {
             begun.is_sent = true;
         }
     }

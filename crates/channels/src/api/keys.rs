@@ -19,34 +19,42 @@ impl ApiKeys {
     /// Checks the keys. The error describes why a key is invalid, but does not contain the key.
     pub(super) fn new(keys: &[Result<String, String>]) -> Result<Self, String> {
         let comma = if keys.len() > 1 { ", and a comma separates two keys" } else { "" };
-        let check = |key: &String| match key.len() {
-            _ if !key.bytes().all(|byte| byte.is_ascii_graphic()) => Err(format!(
-                "expected only visible ASCII characters, found a space or another character{}",
-                Leak::hint(key)
-            )),
-            length @ ..MIN_KEY_CHARACTERS => Err(format!(
-                "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; \
-                 `openssl rand -hex 32` makes a key{comma}"
-            )),
-            _ => Ok(padded(key.as_bytes())),
-        };
-        keys.iter().map(|key| check(key.as_ref().map_err(String::clone)?)).collect::<Result<_, _>>().map(Self)
+        let mut padded_keys = Vec::new();
+        for key in keys {
+            let key = key.as_ref().map_err(String::clone)?;
+            if !key.bytes().all(|byte| byte.is_ascii_graphic()) {
+                return Err(format!(
+                    "expected only visible ASCII characters, found a space or another character{}",
+                    Leak::hint(key)
+                ));
+            }
+            let length = key.len();
+            if length < MIN_KEY_CHARACTERS {
+                return Err(format!(
+                    "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; \
+                     `openssl rand -hex 32` makes a key{comma}"
+                ));
+            }
+            padded_keys.push(padded(key.as_bytes()));
+        }
+        Ok(Self(padded_keys))
     }
 
     /// Compares the bearer token (RFC 6750 §2.1) with all keys, in constant time. The error is the text for the 401
     /// response.
     pub(super) fn check(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         let field = headers.get(AUTHORIZATION).ok_or("expected `Bearer KEY`, found no such header field")?;
-        let token = field.as_bytes().split_at_checked("bearer ".len());
-        let (_, token) = token
-            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer "))
-            .ok_or("expected `Bearer KEY`, found another form")?;
-        let token = padded(token.trim_ascii());
+        let token = match field.as_bytes().split_at_checked("bearer ".len()) {
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"bearer ") => padded(token.trim_ascii()),
+            _ => return Err("expected `Bearer KEY`, found another form"),
+        };
         let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, &token));
-        match bool::from(is_known) {
-            true => Ok(()),
-            false if token.contains(&b',') => Err("the key is wrong: a comma separates two keys, so send only one"),
-            false => Err("the key is wrong"),
+        if bool::from(is_known) {
+            Ok(())
+        } else if token.contains(&b',') {
+            Err("the key is wrong: a comma separates two keys, so send only one")
+        } else {
+            Err("the key is wrong")
         }
     }
 }

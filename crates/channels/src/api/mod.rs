@@ -89,7 +89,10 @@ enum ApiCall {
 }
 
 /// Answers the requests for one route.
-pub(crate) struct ApiMount(Arc<Api>, ApiRoute);
+pub(crate) struct ApiMount {
+    api: Arc<Api>,
+    route: ApiRoute,
+}
 
 struct Api {
     handle: EndpointHandle,
@@ -133,16 +136,26 @@ pub(crate) fn mounts(
         server_warnings: LogThrottle::new(WARN_EVERY),
         pattern_warnings: LogThrottle::new(WARN_EVERY),
     });
-    let routes = ROUTES.into_iter().filter(|(_, route)| *route != ApiRoute::Revoke || options.revocations.is_some());
-    let routes = routes.filter(|(_, route)| *route != ApiRoute::Online || options.has_online_list);
-    let routes = routes.filter(|(_, route)| *route != ApiRoute::Topic || options.has_topic_info);
-    Ok(routes.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).collect())
+
+    let mut mounts = Vec::new();
+    for (name, route) in ROUTES {
+        let is_enabled = match route {
+            ApiRoute::Revoke => options.revocations.is_some(),
+            ApiRoute::Online => options.has_online_list,
+            ApiRoute::Topic => options.has_topic_info,
+            _ => true,
+        };
+        if is_enabled {
+            mounts.push((format!("{}/{name}", options.path), ApiMount { api: api.clone(), route }));
+        }
+    }
+    Ok(mounts)
 }
 
 impl HttpMount for ApiMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
-        let api = self.0.clone();
-        let route = self.1;
+        let api = self.api.clone();
+        let route = self.route;
         Box::pin(async move {
             let response = match api.answer(route, &request, body).await {
                 Ok(json) => respond(StatusCode::OK, json),
@@ -195,7 +208,8 @@ impl Api {
     /// Carries out the call, and returns the body of the response. The futures of the rarer calls are boxed, so that
     /// the future of a broadcast stays small.
     async fn run(&self, call: ApiCall) -> Result<Bytes, ApiFailure> {
-        let route = match call {
+        // Only a disconnect, a revocation or a kick gets past this `match`, which yields its topic if it has one.
+        let topic = match call {
             ApiCall::Send(messages, keyed) => {
                 let sent = messages.len();
                 for BatchMessage { topic, event, payload } in &messages {
@@ -212,7 +226,10 @@ impl Api {
             ApiCall::Describe(topic) => {
                 return Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await.map(Bytes::from);
             }
-            ApiCall::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
+            ApiCall::Disconnect(id) => {
+                self.handle.disconnect(&id)?;
+                None
+            }
             ApiCall::Revoke(request) if request.ids.is_empty() => return Ok("{}".into()),
             ApiCall::Revoke(request) => {
                 Box::pin(self.revoke(&request)).await?;
@@ -220,11 +237,12 @@ impl Api {
             }
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
-                self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?
+                self.handle.kick(&id, topic.as_str())?;
+                Some(topic)
             }
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
-        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(route.as_deref()))).await {
+        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topic.as_deref()))).await {
             Ok(true) => Ok("{}".into()),
             _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
         }
@@ -259,24 +277,33 @@ impl Api {
             // `calls`. Otherwise a batch that is larger than the rate's burst would always be refused.
             let mut bucket = self.bucket.lock();
             let now = rate::now(self.started_at);
-            bucket.check(rate.refill(), 1, now).map(|()| bucket.charge(rate.refill(), calls, now))
+            let checked = bucket.check(rate.refill(), 1, now);
+            if checked.is_ok() {
+                bucket.charge(rate.refill(), calls, now);
+            }
+            checked
         };
+        let Err(wait) = taken else { return Ok(()) };
+
         // Each request is checked twice: with 0 `calls` before its body is read, and again afterwards. A dry run
         // refuses nothing, so only the second check counts and logs an exceeded limit. Otherwise the request would be
         // counted twice.
-        let Some(wait) = taken.err().filter(|_| calls > 0 || !self.is_dry_run) else { return Ok(()) };
+        if calls == 0 && self.is_dry_run {
+            return Ok(());
+        }
         let tally = self.handle.telemetry().shared_tally();
-        if self.is_dry_run { &tally.would_limit } else { &tally.rate_limited }.increment();
+        let count = if self.is_dry_run { &tally.would_limit } else { &tally.rate_limited };
+        count.increment();
         if let Some(suppressed) = self.rate_warnings.admit() {
             tracing::warn!(%rate, is_dry_run = self.is_dry_run, suppressed, "callers of the HTTP API exceed its rate limit");
         }
-        match self.is_dry_run {
-            true => Ok(()),
-            false => Err(ApiFailure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait)),
+        if self.is_dry_run {
+            return Ok(());
         }
+        Err(ApiFailure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait))
     }
 
-    /// The call still runs, because clients can join a topic with such a name.
+    /// Warns if `topic` looks like a pattern. The call still runs, because clients can join a topic with such a name.
     fn warn_of_pattern(&self, topic: &str) {
         if request::is_pattern(topic)
             && let Some(suppressed) = self.pattern_warnings.admit()

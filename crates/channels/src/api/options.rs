@@ -51,7 +51,10 @@ impl ApiOptions {
     /// key.
     #[must_use]
     pub fn with_key(mut self, key: impl AsRef<str>) -> Self {
-        self.keys.extend(Some(key.as_ref().trim()).filter(|key| !key.is_empty()).map(|key| Ok(key.to_owned())));
+        let key = key.as_ref().trim();
+        if !key.is_empty() {
+            self.keys.push(Ok(key.to_owned()));
+        }
         self
     }
 

@@ -44,14 +44,11 @@ impl PageRequest {
     /// Reads `after=..&limit=..`, and `topic=..` if the list `has_topic`.
     pub(super) fn parse(query: &str, has_topic: bool) -> Result<Self, InvalidField> {
         let query = ApiQuery::parse(query)?;
-        let topic = has_topic.then(|| query.topic(check_name)).transpose()?;
-        let limit = query.text("limit")?.map_or(Ok(MAX_KEYS), |text| {
-            let why = || format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
-            text.parse()
-                .ok()
-                .filter(|limit| (1..=MAX_KEYS).contains(limit))
-                .ok_or_else(|| InvalidField::new("limit", why()))
-        })?;
+        let topic = if has_topic { Some(query.topic(check_name)?) } else { None };
+        let limit = match query.text("limit")? {
+            Some(text) => parse_limit(text)?,
+            None => MAX_KEYS,
+        };
         Ok(Self { topic, after: query.text("after")?.map(str::to_owned), limit })
     }
 
@@ -65,8 +62,8 @@ impl PageRequest {
         let mut next = None;
         let select = |all: &Presences| {
             count = PresenceCount { keys: all.len(), metas: all.iter().map(|listed| listed.metas().len()).sum() };
-            let page;
-            (page, next) = self.select(all);
+            let (page, last_key) = self.select(all);
+            next = last_key;
             page
         };
         let presences = handle.presence_service().list_part(topic, select).await;
@@ -80,7 +77,8 @@ impl PageRequest {
             return Err(ApiFailure::unavailable(why.into()));
         };
         let page: Vec<&str> = users.iter().take(self.limit).map(|id| &**id).collect();
-        Ok(json!({ "users": page, "next": page.last().filter(|_| users.len() > page.len()) }).to_string())
+        let next = if users.len() > page.len() { page.last() } else { None };
+        Ok(json!({ "users": page, "next": next }).to_string())
     }
 
     /// Selects the requested page from `all`. Also returns the page's last key if more keys follow it.
@@ -101,7 +99,17 @@ impl PageRequest {
             has_space
         };
         let page: Presences = later.into_iter().take_while(fits).cloned().collect();
-        let next = page.keys().last().filter(|_| page.len() < remaining).map(str::to_owned);
+        let next = if page.len() < remaining { page.keys().last().map(str::to_owned) } else { None };
         (page, next)
+    }
+}
+
+fn parse_limit(text: &str) -> Result<usize, InvalidField> {
+    match text.parse::<usize>() {
+        Ok(limit @ 1..=MAX_KEYS) => Ok(limit),
+        _ => {
+            let why = format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
+            Err(InvalidField::new("limit", why))
+        }
     }
 }

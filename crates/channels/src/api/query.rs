@@ -13,14 +13,16 @@ impl ApiQuery {
     }
 
     pub(super) fn text(&self, name: &str) -> Result<Option<&str>, InvalidField> {
-        let param = self.0.param(name);
-        param.map(|param| param.as_str().ok_or_else(|| InvalidField::new(name, "expected text"))).transpose()
+        let Some(param) = self.0.param(name) else { return Ok(None) };
+        let text = param.as_str().ok_or_else(|| InvalidField::new(name, "expected text"))?;
+        Ok(Some(text))
     }
 
     /// The required parameter `topic`.
     pub(super) fn topic(&self, check: fn(&str) -> Result<(), String>) -> Result<Topic, InvalidField> {
         let missing = || InvalidField::new("topic", "expected this parameter, found nothing");
         let topic = self.text("topic")?.ok_or_else(missing)?;
-        check(topic).map(|()| topic.into()).map_err(|why| InvalidField::new("topic", why))
+        check(topic).map_err(|why| InvalidField::new("topic", why))?;
+        Ok(topic.into())
     }
 }

@@ -68,7 +68,10 @@ impl InvalidField {
 /// have `max_bytes`, as in the body of a batch.
 pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    scan_broadcast(&text, max_bytes).map_or_else(|| parse_broadcast(&text, max_bytes), Ok)
+    match scan_broadcast(&text, max_bytes) {
+        Some(messages) => Ok(messages),
+        None => parse_broadcast(&text, max_bytes),
+    }
 }
 
 pub(crate) fn scan_broadcast(text: &str, max_bytes: usize) -> Option<Vec<ApiMessage>> {
@@ -85,6 +88,9 @@ fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Res
     if !topics.is_given() {
         return Ok(vec![message([topic, event, payload])?]);
     }
+
+    // If one of `topic` and `topics` has a value, a `null` in the other counts as a missing field. Without a `topic`,
+    // a `null` in `topics` is an empty list.
     let topic = if topics.null_as("").is_given() { topic.null_as("") } else { topic };
     let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
     let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
@@ -101,7 +107,10 @@ fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Res
 /// Reads `{"messages": [..]}`.
 pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    scan_batch(&text).map_or_else(|| parse_batch(&text), Ok)
+    match scan_batch(&text) {
+        Some(messages) => Ok(messages),
+        None => parse_batch(&text),
+    }
 }
 
 pub(crate) fn scan_batch(text: &str) -> Option<Vec<ApiMessage>> {
@@ -134,7 +143,7 @@ pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
     let mut ids = id.or_list(&ids, |id| id.id())?;
     ids.sort_unstable();
     ids.dedup();
-    let topic = topic.is_given().then(|| topic.name(check_single_topic)).transpose()?;
+    let topic = if topic.is_given() { Some(topic.name(check_single_topic)?) } else { None };
     Ok(RevokeRequest { ids, topic })
 }
 
@@ -190,6 +199,7 @@ fn check_event(event: &str) -> Result<(), String> {
     check_own(event, events::is_reserved(event))
 }
 
+/// Refuses a name that the protocol reserves, and checks the length of any other.
 fn check_own(name: &str, is_reserved: bool) -> Result<(), String> {
     if is_reserved { Err(format!("{:?} is reserved by the protocol", shorten(name))) } else { check_name(name) }
 }
@@ -210,6 +220,7 @@ fn message([topic, event, payload]: [RequestField<'_>; 3]) -> Result<ApiMessage,
 struct RequestField<'a> {
     parent: &'a str,
     name: &'a str,
+    /// The field's value as JSON text; empty if the field is missing.
     json: &'a str,
     /// The same text, if the scan has found that every client can read it.
     scanned: Option<&'a RawValue>,
@@ -255,17 +266,20 @@ impl<'a> RequestField<'a> {
 
     /// Reads this field, or the array `list` that can take its place.
     fn or_list<T>(&self, list: &Self, read: ReadField<T>) -> Result<Vec<T>, InvalidField> {
-        match (self.is_given(), list.is_given()) {
-            (_, false) => Ok(vec![read(self)?]),
-            (false, true) => list.list(read),
-            (true, true) => Err(list.invalid(format!("expected {} or {}, found both", self.name, list.name))),
+        if !list.is_given() {
+            return Ok(vec![read(self)?]);
         }
+        if self.is_given() {
+            return Err(list.invalid(format!("expected {} or {}, found both", self.name, list.name)));
+        }
+        list.list(read)
     }
 
     fn expected(&self, what: &str) -> InvalidField {
         self.invalid(format!("expected {what}, found {}", kind(self.json)))
     }
 
+    /// Reads a string, such as a topic or an event, and checks it with `check`.
     fn name(&self, check: fn(&str) -> Result<(), String>) -> Result<String, InvalidField> {
         let name = match self.json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
             Some(plain) if plain.bytes().all(|byte| byte != b'\\') => plain.to_owned(),
@@ -279,7 +293,8 @@ impl<'a> RequestField<'a> {
     fn id(&self) -> Result<String, InvalidField> {
         match self.json.parse::<f64>() {
             Ok(_) if self.json.bytes().all(|byte| byte.is_ascii_digit()) => {
-                check_name(self.json).map(|()| self.json.into()).map_err(|why| self.invalid(why))
+                check_name(self.json).map_err(|why| self.invalid(why))?;
+                Ok(self.json.into())
             }
             Ok(number) if number.fract() == 0.0 && (0.0..=MAX_FLOAT_ID).contains(&number) => {
                 Ok((number as u64).to_string())
@@ -291,7 +306,9 @@ impl<'a> RequestField<'a> {
 
     /// Reads a payload. PHP writes an empty map as `[]`.
     fn object(&self) -> Result<Box<RawValue>, InvalidField> {
-        if !self.null_as("").is_given() || self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]") {
+        let is_missing = !self.null_as("").is_given();
+        let is_empty_array = self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]");
+        if is_missing || is_empty_array {
             return Ok(empty_object());
         }
         if !self.json.starts_with('{') {

@@ -31,10 +31,12 @@ impl Api {
         let mut removed = Ok(());
         for (id, key) in ids.iter().zip(&keys) {
             feed.handle_confirmed_revocation(key, revocation, history::now());
-            removed = removed.and(match topic {
+            let result = match topic {
                 Some(topic) => self.handle.kick(id, topic),
                 None => self.handle.disconnect(id),
-            });
+            };
+            // Keep the first error, but still remove the other users.
+            removed = removed.and(result);
         }
         removed?;
         tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;

@@ -36,8 +36,14 @@ impl AfterReply {
 
     /// The presence keys that `join` has asked to track after its reply.
     pub(super) fn keys(&self) -> Vec<String> {
-        let key = |step: &JoinStep| if let JoinStep::Track { key, .. } = step { Some(key.clone()) } else { None };
-        self.0.get().map(|steps| steps.lock().iter().filter_map(key).collect()).unwrap_or_default()
+        let Some(steps) = self.0.get() else { return Vec::new() };
+        let mut keys = Vec::new();
+        for step in steps.lock().iter() {
+            if let JoinStep::Track { key, .. } = step {
+                keys.push(key.clone());
+            }
+        }
+        keys
     }
 
     /// Returns the calls that `join` has deferred, in order; `None` if there are none.
@@ -59,8 +65,10 @@ impl<C: Channel> Context<C> {
         for step in steps {
             match step {
                 JoinStep::Push(message) => self.send(message),
-                // The result can be dropped, because `broadcast_except` logs a failed broadcast itself.
-                JoinStep::Broadcast { event, payload, except } => drop(self.broadcast_except(except, &event, payload)),
+                JoinStep::Broadcast { event, payload, except } => {
+                    // The result can be ignored, because `broadcast_except` logs a failed broadcast itself.
+                    let _ = self.broadcast_except(except, &event, payload);
+                }
                 JoinStep::Track { key, meta } => {
                     // `join` has checked the presence limits, but other clients may have filled the topic or the key
                     // since then.

@@ -28,7 +28,9 @@ const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
 pub(crate) fn notice_pause(remaining: Duration) -> Duration {
-    remaining.saturating_sub(LEAD).max(remaining / 2).max(MIN_PAUSE).min(remaining)
+    let until_first_notice = remaining.saturating_sub(LEAD);
+    let pause = until_first_notice.max(remaining / 2).max(MIN_PAUSE);
+    pause.min(remaining)
 }
 
 /// The timers of one channel. Most channels have none.
@@ -74,7 +76,9 @@ impl Alarm {
             match kind {
                 // Unlike `sleep`, this `timeout` waits a little longer if the process was paused. The client's message
                 // may have arrived during the pause, and still be unread in the TCP socket.
-                AlarmKind::Silence => drop(timeout(after, std::future::pending::<()>()).await),
+                AlarmKind::Silence => {
+                    let _ = timeout(after, std::future::pending::<()>()).await;
+                }
                 AlarmKind::Expiry => sleep(after).await,
             }
             post::report(&connection, ChannelCommand::HandleAlarm(fired));

@@ -1,5 +1,7 @@
 //! The interface through which a channel passes on its client's pushes before their turn. The channels of rooms use it
 //! for a room on another node, so that a push does not wait for the round trip of the one before.
+//!
+//! A push's *turn* comes when the channel has handled all earlier items of its mailbox, the queue of a busy channel.
 
 use wingbeat_phoenix::{Name, PayloadRef};
 

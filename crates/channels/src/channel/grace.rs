@@ -57,15 +57,16 @@ impl ShutdownGrace {
         let mut limit = MAX_QUEUE_TIME.max(self.period);
         let mut done = self.run(activation, work.evicted()).await;
         // When the latest callback began, counted from `begun`.
-        let mut latest = Duration::ZERO;
+        let mut latest_start = Duration::ZERO;
         while !work.queued.is_empty() {
             if right.is_some_and(AccessRight::is_shutting_down) {
-                limit = limit.min(latest.saturating_add(self.period));
+                limit = limit.min(latest_start.saturating_add(self.period));
             }
-            latest = begun.elapsed();
-            if latest >= limit {
+            latest_start = begun.elapsed();
+            if latest_start >= limit {
                 break;
             }
+
             let actor = match done {
                 Some(
                     CallbackEnd::Joined(actor, ..) | CallbackEnd::Handled(actor, Outcome::NoReply | Outcome::Reply(_)),
@@ -78,6 +79,7 @@ impl ShutdownGrace {
             if actor.has_expired() || right.and_then(AccessRight::loss).is_some() {
                 return Some(CallbackEnd::Handled(actor, Outcome::NoReply));
             }
+
             let mut bytes = 0;
             let activation = match work.queued.pop_front()? {
                 QueuedWork::Info(info) => Ok(actor.handle_info(info)),
@@ -98,8 +100,13 @@ impl ShutdownGrace {
             };
             work.release(bytes);
         }
+
         if done.is_none() {
-            tracing::warn!(topic = topic.as_str(), grace = ?self.period, "cancelling a callback after its shutdown_grace; terminate does not run");
+            tracing::warn!(
+                topic = topic.as_str(),
+                grace = ?self.period,
+                "cancelling a callback after its shutdown_grace; terminate does not run"
+            );
         }
         if !work.queued.is_empty() {
             tracing::warn!(

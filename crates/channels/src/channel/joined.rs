@@ -1,5 +1,9 @@
 //! Runs `join`, and the callbacks of a joined channel. Panics are caught in all code of the application, including its
 //! `Deserialize` and `Drop`, so a panic ends only that channel. If the channel has joined, `terminate` still runs.
+//!
+//! `JoinedChannel` wraps each callback in an `Activation`: a future that owns the channel while the callback runs. In
+//! these futures, `catch` and `catch_or_stop` turn a panic into `None`, and a `Watch` reports the callback to the log
+//! and to observers.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -365,13 +369,14 @@ impl<C: Channel> JoinedChannel<C> {
         })
     }
 
+    /// Converts the result of a callback, which is `None` if the callback panicked or was stopped.
     fn done(mut self: Box<Self>, handled: Option<Outcome>) -> CallbackEnd {
+        // A push was lost, so the channel ends. `end_after_loss` has already logged this.
+        if *self.cx.has_lost_message.get_mut() {
+            self.cx.client.tally().exceptions.increment();
+            return CallbackEnd::Crashed(self);
+        }
         match handled {
-            // A push was lost, so the channel ends. `end_after_loss` has already logged this.
-            _ if *self.cx.has_lost_message.get_mut() => {
-                self.cx.client.tally().exceptions.increment();
-                CallbackEnd::Crashed(self)
-            }
             Some(outcome) => CallbackEnd::Handled(self, outcome),
             None => {
                 self.cx.client.tally().exceptions.increment();

@@ -19,7 +19,8 @@ pub(crate) enum QueuedWork {
     Info(Info),
 }
 
-/// The channel's task owns this value, because the task can outlive the connection.
+/// The queued work of an ending channel, with the guards that count it towards the server's limits. The channel's task
+/// owns this value, because the task can outlive the connection.
 #[derive(Default)]
 pub(crate) struct LastWork {
     pub(crate) queued: VecDeque<QueuedWork>,

@@ -27,7 +27,7 @@ pub(crate) struct AccessRight {
     channel: MemberId,
     checked: CheckedUpTo,
     expires_at: Option<Instant>,
-    /// Its pushes are withdrawn when the right is lost.
+    /// The channel's forwarder, whose pushes are withdrawn when the right is lost.
     forwarder: Option<Weak<dyn PushForwarder>>,
 }
 
@@ -90,12 +90,17 @@ impl AccessRight {
         work.await;
     }
 
+    /// Waits until the client is logged out, is kicked or has expired.
     async fn lost(&self) {
         loop {
             let changed = self.mounted.removals.changed();
+            if self.loss().is_some() {
+                return;
+            }
             match self.expires_at {
-                _ if self.loss().is_some() => return,
-                Some(at) => drop(timeout_at(at, changed).await),
+                Some(at) => {
+                    let _ = timeout_at(at, changed).await;
+                }
                 None => changed.await,
             }
         }

@@ -28,7 +28,9 @@ use crate::socket::Client;
 use crate::worker::post;
 
 tokio::task_local! {
+    /// Whether the client of this task's callback has lost its access to the topic; see `is_dismissed`.
     static IS_DISMISSED: Arc<AtomicBool>;
+    /// The task that the next waiting callback may reuse; see `SpareTask::offer`.
     static SPARE: Cell<Option<SpareTask>>;
 }
 
@@ -87,11 +89,10 @@ impl TaskReport {
 /// then no longer exists to take the channel back.
 impl Drop for TaskReport {
     fn drop(&mut self) {
-        let Some(done) =
-            self.done.take().filter(|done| !matches!(done, CallbackEnd::Subscribed { .. } | CallbackEnd::Terminated))
-        else {
+        let Some(done) = self.done.take() else { return };
+        if matches!(done, CallbackEnd::Subscribed { .. } | CallbackEnd::Terminated) {
             return;
-        };
+        }
         let cancel = self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED);
         let grace = self.grace.clone();
         let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
@@ -215,8 +216,14 @@ impl SpareTask {
     /// the error if there is no such task, or if the task belongs to another channel than `instance`.
     pub(crate) fn resume(instance: u32, activation: Activation) -> Result<CallbackTask, Activation> {
         let Ok(Some(Self { task, mut finished })) = SPARE.try_with(Cell::take) else { return Err(activation) };
-        let Some(next) = finished.next.take().filter(|_| finished.instance == instance) else { return Err(activation) };
-        next.send((activation, finished)).map(|()| task).map_err(|(activation, _)| activation)
+        let Some(next) = finished.next.take() else { return Err(activation) };
+        if finished.instance != instance {
+            return Err(activation);
+        }
+        match next.send((activation, finished)) {
+            Ok(()) => Ok(task),
+            Err((activation, _)) => Err(activation),
+        }
     }
 }
 
@@ -227,9 +234,11 @@ async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: Tim
             let mut running = pin!(run(activation, &mut finished.cancelled, limit, &finished.grace));
             Some(poll_fn(|cx| report.connection.continue_callback(|| running.as_mut().poll(cx))).await)
         };
-        if !matches!((limit, &finished.done), (TimeLimit::None, Some(CallbackEnd::Handled(..)))) {
+        // The task is reused only after an ordinary callback has returned: not after `join`, `terminate` or a panic.
+        if !matches!(limit, TimeLimit::None) || !matches!(finished.done, Some(CallbackEnd::Handled(..))) {
             return;
         }
+
         let (sender, next) = oneshot::channel();
         finished.next = Some(sender);
         report.send();
@@ -239,6 +248,7 @@ async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: Tim
     }
 }
 
+/// Runs one callback until it returns, reaches its time `limit`, or its channel has to end.
 async fn run(
     mut activation: Activation,
     cancelled: &mut oneshot::Receiver<CancelRequest>,
@@ -248,7 +258,9 @@ async fn run(
     let too_late = async {
         match limit {
             TimeLimit::None => pending().await,
-            TimeLimit::Join(limit) => drop(timeout(limit, pending::<()>()).await),
+            TimeLimit::Join(limit) => {
+                let _ = timeout(limit, pending::<()>()).await;
+            }
             TimeLimit::Grace => {
                 let _ = timeout(grace.period, pending::<()>()).await;
                 grace.log_cancelled_terminate();
@@ -264,6 +276,8 @@ async fn run(
             return CallbackEnd::JoinTimedOut;
         }
     };
+
+    // The channel has to end. With the limit `Grace`, the running callback is `terminate` itself.
     if let TimeLimit::Grace = limit {
         Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
         return CallbackEnd::Terminated;

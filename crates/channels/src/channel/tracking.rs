@@ -1,5 +1,5 @@
 //! The presence methods of a channel's context. Clients get a change only after the reply of the callback that made it.
-//! When a channel ends, its presences linger if the client may come back.
+//! When a channel ends and its client may come back, its presences *linger*: they stay listed for a while.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -135,18 +135,20 @@ impl<C: Channel> Context<C> {
     pub fn untrack(&mut self, key: impl Display) {
         let key = key.to_string();
         let when = self.after_callback();
-        if let Some(mine) = self.rare.as_mut().map(|rare| &mut rare.tracked)
-            && let Some(index) = mine.iter().position(|tracked| *tracked.key() == *key)
+        if let Some(rare) = &mut self.rare
+            && let Some(index) = rare.tracked.iter().position(|tracked| *tracked.key() == *key)
         {
-            mine.swap_remove(index).untrack_when(when);
+            rare.tracked.swap_remove(index).untrack_when(when);
         }
     }
 
     /// Stops tracking all keys of this channel.
     pub fn untrack_all(&mut self) {
         let when = self.after_callback();
-        let mine = self.rare.as_mut().map(|rare| std::mem::take(&mut rare.tracked));
-        mine.into_iter().flatten().for_each(|tracked| tracked.untrack_when(when));
+        let Some(rare) = &mut self.rare else { return };
+        for tracked in std::mem::take(&mut rare.tracked) {
+            tracked.untrack_when(when);
+        }
     }
 
     /// Lists the presences in this topic on all nodes, with the data that [`fetch`](crate::presence::Presence::fetch)
@@ -197,6 +199,7 @@ impl<C: Channel> Context<C> {
                 // and a client without a list buffers the diffs until the list arrives.
                 let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
                 if is_overtaken {
+                    // An error means that some diffs were missed, so start again with a new list.
                     while Box::pin(self.push_list_and_diffs()).await.is_err() {}
                 } else if self.has_presences {
                     let presences = service.list(&self.topic).await;
@@ -236,11 +239,18 @@ impl<C: Channel> Context<C> {
             tokio::select! {
                 biased;
                 presences = &mut list => break presences,
-                broadcast = broadcasts.recv() => diffs.extend(Some(broadcast?).filter(is_diff)),
+                broadcast = broadcasts.recv() => {
+                    let broadcast = broadcast?;
+                    if is_diff(&broadcast) {
+                        diffs.push(broadcast);
+                    }
+                }
             }
         };
         self.push_list(&presences);
-        diffs.iter().for_each(|diff| self.push_payload(PRESENCE_DIFF, diff.payload()));
+        for diff in &diffs {
+            self.push_payload(PRESENCE_DIFF, diff.payload());
+        }
         while let Some(broadcast) = broadcasts.try_recv()? {
             if is_diff(&broadcast) {
                 self.push_payload(PRESENCE_DIFF, broadcast.payload());
@@ -271,15 +281,18 @@ impl<C: Channel> Context<C> {
 
     fn find_tracked(&mut self, key: &impl Display) -> Result<&mut Tracked, TrackError> {
         let key = key.to_string();
-        let mine = self.rare.iter_mut().flat_map(|rare| &mut rare.tracked);
-        let mut found = mine.filter(|tracked| *tracked.key() == *key);
-        found.next().ok_or(TrackError::NotTracked { topic: self.topic.clone(), key })
+        let found = match &mut self.rare {
+            Some(rare) => rare.tracked.iter_mut().find(|tracked| *tracked.key() == *key),
+            None => None,
+        };
+        found.ok_or(TrackError::NotTracked { topic: self.topic.clone(), key })
     }
 
     /// Ends the presences of a channel that ends. If the client may come back, they linger first.
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
         let may_come_back = self.client.may_come_back(&self.topic, reason);
+        // Dropping a `Tracked` ends its presence at once.
         for tracked in std::mem::take(&mut rare.tracked) {
             if may_come_back {
                 tracked.linger();
@@ -289,7 +302,8 @@ impl<C: Channel> Context<C> {
 }
 
 impl Client {
-    /// Whether the presences of a channel linger that ends for this `reason`.
+    /// Whether the client may soon join `topic` again after its channel has ended for `reason`. If so, the channel's
+    /// presences linger.
     pub(crate) fn may_come_back(&self, topic: &Topic, reason: &Reason) -> bool {
         let is_routine = match reason {
             Reason::Closed | Reason::Inactive | Reason::Duplicate | Reason::Draining => !self.is_logged_out(),

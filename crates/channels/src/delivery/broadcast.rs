@@ -167,22 +167,22 @@ impl Broadcast {
         let BroadcastData { context, topic, event, payload, stamp, .. } = &*self.0;
         let encode = || {
             let outgoing = Outgoing::Broadcast { topic, event, payload };
-            let position = stamp.filter(|_| context.serializers.sends_positions(serializer));
             let writer = &**context.serializers.get(serializer);
-            let encoded = match position {
-                Some(Stamp { position, .. }) => encode_at(writer, &outgoing, position),
-                None => encode(writer, &outgoing),
+            let encoded = match stamp {
+                Some(stamp) if context.serializers.sends_positions(serializer) => {
+                    encode_at(writer, &outgoing, stamp.position)
+                }
+                _ => encode(writer, &outgoing),
             };
-            encoded
-                .inspect_err(|error| {
-                    error_throttled!(
-                        topic = topic.as_str(),
-                        event,
-                        error = error.to_string(),
-                        "a broadcast cannot be sent to clients of one serializer"
-                    );
-                })
-                .ok()
+            if let Err(error) = &encoded {
+                error_throttled!(
+                    topic = topic.as_str(),
+                    event,
+                    error = error.to_string(),
+                    "a broadcast cannot be sent to clients of one serializer"
+                );
+            }
+            encoded.ok()
         };
         self.0.frames.get_or_encode(serializer, encode)
     }

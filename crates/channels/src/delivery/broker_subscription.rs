@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::Topic;
 
-/// What delivery needs from a broker. The methods follow the rules of
+/// The calls to a broker that this folder needs. The methods follow the rules of
 /// [`Adapter::subscribe`](crate::Adapter::subscribe).
 pub(crate) trait TopicBroker: Send + Sync {
     /// Subscribes this node to `topic` at the broker. If the broker does not have the subscription yet, returns a

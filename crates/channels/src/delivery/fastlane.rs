@@ -41,9 +41,13 @@ pub(crate) enum SocketCommand {
 /// Sends `broadcast` to the members of one worker, each by the [`DeliveryPath`] that its delivery rules give for the
 /// event.
 pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    registry.visit(broadcast.topic(), |members| match registry.is_direct_for_all(members, broadcast.event()) {
-        true => send_to_all(broadcast, members, turn),
-        false => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
+    registry.visit(broadcast.topic(), |members| {
+        if registry.is_direct_for_all(members, broadcast.event()) {
+            send_to_all(broadcast, members, turn);
+        } else {
+            let path = |member: &Member| registry.path(member.lane, broadcast.event());
+            send_along(path, broadcast, members, registry, turn);
+        }
     });
     notify(broadcast, registry, turn);
 }
@@ -96,11 +100,12 @@ fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
     }
 }
 
+/// The connections of this worker whose socket has this id.
 fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
-    let of = |members: &TopicMembers| {
+    let connections = |members: &TopicMembers| {
         members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
     };
-    registry.visit(id, of).unwrap_or_default()
+    registry.visit(id, connections).unwrap_or_default()
 }
 
 /// Sends a kick to the sockets with this id.
@@ -131,6 +136,8 @@ fn send(broadcast: &Broadcast, members: &TopicMembers, is_fast: impl Fn(&Member)
     }
 }
 
+/// Sends `broadcast` to the connections that `ids` returns, which must all use `serializer`. Encodes nothing if there
+/// are none.
 pub(crate) fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
 where
     I: Iterator<Item = ConnectionId>,

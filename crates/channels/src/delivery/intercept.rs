@@ -99,9 +99,9 @@ impl Intercepted {
     /// How the broadcast may be dropped for slow clients under the policy `slow`. Computed once for all channels with
     /// the same policy.
     pub(crate) fn shedding(&self, slow: &Arc<SlowPolicy>) -> Shedding {
-        let place = Arc::as_ptr(slow) as usize;
-        let (of, shedding) = *self.shedding.get_or_init(|| (place, slow.shedding(self)));
-        if of == place { shedding } else { slow.shedding(self) }
+        let address = Arc::as_ptr(slow) as usize;
+        let (cached_address, cached) = *self.shedding.get_or_init(|| (address, slow.shedding(self)));
+        if cached_address == address { cached } else { slow.shedding(self) }
     }
 
     /// The frame for one client; `None` if the client gets nothing.
@@ -120,12 +120,12 @@ impl Intercepted {
             let topic = self.topic().as_str();
             let event = self.event();
             let push = Outgoing::Push { join_ref: join_ref.as_ref(), topic, event, payload };
-            encode(&**self.serializers().get(serializer), &push)
-                .inspect_err(|error| {
-                    let error = error.to_string();
-                    error_throttled!(topic, event, error, "an intercepted broadcast cannot be sent");
-                })
-                .ok()
+            let encoded = encode(&**self.serializers().get(serializer), &push);
+            if let Err(error) = &encoded {
+                let error = error.to_string();
+                error_throttled!(topic, event, error, "an intercepted broadcast cannot be sent");
+            }
+            encoded.ok()
         })
     }
 }

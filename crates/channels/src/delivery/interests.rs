@@ -98,9 +98,13 @@ impl Interests {
         let hash = self.hasher.hash_one(topic);
         let worker = WorkerSet::of(worker);
         let table = &mut *self.shard(hash).write();
-        match table.workers.entry(hash).or_default() {
-            workers if *workers | worker == *workers => *table.repeats.entry((hash, worker)).or_default() += 1,
-            workers => *workers = *workers | worker,
+        let workers = table.workers.entry(hash).or_default();
+        let with_worker = *workers | worker;
+        if with_worker == *workers {
+            // The worker is already registered.
+            *table.repeats.entry((hash, worker)).or_default() += 1;
+        } else {
+            *workers = with_worker;
         }
         Interest { interests: Some(self.clone()), hash, worker }
     }

@@ -1,4 +1,4 @@
-//! What the registry stores for each member of a topic.
+//! The data that the registry stores for each member of a topic.
 
 use wingbeat_transport::ConnectionId;
 

@@ -1,4 +1,8 @@
 //! The members of topics on one worker. Only the worker's thread uses it, so there is no lock.
+//!
+//! A *member* is a channel in its own topic, or a socket in the topic that is named after its id. A *listener* is a
+//! channel that has subscribed to another topic, and gets that topic's broadcasts in `handle_info`. A member's *lane*
+//! is the number of its delivery rules, which say for each event how a broadcast reaches the member.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
@@ -44,6 +48,7 @@ pub(crate) struct MemberTable {
     indexes: Vec<u32>,
     /// For each [`MemberIndex`], where its member is in `members`; [`VACANT`] if the index is unused.
     places: Vec<u32>,
+    /// The unused indexes, which new members get first.
     vacant: Vec<u32>,
     /// The number of members that are muted or have delivery rules, so that not every broadcast goes directly to them.
     special: u32,
@@ -59,7 +64,9 @@ const VACANT: u32 = u32::MAX;
 /// The subscriptions of a channel to a topic other than its own.
 #[derive(Debug)]
 struct ListeningChannel {
+    /// The subscriptions have ended once the channel has dropped the `Arc` behind this reference.
     wanted: Weak<()>,
+    /// How many times the channel has subscribed. It gets each broadcast that often.
     copies: usize,
 }
 
@@ -86,11 +93,14 @@ impl LaneRules {
     }
 
     fn path(&self, event: &str) -> DeliveryPath {
-        match (self.deaf_to.contains(&event), self.intercepts.contains(&event)) {
-            (true, _) => DeliveryPath::Nowhere,
-            (false, true) => DeliveryPath::ThroughChannel,
-            _ if self.slow.as_ref().is_some_and(|slow| slow.may_drop(event)) => DeliveryPath::Droppable,
-            (false, false) => DeliveryPath::Direct,
+        if self.deaf_to.contains(&event) {
+            DeliveryPath::Nowhere
+        } else if self.intercepts.contains(&event) {
+            DeliveryPath::ThroughChannel
+        } else if self.slow.as_ref().is_some_and(|slow| slow.may_drop(event)) {
+            DeliveryPath::Droppable
+        } else {
+            DeliveryPath::Direct
         }
     }
 }
@@ -164,7 +174,9 @@ impl Registry {
             Some(TopicMembers::One(member)) if is_leaving(member.id) => member.lane = DeliveryLane::MUTED,
             Some(TopicMembers::Many(many)) => {
                 for member in many.members.iter_mut().filter(|member| is_leaving(member.id)) {
-                    many.special += u32::from(member.lane == DeliveryLane::FAST);
+                    if member.lane == DeliveryLane::FAST {
+                        many.special += 1;
+                    }
                     member.lane = DeliveryLane::MUTED;
                 }
             }
@@ -178,8 +190,12 @@ impl Registry {
             Some(TopicMembers::One(member)) if member.id == id => member.lane = DeliveryLane::MUTED,
             Some(TopicMembers::Many(many)) => {
                 let place = many.places.get(index.get()).copied().unwrap_or(VACANT);
-                if let Some(member) = many.members.get_mut(place as usize).filter(|member| member.id == id) {
-                    many.special += u32::from(member.lane == DeliveryLane::FAST);
+                if let Some(member) = many.members.get_mut(place as usize)
+                    && member.id == id
+                {
+                    if member.lane == DeliveryLane::FAST {
+                        many.special += 1;
+                    }
                     member.lane = DeliveryLane::MUTED;
                 }
             }
@@ -201,7 +217,9 @@ impl Registry {
     /// Calls `visit` with every member of every topic.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&Topic, &Member)) {
         for (topic, members) in &*self.topics.borrow() {
-            members.iter().for_each(|member| visit(topic, member));
+            for member in members.iter() {
+                visit(topic, member);
+            }
         }
     }
 
@@ -243,10 +261,17 @@ impl Registry {
     /// Whether `event` goes directly to all `members`. Most of them have the same rules as the member before.
     #[inline]
     pub(crate) fn is_direct_for_all(&self, members: &TopicMembers, event: &str) -> bool {
+        if !members.any_special() {
+            return true;
+        }
         let mut checked = DeliveryLane::FAST;
-        let is_direct =
-            |lane| std::mem::replace(&mut checked, lane) == lane || self.path(lane, event) == DeliveryPath::Direct;
-        !members.any_special() || members.iter().map(|member| member.lane).all(is_direct)
+        for member in members.iter() {
+            if member.lane != checked && self.path(member.lane, event) != DeliveryPath::Direct {
+                return false;
+            }
+            checked = member.lane;
+        }
+        true
     }
 
     /// Whether `event` reaches the members whose delivery rules have the number `lane`, in any way.
@@ -264,11 +289,17 @@ impl Registry {
                 lanes.push(lane);
             }
         }
-        let how = |lane: DeliveryLane| {
+
+        let mut dropping = Vec::new();
+        for lane in lanes {
             let rules = &rules[usize::from(lane.0) - 1];
-            Some((lane, rules.slow.clone().filter(|_| rules.path(event) == DeliveryPath::Droppable)?))
-        };
-        lanes.into_iter().filter_map(how).collect()
+            if let Some(slow) = &rules.slow
+                && rules.path(event) == DeliveryPath::Droppable
+            {
+                dropping.push((lane, slow.clone()));
+            }
+        }
+        dropping
     }
 
     /// Subscribes the channel `member` to `topic`, besides its own topic. The subscription ends when the `Arc` behind
@@ -305,7 +336,9 @@ impl Registry {
         listeners.retain(|member, listener| {
             let is_wanted = listener.wanted.strong_count() > 0;
             if is_wanted {
-                (0..listener.copies).for_each(|_| tell(*member));
+                for _ in 0..listener.copies {
+                    tell(*member);
+                }
             }
             is_wanted
         });
@@ -314,7 +347,8 @@ impl Registry {
         }
     }
 
-    /// For each topic, the number of members and of subscriptions by channels of other topics.
+    /// For each topic, the number of members and of subscriptions by channels of other topics, in this order. A topic
+    /// that has both is listed twice, each time with 0 for the other number.
     pub(crate) fn counts(&self) -> Vec<(Topic, usize, usize)> {
         let members = self.topics.borrow();
         let members = members.iter().map(|(topic, members)| (topic.clone(), members.as_slice().len(), 0));
@@ -357,7 +391,9 @@ impl TopicMembers {
 
 impl MemberTable {
     fn insert(&mut self, member: Member) -> MemberIndex {
-        self.special += u32::from(member.lane != DeliveryLane::FAST);
+        if member.lane != DeliveryLane::FAST {
+            self.special += 1;
+        }
         self.speakers[member.serializer.index()] += 1;
         self.serializers.insert(member.serializer);
         let place = self.members.len() as u32;
@@ -381,7 +417,10 @@ impl MemberTable {
             self.places[*moved as usize] = place as u32;
         }
         self.vacant.push(index.get() as u32);
-        self.special -= u32::from(member.lane != DeliveryLane::FAST);
+
+        if member.lane != DeliveryLane::FAST {
+            self.special -= 1;
+        }
         let speakers = &mut self.speakers[member.serializer.index()];
         *speakers -= 1;
         if *speakers == 0 {

@@ -50,7 +50,7 @@ impl SharedPush {
             Some(bytes)
         };
         let empty = Payload::empty();
-        let rest = self.0.get_or_init(Box::default)[id.index()].get_or_init(|| {
+        let suffix = self.0.get_or_init(Box::default)[id.index()].get_or_init(|| {
             let whole = encode(&Ref::NULL, payload)?;
             let mut of_empty = encode(&Ref::NULL, &empty)?;
             let cut = whole.iter().zip(&of_empty).take_while(|(one, other)| one == other).count();
@@ -58,9 +58,12 @@ impl SharedPush {
             let of_payload = EncodedMessage::try_with(kind, |output| output.write_all(&whole[cut..])).ok()?;
             Some(PushSuffix { of_payload, of_empty: of_empty.split_off(cut) })
         });
-        let rest = rest.as_ref()?;
-        let prefix = encode(join_ref, &empty)?.strip_suffix(&rest.of_empty[..])?.to_vec();
-        Some((prefix, rest.of_payload.clone()))
+        let suffix = suffix.as_ref()?;
+
+        // This client's prefix is its own push of `{}`, without the suffix of such a push.
+        let empty_push = encode(join_ref, &empty)?;
+        let prefix = empty_push.strip_suffix(&suffix.of_empty[..])?.to_vec();
+        Some((prefix, suffix.of_payload.clone()))
     }
 }
 

@@ -194,7 +194,10 @@ impl Subscribers {
     /// adapter.
     pub(crate) fn set_broker(&self, broker: &Arc<dyn TopicBroker>) {
         let mut table = self.table.write();
-        table.topics.keys().for_each(|topic| drop(broker.subscribe(topic)));
+        for topic in table.topics.keys() {
+            // Nobody waits for the broker's confirmation.
+            drop(broker.subscribe(topic));
+        }
         table.broker = Some(Arc::downgrade(broker));
     }
 
@@ -202,7 +205,9 @@ impl Subscribers {
         let mut table = self.table.write();
         table.ids += 1;
         let id = table.ids;
-        if let Some(broker) = table.broker().filter(|_| !table.topics.contains_key(topic)) {
+        if let Some(broker) = table.broker()
+            && !table.topics.contains_key(topic)
+        {
             drop(broker.subscribe(topic));
         }
         table.topics.entry(topic.clone()).or_default().insert(id, queue);
@@ -251,9 +256,12 @@ impl Subscribers {
 
     fn visit(&self, broadcast: &Broadcast, mut visit: impl FnMut(&Arc<SubscriptionQueue>)) {
         let table = self.table.read();
-        let queues = table.topics.get(broadcast.topic()).into_iter().flatten();
-        let is_for = |id: u64| !broadcast.is_not_for(SubscriberId::task(id));
-        queues.filter(|(id, _)| is_for(**id)).for_each(|(_, queue)| visit(queue));
+        let Some(queues) = table.topics.get(broadcast.topic()) else { return };
+        for (id, queue) in queues {
+            if !broadcast.is_not_for(SubscriberId::task(*id)) {
+                visit(queue);
+            }
+        }
     }
 
     /// The number of subscriptions for each topic.

@@ -1,4 +1,4 @@
-//! What happens to broadcasts for clients that read too slowly. Events of presence and of the Phoenix protocol are
+//! The policies for broadcasts to clients that read too slowly. Events of presence and of the Phoenix protocol are
 //! never dropped, because a client that missed one would have a wrong state.
 
 use std::borrow::Cow;
@@ -124,7 +124,10 @@ impl BroadcastKey {
                 Some(value) => HASHER.hash_one((event, value)),
                 None => HASHER.hash_one(event),
             },
-            Self::By(key) => HASHER.hash_one(catch_unwind(AssertUnwindSafe(|| key(broadcast))).ok()??),
+            Self::By(key_of) => {
+                let key = catch_unwind(AssertUnwindSafe(|| key_of(broadcast))).ok().flatten()?;
+                HASHER.hash_one(key)
+            }
         })
     }
 }

@@ -47,7 +47,9 @@ impl WorkerClients {
             let is_for_all = newest.of_broadcasts != handled.of_broadcasts;
             handled = newest;
             for batch in self.connections(is_for_all).await.chunks(BATCH_SIZE) {
-                batch.iter().for_each(|id| post::report(&self.workers.handle(*id), SocketCommand::FallenBehind));
+                for id in batch {
+                    post::report(&self.workers.handle(*id), SocketCommand::FallenBehind);
+                }
                 sleep(BATCH_INTERVAL).await;
             }
         }

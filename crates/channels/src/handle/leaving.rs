@@ -15,7 +15,9 @@ impl EndpointHandle {
             let mut flush = FlushGuard { is_done: false };
             let log = endpoint.pubsub.begin_ending();
             endpoint.presence.end_replication().await;
-            endpoint.pubsub.cluster().inspect(|cluster| cluster.say_goodbye());
+            if let Some(cluster) = endpoint.pubsub.cluster() {
+                cluster.say_goodbye();
+            }
             endpoint.pubsub.flush().await;
             flush.finish();
             if let Some(log) = log {

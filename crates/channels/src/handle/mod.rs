@@ -28,7 +28,7 @@ use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
 use crate::worker::TopicCount;
 
-/// What all connections of an endpoint share.
+/// The state that all connections of an endpoint share.
 pub(crate) struct EndpointState<A> {
     pub(crate) state: A,
     pub(crate) handle: EndpointHandle,
@@ -85,20 +85,19 @@ impl EndpointHandle {
     pub(crate) fn new(tokens: Tokens, telemetry: Telemetry, memory: ServerMemory) -> Self {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry), memory));
         let presence = Arc::new(PresenceService::new(pubsub.clone()));
-        let (online, listing, tasks) = Default::default();
         let services = Arc::new(EndpointServices {
             pubsub,
             presence,
-            online,
+            online: OnceLock::new(),
             tokens,
-            listing,
-            tasks,
+            listing: SocketListers::default(),
+            tasks: EarlyTasks::default(),
             ready_checks: ReadyChecks::default(),
         });
         Self { services, hold: None }
     }
 
-    /// A clone for the application.
+    /// A clone for the application. Unlike the workers' own handles, it keeps the workers of a service running.
     pub(crate) fn with_hold(&self, hold: WorkersHold) -> Self {
         Self { services: self.services.clone(), hold: Some(hold) }
     }

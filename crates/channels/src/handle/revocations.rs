@@ -37,7 +37,11 @@ impl EndpointHandle {
             let advice = issued_at.is_none().then_some("give tokens an iat: without it, new tokens are revoked, too");
             log_throttled!(info, id, advice, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
-            return Err(wait.into_iter().fold(Refusal::stale_token(&"token is revoked"), Refusal::with_retry_after));
+            let refusal = Refusal::stale_token(&"token is revoked");
+            return Err(match wait {
+                Some(wait) => refusal.with_retry_after(wait),
+                None => refusal,
+            });
         }
         Ok(())
     }

@@ -30,7 +30,9 @@ impl EarlyTasks {
 
     pub(super) fn start(&self, workers: &Workers) {
         let early = std::mem::take(&mut *self.0.lock());
-        early.into_iter().for_each(|task| spawn(task, workers));
+        for task in early {
+            spawn(task, workers);
+        }
     }
 }
 

@@ -84,18 +84,17 @@ impl MountLimits {
         let Some(suppressed) = self.log.admit(limit) else { return };
         let limit = limit.name();
         let topic = topic.map(shorten);
-        match self.rates.dry_run {
-            true => {
-                tracing::warn!(
-                    limit,
-                    topic,
-                    peer,
-                    socket_id,
-                    suppressed,
-                    "a client exceeded a limit; dry_run is on, so it is not refused"
-                );
-            }
-            false => tracing::warn!(limit, topic, peer, socket_id, suppressed, "a client exceeded a limit"),
+        if self.rates.dry_run {
+            tracing::warn!(
+                limit,
+                topic,
+                peer,
+                socket_id,
+                suppressed,
+                "a client exceeded a limit; dry_run is on, so it is not refused"
+            );
+        } else {
+            tracing::warn!(limit, topic, peer, socket_id, suppressed, "a client exceeded a limit");
         }
     }
 }

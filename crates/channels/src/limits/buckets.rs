@@ -50,8 +50,11 @@ impl Buckets {
         if self.by_key.len() < most.max(MIN_KEPT) {
             return Ok(());
         }
-        let waits = self.by_key.iter().map(|(_, bucket)| bucket.time_to_full(now));
-        waits.min().map_or(Ok(()), Err)
+        // There is space again as soon as one of the buckets has refilled.
+        match self.by_key.iter().map(|(_, bucket)| bucket.time_to_full(now)).min() {
+            Some(wait) => Err(wait),
+            None => Ok(()),
+        }
     }
 
     /// Takes a token from the bucket of `key`, after [`check`](Self::check) has allowed it.

@@ -43,7 +43,9 @@ impl IdLimiter {
         }
         match counts.get_mut(id) {
             Some(count) => *count += 1,
-            None => drop(counts.insert(id.into(), 1)),
+            None => {
+                counts.insert(id.into(), 1);
+            }
         }
         Some(CountedConnection { ids: self.clone(), id: id.into() })
     }

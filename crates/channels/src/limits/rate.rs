@@ -52,8 +52,9 @@ impl Rate {
     /// them.
     #[inline]
     pub(crate) fn refill(self) -> Refill {
-        let per = if self.is_per_minute { 60_000_000_000 } else { 1_000_000_000 };
-        Refill::new((per / u64::from(self.count)).max(1), self.burst)
+        let period_nanos = if self.is_per_minute { 60_000_000_000 } else { 1_000_000_000 };
+        let interval_nanos = (period_nanos / u64::from(self.count)).max(1);
+        Refill::new(interval_nanos, self.burst)
     }
 }
 
@@ -78,7 +79,10 @@ impl FromStr for Rate {
     fn from_str(text: &str) -> Result<Self, RateError> {
         let positive = |text: &str| text.parse().ok().filter(|count: &u32| *count > 0).ok_or(RateError);
         let (count, rest) = text.split_once('/').ok_or(RateError)?;
-        let (per, burst) = rest.split_once(':').map_or((rest, None), |(per, burst)| (per, Some(burst)));
+        let (per, burst) = match rest.split_once(':') {
+            Some((per, burst)) => (per, Some(burst)),
+            None => (rest, None),
+        };
         let rate = match per {
             "s" => Self::per_second(positive(count)?),
             "min" => Self::per_minute(positive(count)?),

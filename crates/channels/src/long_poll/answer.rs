@@ -61,15 +61,22 @@ impl PollResponse<'_> {
     /// The response with the session's messages of these `numbers`, of which there must be at least one. It is cut off
     /// if the session drops them meanwhile.
     pub(super) fn respond_with(&self, session: Arc<PollSession>, mut numbers: Range<u64>) -> Response {
+        // Serialize the response with an empty list of messages, and split it between the brackets of that list.
         let mut piece = serde_json::to_vec(self).expect("strings and numbers are JSON");
-        let end = piece.split_off(piece.iter().position(|byte| *byte == b']').expect("the end of the messages"));
-        let mut encoder = MessageEncoder::new(self.binary.is_some() || self.cursor.is_none());
+        let closing_bracket = piece.iter().position(|byte| *byte == b']').expect("the end of the messages");
+        let end = piece.split_off(closing_bracket);
+
+        let marks_bytes = self.binary.is_some() || self.cursor.is_none();
+        let mut encoder = MessageEncoder::new(marks_bytes);
         // A comma follows each message but the last.
-        let sizes = numbers.clone().filter_map(|number| session.with_message(number, |it| encoder.measure(it) + 1));
+        let sizes =
+            numbers.clone().filter_map(|number| session.with_message(number, |message| encoder.measure(message) + 1));
         let bytes = piece.len() + sizes.sum::<usize>() - 1 + end.len();
+
         with_json(ResponseBody::in_pieces(bytes, move || {
             while piece.len() < PIECE_BYTES && !numbers.is_empty() {
-                if session.with_message(numbers.start, |message| encoder.encode(message, &mut piece))? {
+                let is_complete = session.with_message(numbers.start, |message| encoder.encode(message, &mut piece))?;
+                if is_complete {
                     numbers.start += 1;
                     piece.extend_from_slice(if numbers.is_empty() { &end } else { b"," });
                 }

@@ -44,6 +44,7 @@ pub(super) fn frames<'a>(
     body: &'a [u8],
 ) -> impl Iterator<Item = Result<PostedFrame<'a>, FrameError>> {
     let is_ndjson = headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes() == NDJSON);
+    // The body is either one frame or a list of lines, so one of `whole` and `lines` is empty.
     let whole = (!is_ndjson).then(|| text(body));
     let lines = is_ndjson.then(|| body.split(|byte| *byte == b'\n')).into_iter().flatten();
     let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).filter(|line| !line.is_empty());

@@ -38,16 +38,22 @@ impl MessageEncoder {
         if self.offset == 0 {
             output.extend_from_slice(start.as_bytes());
         }
-        let own = message.beginning().as_bytes();
+
+        // A message is stored in two parts, its beginning and its rest. The next piece may cover bytes of both.
+        let beginning = message.beginning().as_bytes();
         let until = message.bytes().min(self.offset + PIECE_BYTES);
-        let parts = [
-            &own[self.offset.min(own.len())..until.min(own.len())],
-            &message.rest()[self.offset.saturating_sub(own.len())..until.saturating_sub(own.len())],
-        ];
+        let in_beginning = self.offset.min(beginning.len())..until.min(beginning.len());
+        let in_rest = self.offset.saturating_sub(beginning.len())..until.saturating_sub(beginning.len());
+        let parts = [&beginning[in_beginning], &message.rest()[in_rest]];
         match message.beginning() {
-            Message::Text(_) => parts.iter().for_each(|part| escape(part, |bytes| output.extend_from_slice(bytes))),
+            Message::Text(_) => {
+                for part in parts {
+                    escape(part, |bytes| output.extend_from_slice(bytes));
+                }
+            }
             Message::Binary(_) => output.extend_from_slice(STANDARD.encode(parts.concat()).as_bytes()),
         }
+
         let is_complete = until == message.bytes();
         if is_complete {
             output.extend_from_slice(end.as_bytes());

@@ -37,7 +37,11 @@ impl Intake {
     pub(super) fn add<E>(&self, send: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         // Count the message first, because the worker may handle it before `send` returns.
         self.0.lock().pending += 1;
-        send().inspect_err(|_| self.0.lock().pending -= 1)
+        let sent = send();
+        if sent.is_err() {
+            self.0.lock().pending -= 1;
+        }
+        sent
     }
 
     /// Waits until the connection's handler has handled all pending messages of the POST.
@@ -49,9 +53,9 @@ impl Intake {
         self.poll_until(|state| state.has_ended, cx)
     }
 
-    fn poll_until(&self, is_so: impl Fn(&IntakeState) -> bool, cx: &Context<'_>) -> Poll<()> {
+    fn poll_until(&self, condition: impl Fn(&IntakeState) -> bool, cx: &Context<'_>) -> Poll<()> {
         let mut state = self.0.lock();
-        if is_so(&state) {
+        if condition(&state) {
             return Poll::Ready(());
         }
         state.waker = Some(cx.waker().clone());
@@ -67,7 +71,7 @@ impl Intake {
     /// Cancels the messages that the handler has not begun to handle: the handler will skip them. Returns their number.
     pub(super) fn give_up(&self) -> usize {
         let mut state = self.0.lock();
-        let waiting = state.pending - u32::from(state.is_handling);
+        let waiting = if state.is_handling { state.pending - 1 } else { state.pending };
         state.pending -= waiting;
         state.given_up += waiting;
         state.waker = None;
@@ -93,23 +97,32 @@ impl Intake {
     pub(super) fn end_message(&self, is_accepted: bool) {
         self.change(|state| {
             state.is_handling = false;
-            state.pending -= u32::from(is_accepted);
-            state.has_ended |= !is_accepted;
+            if is_accepted {
+                state.pending -= 1;
+            } else {
+                state.has_ended = true;
+            }
         });
     }
 
     /// Call this when the connection is closing. The session accepts no further message, but the client may still poll
     /// its last messages.
     pub(super) fn handle_end(&self) {
-        self.change(|state| (state.has_ended, state.is_handling) = (true, false));
+        self.change(|state| {
+            state.has_ended = true;
+            state.is_handling = false;
+        });
     }
 
+    /// Changes the state, and wakes the waiting POST if its messages are handled or the session has ended.
     fn change(&self, change: impl FnOnce(&mut IntakeState)) {
         let mut state = self.0.lock();
         change(&mut state);
         let is_settled = state.pending == 0 || state.has_ended;
-        let waker = state.waker.take_if(|_| is_settled);
+        let waker = if is_settled { state.waker.take() } else { None };
         drop(state);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 }

@@ -118,35 +118,37 @@ impl PollMountState {
     }
 
     async fn poll(&self, request: Request, params: Params) -> Response {
-        let counted = params.get(CURSOR).and_then(|cursor| cursor.parse().ok());
+        let client_cursor = params.get(CURSOR).and_then(|cursor| cursor.parse().ok());
         let Some((session, token)) = self.find(&request, &params) else {
-            return self.open(request, params, counted.is_some()).await;
+            return self.open(request, params, client_cursor.is_some()).await;
         };
+
         let was_ending = session.intake.has_ended();
-        let batch = session.poll(counted, self.options.window).await;
+        let batch = session.poll(client_cursor, self.options.window).await;
         let is_empty = batch.numbers.is_empty();
         // A POST reports the end of a session before the worker has closed the connection. A poll in between gets the
         // same answer as a later one.
         if was_ending && is_empty && self.find(&request, &params).is_none() {
-            return Box::pin(self.open(request, params, counted.is_some())).await;
+            return Box::pin(self.open(request, params, client_cursor.is_some())).await;
         }
+
         let binary = params.get(BINARY).filter(|form| *form == OBJECT);
         let polled = PollResponse {
             binary,
-            cursor: counted.map(|_| batch.numbers.end),
+            cursor: client_cursor.is_some().then_some(batch.numbers.end),
             messages: [],
             status: if is_empty { PollStatus::Nothing } else { PollStatus::Ok },
             token: &token,
         };
         // A client that counts its messages can repeat a poll.
-        let retry_time = counted.map(|_| self.options.retry_time());
+        let retry_time = client_cursor.is_some().then(|| self.options.retry_time());
         if is_empty {
             session.handle_response(0, retry_time);
             return polled.respond();
         }
         let response = polled.respond_with(session.clone(), batch.numbers.clone());
         session.handle_response(response.body().size_hint().lower(), retry_time);
-        if counted.is_some() {
+        if client_cursor.is_some() {
             return response;
         }
         // A client that sends no `_wingbeat_cursor` never confirms messages, so they count as received when the
@@ -154,7 +156,7 @@ impl PollMountState {
         response.map(|body| body.on_taken(move || session.acknowledge(&batch)))
     }
 
-    /// Opens a session for a client that has none.
+    /// Opens a session for a client that has none. `is_counted` says whether the client sends `_wingbeat_cursor`.
     async fn open(&self, mut request: Request, mut params: Params, is_counted: bool) -> Response {
         if [CURSOR, BINARY].iter().any(|name| params.get(name).is_some()) {
             let Ok(rest) = forget(&mut request, is_ours) else { return answer::failed(StatusCode::BAD_REQUEST) };
@@ -178,6 +180,7 @@ impl PollMountState {
         self.sessions.open(request, opened, self.options.position_interval()).map_err(not_opened)
     }
 
+    /// Answers a POST.
     async fn publish(&self, request: &Request, params: &Params, body: RequestBody) -> Response {
         let Some((session, _)) = self.find(request, params) else { return answer::status(PollStatus::Gone) };
         let begun_at = Instant::now();
@@ -224,6 +227,7 @@ impl PollMountState {
         };
         let post = Post { id: PostId::of(headers, &body), begun_at, frames: &frames };
         answer::status(match session.publish(permit, &post, self.options.window).await {
+            // The body has more than `max_lines` lines, and the remaining ones are dropped.
             PollStatus::Ok if lines.next().is_some() => {
                 note_limit("long_poll_lines", None);
                 PollStatus::Timeout

@@ -64,7 +64,7 @@ impl Default for LongPollOptions {
             max_body_bytes: 8_000_000,
             body_timeout: Duration::from_secs(15),
             max_lines: 100,
-            max_age: Duration::from_secs(1_209_600),
+            max_age: Duration::from_secs(14 * 24 * 60 * 60),
             check_origin: None,
         }
     }

@@ -37,12 +37,16 @@ impl PostId {
     /// parameter of the header field `Accept`, as in `application/json; post=7`. With a number in the URL, a page of
     /// another origin would need a CORS preflight for each POST.
     pub(super) fn of(headers: &HeaderMap, body: &[u8]) -> Self {
-        let number = || {
-            let mut parameters = header_parts(headers.get(ACCEPT)?, b';');
-            parameters.find_map(|parameter| parameter.trim().strip_prefix("post=")?.parse().ok())
-        };
-        let hash = || Self::BodyHash(BuildHasherDefault::<DefaultHasher>::new().hash_one(body));
-        number().map_or_else(hash, Self::Number)
+        if let Some(accept) = headers.get(ACCEPT) {
+            for parameter in header_parts(accept, b';') {
+                if let Some(number) = parameter.trim().strip_prefix("post=")
+                    && let Ok(number) = number.parse()
+                {
+                    return Self::Number(number);
+                }
+            }
+        }
+        Self::BodyHash(BuildHasherDefault::<DefaultHasher>::new().hash_one(body))
     }
 }
 
@@ -84,6 +88,7 @@ impl Posts {
     /// `post` repeats a POST that is no longer the newest. Its frames would be out of order, so none is sent.
     /// The error is the status for the response.
     pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, PollStatus> {
+        // The index in `recent` of the POST that this one repeats.
         let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
         match post.id {
             PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
@@ -93,13 +98,18 @@ impl Posts {
             }
             PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
             PostId::BodyHash(_) => {
-                let is_recent = |at: &usize| post.begun_at <= self.recent[*at].read_at + MAX_AGE;
-                original = original.filter(is_recent).filter(|_| self.is_unique(post.frames));
+                if let Some(index) = original {
+                    let is_recent = post.begun_at <= self.recent[index].read_at + MAX_AGE;
+                    if !is_recent || !self.is_unique(post.frames) {
+                        original = None;
+                    }
+                }
             }
         }
+
         match original {
-            Some(at) if at + 1 < self.recent.len() => {
-                return Err(if self.recent[at].unsent == 0 { PollStatus::Ok } else { PollStatus::Timeout });
+            Some(index) if index + 1 < self.recent.len() => {
+                return Err(if self.recent[index].unsent == 0 { PollStatus::Ok } else { PollStatus::Timeout });
             }
             Some(_) => {}
             None => {
@@ -123,19 +133,23 @@ impl Posts {
         let Some(serializer) = &self.serializer else { return false };
         let mut scratch = Vec::new();
         let mut has_push = false;
-        let have_refs = frames.iter().all(|frame| {
-            let message = match frame {
+        for frame in frames {
+            let decoded = match frame {
                 PostedFrame::Text(text) => serializer.decode_text(text, &mut scratch),
                 PostedFrame::Binary(bytes) => serializer.decode_binary(bytes, &mut scratch),
             };
-            message.is_ok_and(|message| {
-                let name = (message.topic.as_str(), message.event.as_str());
-                has_push |= name != (Some(events::PHOENIX), Some(events::HEARTBEAT));
-                // The binary format cannot express a null ref, so an empty ref counts as no ref, too.
-                !message.message_ref.is_null() && !message.message_ref.to_text().is_empty()
-            })
-        });
-        have_refs && has_push
+            let Ok(message) = decoded else { return false };
+            // The binary format cannot express a null ref, so an empty ref counts as no ref, too.
+            if message.message_ref.is_null() || message.message_ref.to_text().is_empty() {
+                return false;
+            }
+            let is_heartbeat =
+                message.topic.as_str() == Some(events::PHOENIX) && message.event.as_str() == Some(events::HEARTBEAT);
+            if !is_heartbeat {
+                has_push = true;
+            }
+        }
+        has_push
     }
 }
 

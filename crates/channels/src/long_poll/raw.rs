@@ -35,8 +35,10 @@ where
     fn open<'a>(&'a self, request: &'a Request, _: Params) -> OpenFuture<'a> {
         Box::pin(async move {
             let (handler, options) = (self.open)(request)?.into_parts();
-            let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-            let options = own.unwrap_or_else(|| self.options.clone());
+            let options = match options {
+                Some(options) => Arc::new(self.longpoll.socket_options(&options)),
+                None => self.options.clone(),
+            };
             Ok(AcceptedHandler { handler, options, hooks: None, serializer: None })
         })
     }

@@ -77,7 +77,10 @@ impl PollDelivery {
     /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
     fn acknowledge(&mut self, cursor: u64, client: &MemoryClient) {
         let count = cursor.min(self.cursor).saturating_sub(self.acknowledged()) as usize;
-        client.release(self.unacknowledged.drain(..count).inspect(|message| self.bytes -= message.bytes()));
+        for message in self.unacknowledged.range(..count) {
+            self.bytes -= message.bytes();
+        }
+        client.release(self.unacknowledged.drain(..count));
         if self.unacknowledged.is_empty() {
             self.unacknowledged = VecDeque::new();
         }
@@ -116,7 +119,11 @@ impl PollSession {
                 delivery.acknowledge(cursor, &self.client);
             }
             delivery.poll += 1;
-            (delivery.poll, cursor.map_or(delivery.acknowledged(), |cursor| cursor.min(delivery.cursor)))
+            let old_cursor = match cursor {
+                Some(cursor) => cursor.min(delivery.cursor),
+                None => delivery.acknowledged(),
+            };
+            (delivery.poll, old_cursor)
         };
         // A poll shows that the client is alive, both when it begins and when it ends. So at both times, a Ping
         // restarts the connection's idle timeout.
@@ -171,7 +178,8 @@ impl PollSession {
     /// Calls `read` with the message of this number; `None` if the session has dropped that message.
     pub(super) fn with_message<R>(&self, number: u64, read: impl FnOnce(&SharedMessage) -> R) -> Option<R> {
         let delivery = self.delivery.lock();
-        delivery.unacknowledged.get(number.checked_sub(delivery.acknowledged())? as usize).map(read)
+        let index = number.checked_sub(delivery.acknowledged())? as usize;
+        delivery.unacknowledged.get(index).map(read)
     }
 
     /// Records that the client has read a piece of a response.

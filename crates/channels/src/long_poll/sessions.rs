@@ -102,10 +102,16 @@ impl PollSessions {
         let sessions = Arc::downgrade(self);
         let runtime = Handle::current();
         let socket = hooks.map(|hooks| PolledSocket { hooks, interval: position_interval, sent_at: Instant::now() });
-        let is_open = false;
-        let is_in_message = false;
-        let handler =
-            Box::new(SessionHandler { handler, sessions, session, id, runtime, is_open, is_in_message, socket });
+        let handler = Box::new(SessionHandler {
+            handler,
+            sessions,
+            session,
+            id,
+            runtime,
+            is_open: false,
+            is_in_message: false,
+            socket,
+        });
         let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
         request.workers.open(self.workers.next(request), upgrade, stream)?;
         Ok(id)
@@ -137,7 +143,9 @@ impl PollSessions {
     /// have left the table before, while a response that nobody reads still holds it.
     fn end_for_budget(sessions: &Weak<Self>, id: PollSessionId, session: &Weak<PollSession>, limit: &'static str) {
         let Some(session) = session.upgrade() else { return };
-        sessions.upgrade().inspect(|sessions| sessions.remove(id));
+        if let Some(sessions) = sessions.upgrade() {
+            sessions.remove(id);
+        }
         client_span(session.name.peer, session.name.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
         session.abort();
     }

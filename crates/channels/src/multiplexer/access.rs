@@ -44,7 +44,10 @@ impl OpenSocket<'_> {
     /// answer: in the other cases, the connection is about to close.
     #[cold]
     pub(super) fn refuse_removed(&self, message: &Message<'_>, reason: &Reason, cx: &mut transport::Context<'_>) {
-        let (Reason::Kicked, Some(topic)) = (reason, message.topic.as_str()) else { return };
+        if *reason != Reason::Kicked {
+            return;
+        }
+        let Some(topic) = message.topic.as_str() else { return };
         match message.event.as_str() {
             Some(events::JOIN) => {
                 self.refuse(&message.join_ref, message, &reason.to_string(), cx);

@@ -9,7 +9,7 @@ use wingbeat_transport as transport;
 use super::backpressure::SMALL_BYTES;
 use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
-use crate::limits::{BucketKey, Limit, rate};
+use crate::limits::{BucketKey, Limit, Rate, rate};
 use crate::refusal::Refusal;
 use crate::telemetry::{ObservedLimit, logged_id};
 
@@ -21,6 +21,14 @@ pub(super) enum Admission {
     Refused,
     /// Too many messages were refused, so the connection must be closed.
     TooMany,
+}
+
+/// One rate limit of a route that applies to a message.
+struct RouteLimit<'a> {
+    limit: Limit,
+    /// The event whose token bucket counts the message; `None` for the bucket of the whole topic.
+    event: Option<&'a str>,
+    rate: Rate,
 }
 
 impl OpenSocket<'_> {
@@ -81,8 +89,8 @@ impl OpenSocket<'_> {
         if is_dry {
             return Admission::Admitted;
         }
-        if let Some(most) = limits.rates.refusals
-            && self.buckets().refusals.take(most.refill(), 1, rate::now(client.mounted.started_at)).is_err()
+        if let Some(refusal_rate) = limits.rates.refusals
+            && self.buckets().refusals.take(refusal_rate.refill(), 1, rate::now(client.mounted.started_at)).is_err()
         {
             let limit = Limit::Refusals;
             limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
@@ -102,31 +110,41 @@ impl OpenSocket<'_> {
         let mounted = &self.client.mounted;
         let topic = message.topic.as_str();
         let event = message.event.as_str();
-        let most = mounted.limits.rates.messages;
+        let message_rate = mounted.limits.rates.messages;
+        let now = || rate::now(mounted.started_at);
+
         if event == Some(events::LEAVE) {
             // A leave counts towards the rate limit of messages, but is handled even if it exceeds that limit.
-            let _ = most.map(|most| self.buckets().messages.take(most.refill(), 1, rate::now(mounted.started_at)));
+            if let Some(message_rate) = message_rate {
+                let _ = self.buckets().messages.take(message_rate.refill(), 1, now());
+            }
             return None;
         }
-        if let Some(most) = most
-            && let Err(after) = self.buckets().messages.check(most.refill(), 1, rate::now(mounted.started_at))
+
+        // Only check the bucket of messages here. A message that another limit refuses must not take a token from it.
+        if let Some(message_rate) = message_rate
+            && let Err(retry_after) = self.buckets().messages.check(message_rate.refill(), 1, now())
         {
-            return Some((Limit::Messages, after));
+            return Some((Limit::Messages, retry_after));
         }
-        let over = match event {
-            Some(events::JOIN) => mounted.limits.rates.joins.and_then(|most| {
-                let taken = self.joins.take(most.refill(), 1, rate::now(mounted.started_at));
-                taken.err().map(|after| (Limit::Joins, after))
-            }),
-            Some(event) => topic.and_then(|topic| self.exceeded_route_limit(topic, event)),
-            None => None,
-        };
-        if over.is_none()
-            && let Some(most) = most
+
+        if event == Some(events::JOIN) {
+            if let Some(join_rate) = mounted.limits.rates.joins
+                && let Err(retry_after) = self.joins.take(join_rate.refill(), 1, now())
+            {
+                return Some((Limit::Joins, retry_after));
+            }
+        } else if let Some(event) = event
+            && let Some(topic) = topic
+            && let Some(exceeded) = self.exceeded_route_limit(topic, event)
         {
-            let _ = self.buckets().messages.take(most.refill(), 1, rate::now(mounted.started_at));
+            return Some(exceeded);
         }
-        over
+
+        if let Some(message_rate) = message_rate {
+            let _ = self.buckets().messages.take(message_rate.refill(), 1, now());
+        }
+        None
     }
 
     /// Like [`exceeded_limit`](Self::exceeded_limit), for the limits of the topic's route. Messages to topics that the
@@ -134,29 +152,32 @@ impl OpenSocket<'_> {
     fn exceeded_route_limit(&mut self, topic: &str, event: &str) -> Option<(Limit, Duration)> {
         let mounted = &self.client.mounted;
         let options = mounted.routes.options(topic)?;
-        let of_event = options.event_rate(event).map(|rate| (Limit::Event, Some(event), rate));
+        let of_event =
+            options.event_rate(event).map(|rate| RouteLimit { limit: Limit::Event, event: Some(event), rate });
         let of_topic = match event {
             // Renewals have a bucket of their own, so that a client that pushes too often does not expire as well.
             events::REAUTH if of_event.is_some() => None,
-            events::REAUTH => options.topic_rate().map(|rate| (Limit::Topic, Some(event), rate)),
-            _ => options.topic_rate().map(|rate| (Limit::Topic, None, rate)),
+            events::REAUTH => {
+                options.topic_rate().map(|rate| RouteLimit { limit: Limit::Topic, event: Some(event), rate })
+            }
+            _ => options.topic_rate().map(|rate| RouteLimit { limit: Limit::Topic, event: None, rate }),
         };
         if of_event.is_none() && of_topic.is_none() {
             return None;
         }
         self.find_slot(topic)?;
+
         let now = rate::now(mounted.started_at);
         let buckets = self.buckets();
-        let rates = [of_event, of_topic].map(|rate| {
-            let (limit, event, rate) = rate?;
-            Some((limit, BucketKey::new(topic, event), rate))
-        });
-        for (limit, key, rate) in rates.into_iter().flatten() {
-            if let Err(after) = buckets.check(key, rate, mounted.max_buckets, now) {
-                return Some((limit, after));
+        let with_key = |RouteLimit { limit, event, rate }| (limit, BucketKey::new(topic, event), rate);
+        let limits = [of_event.map(with_key), of_topic.map(with_key)];
+        // Check both buckets before taking from either, so that a refused message takes no token.
+        for (limit, key, rate) in limits.into_iter().flatten() {
+            if let Err(retry_after) = buckets.check(key, rate, mounted.max_buckets, now) {
+                return Some((limit, retry_after));
             }
         }
-        for (_, key, rate) in rates.into_iter().flatten() {
+        for (_, key, rate) in limits.into_iter().flatten() {
             let _ = buckets.take(key, rate, now);
         }
         None

@@ -34,6 +34,7 @@ const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 /// The state of a client whose waiting pushes count in the server's input budget.
 #[derive(Default)]
 pub(super) struct Backpressure {
+    /// Counts the memory of the waiting pushes in the input budget, as long as it exists.
     claim: Option<Claim>,
     pause: Option<Pause>,
     /// Whether the client is expected to send a heartbeat, which may be among the input that the server has not read.
@@ -44,6 +45,7 @@ pub(super) struct Backpressure {
 struct Pause {
     /// The server reads again when the memory of the waiting pushes has fallen to this many bytes.
     resume_bytes: usize,
+    /// Fires when the pause has reached its time limit.
     _end: Alarm,
 }
 
@@ -51,13 +53,16 @@ impl OpenSocket<'_> {
     /// Passes `bytes` of the client's messages on to the task of an ending channel, which can outlive the connection. They
     /// count in the server's input budget as long as the result exists.
     pub(super) fn claim_for_task(&mut self, bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
-        let counted = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.claim.as_mut());
-        let claim = (bytes > SMALL_BYTES).then(|| {
-            let mut claim = counted.map_or_else(|| cx.claim_input(), |counted| counted.split_off(bytes));
-            claim.set(bytes);
-            claim
-        });
-        LastWork { bytes, claim, ..LastWork::default() }
+        if bytes <= SMALL_BYTES {
+            return LastWork { bytes, ..LastWork::default() };
+        }
+        let client_claim = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.claim.as_mut());
+        let mut claim = match client_claim {
+            Some(client_claim) => client_claim.split_off(bytes),
+            None => cx.claim_input(),
+        };
+        claim.set(bytes);
+        LastWork { bytes, claim: Some(claim), ..LastWork::default() }
     }
 
     pub(super) fn has_backpressure(&self) -> bool {
@@ -75,7 +80,9 @@ impl OpenSocket<'_> {
 
     /// Stops counting the waiting pushes, because the connection has ended.
     pub(super) fn end_backpressure(&mut self) {
-        self.rare.iter_mut().for_each(|rare| rare.backpressure = None);
+        if let Some(rare) = self.rare.as_mut() {
+            rare.backpressure = None;
+        }
     }
 
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
@@ -86,34 +93,41 @@ impl OpenSocket<'_> {
         if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
             return;
         }
+
         let mut state = self.rare().backpressure.take().unwrap_or_default();
-        state.claim = state.claim.take().filter(|_| is_counted);
         if is_counted {
             state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes - passed_bytes);
+        } else {
+            state.claim = None;
         }
+
         // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. The memory
         // can exceed that limit, because the limit does not count the overhead of each push. A single waiting push
         // never causes a pause: its callback may take any time, but a pause has a time limit.
-        let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
-        let bytes = if count > 1 { memory_bytes.saturating_sub(allowed.unwrap_or(0)) } else { 0 };
-        let is_above_share = || bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
+        let allowed_bytes = match self.client.mounted.options.max_waiting_bytes {
+            usize::MAX => 0,
+            max_waiting_bytes => max_waiting_bytes,
+        };
+        let excess_bytes = if count > 1 { memory_bytes.saturating_sub(allowed_bytes) } else { 0 };
+        let is_above_share = || excess_bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
         match &state.pause {
-            None if bytes > MAX_CLIENT_BYTES || is_above_share() => {
+            None if excess_bytes > MAX_CLIENT_BYTES || is_above_share() => {
                 self.client.note_limit("waiting_pushes", None);
                 cx.pause();
                 let max_pause = self.max_pause(&mut state);
                 let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
                 // Resume reading only when the memory of the waiting pushes has fallen by an eighth. Pausing and
                 // resuming for each push would cost more than handling the push.
-                state.pause = Some(Pause { resume_bytes: bytes / 8 * 7, _end: end });
+                state.pause = Some(Pause { resume_bytes: excess_bytes / 8 * 7, _end: end });
             }
-            Some(pause) if bytes <= pause.resume_bytes => {
+            Some(pause) if excess_bytes <= pause.resume_bytes => {
                 cx.resume();
                 state.pause = None;
             }
             _ => {}
         }
-        let is_needed = state.pause.is_some() || is_counted || state.awaits_heartbeat && self.is_overdue();
+
+        let is_needed = state.pause.is_some() || is_counted || (state.awaits_heartbeat && self.is_overdue());
         self.rare().backpressure = is_needed.then_some(state);
     }
 
@@ -124,14 +138,16 @@ impl OpenSocket<'_> {
         let since = self.client.since_heartbeat();
         // If the heartbeat is overdue although the server has been reading, assume that this client sends no
         // heartbeats.
-        state.awaits_heartbeat = !self.is_overdue() || state.awaits_heartbeat && since < timeout;
+        state.awaits_heartbeat = !self.is_overdue() || (state.awaits_heartbeat && since < timeout);
         if self.client.transport == Transport::LongPoll || !state.awaits_heartbeat {
             return PAUSE_WITHOUT_HEARTBEATS;
         }
+        // The heartbeat is sent at half of the timeout, and needs its reply by the end. Resume halfway between the two.
         (timeout / 4 * 3).saturating_sub(since)
     }
 
-    /// Whether the client's next heartbeat should have come by now.
+    /// Whether the client's next heartbeat should have come by now. It is due after half of the timeout, and counts as
+    /// overdue after two thirds.
     fn is_overdue(&self) -> bool {
         self.client.since_heartbeat() > self.idle_timeout() / 3 * 2
     }
@@ -143,14 +159,13 @@ impl OpenSocket<'_> {
     /// Ends a pause in reading that has lasted too long, by ending the channel whose waiting pushes take the most
     /// memory. Returns a close code if that channel cannot be ended, because its join has no reply yet.
     pub(super) fn end_pause(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) -> Result<(), CloseCode> {
-        let can_free = |slot: &TopicSlot| match &slot.stage {
-            SlotStage::Busy(busy) if busy.mailbox.bytes() > 0 || !matches!(busy.activity, TaskActivity::Ending(_)) => {
-                Some(busy.memory_bytes())
-            }
-            _ => None,
-        };
-        let fullest = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((can_free(slot)?, index))).max();
-        let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.can_pause()) else { return Ok(()) };
+        let fullest =
+            self.slots.iter().enumerate().filter_map(|(index, slot)| Some((freeable_bytes(slot)?, index))).max();
+        let Some((_, index)) = fullest else { return Ok(()) };
+        if !alarm.is_current() || !cx.can_pause() {
+            return Ok(());
+        }
+
         self.client.note_limit("pause_timeout", Some(&self.slots[index].topic));
         let SlotStage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();
@@ -167,4 +182,15 @@ impl OpenSocket<'_> {
         self.apply_backpressure(cx);
         Ok(())
     }
+}
+
+/// The memory of the client's messages that `slot` holds. `None` if ending its channel would free nothing: the channel
+/// is not busy, or is already ending and has no messages in its mailbox.
+fn freeable_bytes(slot: &TopicSlot) -> Option<usize> {
+    let SlotStage::Busy(busy) = &slot.stage else { return None };
+    let is_ending = matches!(busy.activity, TaskActivity::Ending(_));
+    if is_ending && busy.mailbox.bytes() == 0 {
+        return None;
+    }
+    Some(busy.memory_bytes())
 }

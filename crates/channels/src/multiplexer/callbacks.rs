@@ -20,7 +20,7 @@ use crate::channel::{
 use crate::reason::Reason;
 
 impl OpenSocket<'_> {
-    /// Passes an event to a joined channel.
+    /// Passes a push of the client to the `handle_in` of an idle channel.
     pub(super) fn deliver(
         &mut self,
         index: usize,
@@ -200,7 +200,9 @@ impl OpenSocket<'_> {
             Outcome::Reply(reply) | Outcome::Stop(_, Some(reply)) => Some(reply),
             Outcome::NoReply | Outcome::Stop(_, None) => None,
         };
-        if let (Some(Reply { status, payload }), Some(message_ref)) = (reply, message_ref) {
+        if let Some(Reply { status, payload }) = reply
+            && let Some(message_ref) = message_ref
+        {
             let topic = &Name::from(self.slots[index].topic.as_str());
             let payload = payload.as_ref();
             let join_ref = join.join_ref.stamp().as_ref();

@@ -14,9 +14,8 @@ impl OpenSocket<'_> {
     pub(super) fn report_dropped(&mut self, cx: &mut transport::Context<'_>) {
         while let Some((instance, count)) = cx.take_missed() {
             let Some(topic) = self.note_dropped(instance, count) else { continue };
-            let tells =
-                self.client.mounted.routes.slow(self.socket.unscope(&topic)).is_some_and(|slow| slow.reports_drops);
-            if tells {
+            let policy = self.client.mounted.routes.slow(self.socket.unscope(&topic));
+            if policy.is_some_and(|policy| policy.reports_drops) {
                 self.send_dropped_count(instance, &topic, count, cx);
             }
         }

@@ -51,9 +51,10 @@ impl OpenSocket<'_> {
     /// Sends `phx_close`. As in Phoenix, its payload has no reason, except for a kicked client of server-sent events.
     /// That client needs to learn of the kick, because it would otherwise reconnect by itself.
     fn send_close(&self, join_ref: &JoinRef, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
-        let told = (*reason == Reason::Kicked && self.client.is_sse()).then(|| Refusal::reason(reason));
+        let tells_reason = *reason == Reason::Kicked && self.client.is_sse();
+        let refusal = tells_reason.then(|| Refusal::reason(reason));
         let join_ref = join_ref.given();
-        match told.as_ref().and_then(Refusal::payload) {
+        match refusal.as_ref().and_then(Refusal::payload) {
             Some(payload) => self.send(&Outgoing::Push { join_ref, topic, event: events::CLOSE, payload }, cx),
             None => self.send(&Outgoing::Close { join_ref, topic }, cx),
         }
@@ -74,6 +75,7 @@ impl OpenSocket<'_> {
     /// limit of channels, because a client could otherwise pile them up by joining and leaving in a loop.
     pub(super) fn ending(&self) -> usize {
         let ending = self.rare.as_ref().and_then(|rare| rare.ending.as_ref());
+        // The socket holds one reference itself.
         ending.map_or(0, |token| Arc::strong_count(token) - 1)
     }
 
@@ -107,13 +109,17 @@ impl OpenSocket<'_> {
         busy.mailbox.drop_forwarded();
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let held_bytes = busy.callback_bytes - busy.passed_bytes();
+
+        // `error_to` is the join that gets `phx_error` once the channel has terminated.
         let error_to = match busy.activity {
             TaskActivity::Handling(join, _) => {
                 self.unsubscribe(index, &join, cx);
                 if reason.is_graceful() {
                     self.send_close(&join.join_ref, &topic, &reason, cx);
+                    None
+                } else {
+                    Some(join.join_ref)
                 }
-                (!reason.is_graceful()).then_some(join.join_ref)
             }
             TaskActivity::Joining(joining) => {
                 self.refuse_joining(&topic, joining, &reason, cx);
@@ -165,7 +171,9 @@ impl OpenSocket<'_> {
 
     /// Refuses the joins that have waited in the mailbox of a client that is kicked.
     fn refuse_joins(&self, topic: &Topic, joins: &[MessageBuf], cx: &mut transport::Context<'_>) {
-        joins.iter().for_each(|join| self.refuse_for_good(topic, join, None, &Reason::Kicked, cx));
+        for join in joins {
+            self.refuse_for_good(topic, join, None, &Reason::Kicked, cx);
+        }
     }
 
     /// Refuses a join that has waited for the broker or for the end of an earlier channel. Sends `phx_close` for the
@@ -252,7 +260,9 @@ impl OpenSocket<'_> {
                 let topic = self.slots.remove(index).topic;
                 self.join(&join.to_message(self.socket.unscope(&topic)), Some(old), cx);
             }
-            _ => drop(self.slots.remove(index)),
+            _ => {
+                self.slots.remove(index);
+            }
         }
     }
 }

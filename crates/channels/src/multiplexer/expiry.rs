@@ -72,7 +72,9 @@ impl Expiry {
 
 impl Drop for Expiry {
     fn drop(&mut self) {
-        self.check.iter().for_each(AbortHandle::abort);
+        if let Some(check) = &self.check {
+            check.abort();
+        }
     }
 }
 
@@ -90,11 +92,15 @@ impl OpenSocket<'_> {
 
     /// Sends `phx_expiring`, which asks the client to renew its credentials, and sets the next timer.
     pub(super) fn handle_expiry_alarm(&mut self, cx: &mut transport::Context<'_>) {
-        let expiry = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut());
-        let Some(expiry) = expiry.filter(|expiry| expiry.alarm.is_due()) else { return };
+        let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
+        if !expiry.alarm.is_due() {
+            return;
+        }
         expiry.alarm = next_alarm(expiry.deadline, cx);
         // A socket without an id cannot be renewed, so its client is not asked to renew.
-        if let Some(payload) = &Payload::json(&expiry.remaining()).ok().filter(|_| self.client.id.is_some()) {
+        if let Ok(payload) = &Payload::json(&expiry.remaining())
+            && self.client.id.is_some()
+        {
             let topic = &Topic::from(events::PHOENIX);
             self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::EXPIRING, payload }, cx);
         }
@@ -103,7 +109,10 @@ impl OpenSocket<'_> {
     /// Sends `phx_channel_expiring`. Its topic is `phoenix`, because a client that does not know the event would pass it
     /// to the listeners of the channel.
     pub(super) fn ask_to_renew(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
-        let Some(due) = alarm.alive.upgrade().filter(|_| !self.client.is_sse()) else { return };
+        let Some(due) = alarm.alive.upgrade() else { return };
+        if self.client.is_sse() {
+            return;
+        }
         let Some(index) = self.slots.find_instance(alarm.instance) else { return };
         let remaining = due.map_or(Duration::ZERO, |due| due.saturating_duration_since(Instant::now()));
         let notice = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
@@ -117,8 +126,10 @@ impl OpenSocket<'_> {
     #[cold]
     pub(super) fn reauth(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
-        let admitted = expiry.admit(&self.client.mounted);
-        let check = match admitted.and_then(|()| self.socket.renew(message.payload, &expiry.request)) {
+        if let Err(refusal) = expiry.admit(&self.client.mounted) {
+            return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx);
+        }
+        let check = match self.socket.renew(message.payload, &expiry.request) {
             Ok(check) => check,
             Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
         };
@@ -143,7 +154,8 @@ impl OpenSocket<'_> {
                 if self.client.mounted.options.renews_channels {
                     response["renews_channels"] = true.into();
                 }
-                for instance in Vec::from_iter(self.slots.iter().filter_map(TopicSlot::instance)) {
+                let instances: Vec<u32> = self.slots.iter().filter_map(TopicSlot::instance).collect();
+                for instance in instances {
                     self.notify(instance, Notification::Renewal, cx);
                 }
                 ("ok", Payload::json(&response).ok())
@@ -158,8 +170,8 @@ impl OpenSocket<'_> {
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
     }
 
-    /// The line explains why a connection closes at its expiry. So it has at least the level info, even if the mount
-    /// logs each connecting client only for debugging.
+    /// Logs a refused renewal. The line explains why a connection closes at its expiry. So it has at least the level
+    /// info, even if the mount logs each connecting client only for debugging.
     fn log_refused_renewal(&self, refusal: &Refusal) {
         static THROTTLE: LogThrottle = LogThrottle::per_second();
         let mounted = &self.client.mounted;

@@ -14,6 +14,7 @@ use crate::worker::post;
 /// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
 pub(super) struct ExpiryAlarm {
     alarms: Arc<Alarms<ConnectionId>>,
+    /// The alarm's key in `alarms`: the time at which it is due, and its serial number.
     key: (std::time::Instant, u64),
 }
 
@@ -46,7 +47,8 @@ impl ExpiryAlarm {
     /// Whether the time of this alarm has come. If not, a `HandleExpiryAlarm` that the socket has received is from an
     /// earlier alarm, which this alarm has replaced.
     pub(super) fn is_due(&self) -> bool {
-        self.key.0 <= Instant::now().into_std()
+        let (due, _) = self.key;
+        due <= Instant::now().into_std()
     }
 }
 

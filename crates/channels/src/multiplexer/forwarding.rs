@@ -1,4 +1,5 @@
-//! Offers the pushes in a mailbox to their channel's [`PushForwarder`].
+//! Offers the pushes in a mailbox to their channel's [`PushForwarder`]. The channel of a room on another node has one.
+//! It sends each push ahead to that node, so that the push need not wait for the round trip of the one before.
 //!
 //! A forwarded push stays in the mailbox until its turn, and only its outcome is on the way. So it counts towards the
 //! same limits as any other push, its reply keeps its order, and a leave waits behind it.
@@ -46,10 +47,12 @@ impl OpenSocket<'_> {
 
     fn forward_to(&mut self, index: usize, forwarder: &dyn PushForwarder) {
         let topic = self.slots[index].topic.clone();
-        while self.lost_right(Some(&topic)).is_none()
-            && let SlotStage::Busy(busy) = &mut self.slots[index].stage
-            && forward_next(busy, &topic, forwarder)
-        {}
+        while self.lost_right(Some(&topic)).is_none() {
+            let SlotStage::Busy(busy) = &mut self.slots[index].stage else { break };
+            if !forward_next(busy, &topic, forwarder) {
+                break;
+            }
+        }
     }
 
     /// Handles a forwarded push whose turn has come: waits for its outcome, as if that were a callback.
@@ -79,7 +82,7 @@ impl OpenSocket<'_> {
 /// Offers the first push of the mailbox that was not forwarded yet. Returns `false` if there is none to offer now.
 fn forward_next(busy: &mut Busy, topic: &str, forwarder: &dyn PushForwarder) -> bool {
     let TaskActivity::Handling(join, _) = &busy.activity else { return false };
-    // A client that does not read its replies gets no new work begun.
+    // Begin no new work for a client that does not read its replies.
     if busy.task.wait.is_some() {
         return false;
     }

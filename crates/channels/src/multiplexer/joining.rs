@@ -87,15 +87,22 @@ impl OpenSocket<'_> {
         let message = attempt.message;
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
+
         // A join that replaces another needs no more memory, and one that has waited for the broker is admitted already.
         let is_new = attempt.replaces.is_none() && attempt.confirmed.is_none();
         if is_new && !self.pubsub().memory().has_space_for(Newcomer::Join) {
             self.client.note_limit("memory", Some(name));
             return Err(JoinHalt::Full);
         }
+
         let topic = self.scope(name, entry, message);
-        let lost = self.lost_right(Some(&topic)).or_else(|| self.take_late_kick(&topic));
-        lost.map_or(Ok(()), |reason| Err(JoinHalt::LostRight(reason)))?;
+        if let Some(reason) = self.lost_right(Some(&topic)) {
+            return Err(JoinHalt::LostRight(reason));
+        }
+        if let Some(reason) = self.take_late_kick(&topic) {
+            return Err(JoinHalt::LostRight(reason));
+        }
+
         let at_broker = self.subscribe_at_broker(&topic, attempt)?;
         let callback = match entry {
             JoinFunction::Channel(callback) => callback,
@@ -120,11 +127,15 @@ impl OpenSocket<'_> {
         done: CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) {
-        if let CallbackEnd::Joined(actor, ..) = &done
-            && let Some(reason) = self.lost_right(Some(&topic)).or(actor.has_expired().then_some(&Reason::Expired))
-        {
-            return self.revoke_join(&topic, joining, done, reason, cx);
+        if let CallbackEnd::Joined(actor, ..) = &done {
+            if let Some(reason) = self.lost_right(Some(&topic)) {
+                return self.revoke_join(&topic, joining, done, reason, cx);
+            }
+            if actor.has_expired() {
+                return self.revoke_join(&topic, joining, done, &Reason::Expired, cx);
+            }
         }
+
         let instance = joining.instance;
         let replaces = joining.replaces.take();
         let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
@@ -133,6 +144,8 @@ impl OpenSocket<'_> {
         };
         let join = self.enter_topic(&topic, joining, actor.intercepts(), deaf_to, cx);
         self.close_replaced(&topic, replaces, cx);
+
+        // Run the pushes, broadcasts and presences that `join` has deferred. `Err` means that there are none.
         match actor.handle_replied() {
             Ok(activation) => {
                 let index = self.slots.len();
@@ -205,17 +218,21 @@ impl OpenSocket<'_> {
     /// Returns the topic as the client names it, and the function with which the matching route joins it.
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
         let routes = &self.client.mounted.routes;
-        let name = message.topic.as_str().filter(|name| !name.starts_with(Revocation::TOPIC_PREFIX));
-        name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
-            if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
-                let topic = message.topic.as_json().map(shorten);
-                let served = routes.patterns();
-                let text = "a client joins a topic that no channel serves; see Socket::channels";
-                let _client = self.client.name_in_log();
-                tracing::warn!(topic, served, suppressed, "{text}");
-            }
-            JoinHalt::Unmatched
-        })
+        if let Some(name) = message.topic.as_str()
+            && !name.starts_with(Revocation::TOPIC_PREFIX)
+            && let Some(route) = routes.find(name)
+        {
+            return Ok((name, route.entry));
+        }
+
+        if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
+            let topic = message.topic.as_json().map(shorten);
+            let served = routes.patterns();
+            let text = "a client joins a topic that no channel serves; see Socket::channels";
+            let _client = self.client.name_in_log();
+            tracing::warn!(topic, served, suppressed, "{text}");
+        }
+        Err(JoinHalt::Unmatched)
     }
 
     fn check_limits(&self, topic: &str, message: &Message<'_>) -> Result<(), JoinHalt> {
@@ -358,18 +375,19 @@ impl OpenSocket<'_> {
     ) -> Option<AcceptedChannel> {
         // For a client of server-sent events, the reply's status is the refusal's HTTP status, such as `403`, instead
         // of `error`. The client's HTTP response needs that status, which the refusal's payload does not contain.
-        let kind = match &done {
+        let http_status = match &done {
             CallbackEnd::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
             _ => None,
         };
-        let error = kind.as_ref().map_or("error", http::StatusCode::as_str);
-        let refused = |refusal: Refusal| (error, refusal.payload().cloned(), None);
+        let error_status = http_status.as_ref().map_or("error", http::StatusCode::as_str);
+        let refused = |refusal: Refusal| (error_status, refusal.payload().cloned(), None);
         let (status, payload, accepted) = match done {
             CallbackEnd::Joined(actor, reply, deaf_to) => ("ok", reply, Some((actor, deaf_to))),
             CallbackEnd::Refused(refusal) => refused(refusal),
             CallbackEnd::JoinTimedOut => refused(Refusal::reason(self.note_join_timeout(topic))),
             _ => refused(Refusal::reason(CRASHED)),
         };
+
         let name = &Name::from(topic.as_str());
         let mut answer = |status, payload: Option<&Payload>| {
             let join_ref = joining.join_ref.given();
@@ -377,8 +395,13 @@ impl OpenSocket<'_> {
             self.try_send(&Outgoing::Reply { join_ref, message_ref, topic: name, status, payload }, cx)
         };
         let Err(error) = answer(status, payload.as_ref()) else {
-            return accepted.inspect(|_| self.client.tally().joins.increment());
+            if accepted.is_some() {
+                self.client.tally().joins.increment();
+            }
+            return accepted;
         };
+
+        // The client's serializer cannot encode the reply, so refuse the join after all.
         let _client = self.client.name_in_log();
         tracing::error!(
             topic = topic.as_str(),
@@ -393,6 +416,7 @@ impl OpenSocket<'_> {
         None
     }
 
+    /// Sends `phx_close` for the earlier join that a new join has replaced, if there is one.
     pub(super) fn close_replaced(&self, topic: &str, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
         if let Some(old) = replaces {
             self.send(&Outgoing::Close { join_ref: old.given(), topic }, cx);
@@ -427,6 +451,8 @@ impl OpenSocket<'_> {
         "join timeout"
     }
 
+    /// Returns the number for the client's next channel. After an overflow it starts again at 1, because 0 stands for
+    /// the socket itself.
     pub(super) fn new_instance(&mut self) -> u32 {
         *self.instances = self.instances.checked_add(1).unwrap_or(1);
         *self.instances

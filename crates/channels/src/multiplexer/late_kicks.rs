@@ -22,11 +22,15 @@ pub(super) struct LateKicks(VecDeque<(Topic, Instant)>);
 
 impl OpenSocket<'_> {
     pub(super) fn handle_late_kick(&mut self, topic: Topic, cx: &mut transport::Context<'_>) {
-        let is_ending =
-            |stage: &SlotStage| matches!(stage, SlotStage::Busy(it) if matches!(it.activity, TaskActivity::Ending(_)));
+        let is_ending = |stage: &SlotStage| match stage {
+            SlotStage::Busy(busy) => matches!(busy.activity, TaskActivity::Ending(_)),
+            _ => false,
+        };
         if self.slots.find(&topic).is_some_and(|index| !is_ending(&self.slots[index].stage)) {
             return self.kick(&topic, cx);
         }
+
+        // The client has no channel that the kick could end, so keep the kick for its next join.
         let max_kicks = self.client.mounted.options.max_channels_per_transport;
         let LateKicks(kicks) = &mut self.seldom().late_kicks;
         kicks.retain(|(other, at)| *other != topic && at.elapsed() < KEPT_FOR);
@@ -40,7 +44,8 @@ impl OpenSocket<'_> {
     /// kick is then forgotten, so a later join is allowed again.
     pub(super) fn take_late_kick(&mut self, topic: &Topic) -> Option<&'static Reason> {
         let LateKicks(kicks) = &mut self.rare.as_mut()?.seldom.as_mut()?.late_kicks;
-        let (_, at) = kicks.remove(kicks.iter().position(|(other, _)| other == topic)?)?;
-        (at.elapsed() < KEPT_FOR).then_some(&Reason::Kicked)
+        let index = kicks.iter().position(|(other, _)| other == topic)?;
+        let (_, kicked_at) = kicks.remove(index)?;
+        (kicked_at.elapsed() < KEPT_FOR).then_some(&Reason::Kicked)
     }
 }

@@ -15,13 +15,14 @@ use crate::socket::Socket;
 /// Lists the clients of one socket type on one worker. With `only`, lists only that client, and its channels.
 pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
     let polled = turn.handlers::<SessionHandler>().filter_map(|(id, session)| Some((id, session.handler_of()?)));
-    let of_interest =
-        turn.handlers::<Multiplexer<S>>().chain(polled).filter(|(id, _)| only.is_none_or(|only| only == *id));
-    let open = of_interest.filter_map(|(id, multiplexer)| match &multiplexer.phase {
-        SocketPhase::Open(client, state) => Some((id, client, state)),
-        SocketPhase::Opening(_) | SocketPhase::Closed(_) => None,
-    });
-    open.map(|(connection, client, state)| {
+    let multiplexers = turn.handlers::<Multiplexer<S>>().chain(polled);
+
+    let mut listed = Vec::new();
+    for (connection, multiplexer) in multiplexers {
+        if only.is_some_and(|only| only != connection) {
+            continue;
+        }
+        let SocketPhase::Open(client, state) = &multiplexer.phase else { continue };
         let socket = ListedSocket {
             connection,
             socket: type_name::<S>(),
@@ -29,9 +30,10 @@ pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(L
             channels: state.slots.len(),
             waiting_bytes: turn.waiting_bytes(connection).unwrap_or(0),
         };
-        (socket, if only.is_some() { channels(state) } else { Vec::new() })
-    })
-    .collect()
+        let channels = if only.is_some() { channels(state) } else { Vec::new() };
+        listed.push((socket, channels));
+    }
+    listed
 }
 
 fn channels(state: &SocketState) -> Vec<ListedChannel> {

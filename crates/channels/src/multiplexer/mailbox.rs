@@ -53,7 +53,10 @@ impl Notification {
     fn broadcast_bytes(&self) -> usize {
         match self {
             Self::Broadcast(intercepted) => intercepted.payload().borrow().len(),
-            Self::Info(info) => info.downcast_ref().map_or(0, |it: &Broadcast| it.payload().borrow().len()),
+            Self::Info(info) => match info.downcast_ref::<Broadcast>() {
+                Some(broadcast) => broadcast.payload().borrow().len(),
+                None => 0,
+            },
             Self::Alarm(_) | Self::End(_) | Self::Renewal => 0,
         }
     }
@@ -90,16 +93,18 @@ impl Mailbox {
     /// Adds a message if there is space for it.
     pub(super) fn push_message(&mut self, message: &Message<'_>, options: &MountOptions) -> bool {
         let bytes = self.bytes + message.len();
-        let is_leave = message.event.as_str() == Some(events::LEAVE);
+        let is_first_leave = message.event.as_str() == Some(events::LEAVE) && self.leaves == 0;
         let has_space = self.messages < options.max_mailbox_messages && bytes <= options.max_mailbox_bytes;
-        let has_place = has_space || is_leave && self.leaves == 0 && message.len() <= MAX_LEAVE_BYTES;
-        if has_place {
-            if is_leave && self.leaves == 0 {
-                self.left_at = Some(Instant::now());
-            }
-            self.put(MailboxItem::Message(message.to_buf()));
+        let may_exceed_limits = is_first_leave && message.len() <= MAX_LEAVE_BYTES;
+        if !has_space && !may_exceed_limits {
+            return false;
         }
-        has_place
+
+        if is_first_leave {
+            self.left_at = Some(Instant::now());
+        }
+        self.put(MailboxItem::Message(message.to_buf()));
+        true
     }
 
     /// Whether the mailbox has a leave that has waited for less than `grace`, and also other messages of the client.
@@ -118,7 +123,7 @@ impl Mailbox {
     pub(super) fn has_end(&self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> bool {
         self.items.iter().rev().any(|item| match item {
             MailboxItem::Message(message) => {
-                self.leaves > 0 && is(message, events::LEAVE) && is_current(&message.to_message("").join_ref)
+                self.leaves > 0 && has_event(message, events::LEAVE) && is_current(&message.to_message("").join_ref)
             }
             MailboxItem::Notification(to, notification) => {
                 *to == instance && matches!(notification, Notification::End(_))
@@ -137,8 +142,10 @@ impl Mailbox {
             return true;
         }
         let bytes = notification.broadcast_bytes();
-        let has_bytes = bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
-        let has_space = matches!(notification, Alarm(_) | End(_) | Renewal) || self.infos < MAX_INFOS && has_bytes;
+        let has_space_for_bytes =
+            bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
+        let is_unlimited = matches!(notification, Alarm(_) | End(_) | Renewal);
+        let has_space = is_unlimited || (self.infos < MAX_INFOS && has_space_for_bytes);
         if has_space {
             self.put(MailboxItem::Notification(instance, notification));
         }
@@ -150,7 +157,7 @@ impl Mailbox {
         let mut joins = Vec::new();
         for _ in 0..self.items.len() {
             match self.pop() {
-                Some(MailboxItem::Message(message)) if is(&message, events::JOIN) => joins.push(message),
+                Some(MailboxItem::Message(message)) if has_event(&message, events::JOIN) => joins.push(message),
                 Some(item) => self.put(item),
                 None => {}
             }
@@ -167,9 +174,9 @@ impl Mailbox {
         }
         for item in std::mem::take(self).items {
             match item {
-                MailboxItem::Message(message) if is(&message, events::JOIN) => break,
+                MailboxItem::Message(message) if has_event(&message, events::JOIN) => break,
                 MailboxItem::Message(message) if !is_current(&message.to_message("").join_ref) => {}
-                MailboxItem::Message(message) if is(&message, events::LEAVE) => break,
+                MailboxItem::Message(message) if has_event(&message, events::LEAVE) => break,
                 MailboxItem::Message(message) => work.push_back(QueuedWork::Event(message)),
                 MailboxItem::Notification(to, Notification::Info(info)) if to == instance => {
                     work.push_back(QueuedWork::Info(info));
@@ -224,10 +231,12 @@ impl Mailbox {
     fn put(&mut self, item: MailboxItem) {
         match &item {
             MailboxItem::Message(message) => {
-                let (bytes, leaves) = counts(message);
+                let message = message.to_message("");
                 self.messages += 1;
-                self.bytes += bytes;
-                self.leaves += leaves;
+                self.bytes += message.len();
+                if message.event.as_str() == Some(events::LEAVE) {
+                    self.leaves += 1;
+                }
             }
             MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
@@ -246,13 +255,13 @@ impl Mailbox {
         }
         match &item {
             MailboxItem::Message(message) => {
-                let (bytes, leaves) = counts(message);
+                let message = message.to_message("");
                 self.messages -= 1;
-                self.bytes -= bytes;
-                self.leaves -= leaves;
-                // The channel has reached a queued leave, so its callbacks do not hang. The waiting time of the next
-                // leave therefore starts at zero.
-                if leaves > 0 {
+                self.bytes -= message.len();
+                if message.event.as_str() == Some(events::LEAVE) {
+                    self.leaves -= 1;
+                    // The channel has reached a queued leave, so its callbacks do not hang. The waiting time of the
+                    // next leave therefore starts at zero.
                     self.restart_leave();
                 }
             }
@@ -302,13 +311,7 @@ impl Mailbox {
     }
 }
 
-/// Returns the size of a message in bytes, and its number of `phx_leave` events: 0 or 1.
-fn counts(message: &MessageBuf) -> (usize, usize) {
-    let message = message.to_message("");
-    (message.len(), usize::from(message.event.as_str() == Some(events::LEAVE)))
-}
-
-fn is(message: &MessageBuf, event: &str) -> bool {
+fn has_event(message: &MessageBuf, event: &str) -> bool {
     message.to_message("").event.as_str() == Some(event)
 }
 

@@ -18,9 +18,9 @@ pub(super) const WAITING_JOIN_BYTES: usize = 2048;
 impl OpenSocket<'_> {
     /// The size of a joined channel in the server's memory. An adapter keeps further copies of the topic.
     pub(super) fn join_bytes(&self, topic: &str, join_ref: &JoinRef) -> usize {
-        let topics = if self.pubsub().cluster().is_some() { 3 } else { 1 };
-        let bytes = JOIN_BYTES + topics * topic.len() + join_ref.stamp().as_ref().as_json().len();
-        // Small blocks that live long keep the allocator from returning the free memory between them.
+        let topic_copies = if self.pubsub().cluster().is_some() { 3 } else { 1 };
+        let bytes = JOIN_BYTES + topic_copies * topic.len() + join_ref.stamp().as_ref().as_json().len();
+        // Add half, because small blocks that live long keep the allocator from returning the free memory between them.
         bytes * 3 / 2
     }
 

@@ -16,7 +16,14 @@
 //! state of a client.
 //!
 //! [`Multiplexer`] is generic, so each application compiles it again. It therefore only passes events on to
-//! [`OpenSocket`], which is not generic.
+//! [`OpenSocket`], which is not generic. Most files of this folder add methods to `OpenSocket`.
+//!
+//! The folder uses these words:
+//!
+//! - A *slot* holds the state of one topic of the client, as in the diagram.
+//! - An *actor* is a joined channel of any type, and an *activation* is the future of one of its callbacks.
+//! - An *instance* is the number of a channel within its connection. Each join gets a new number, so a late event for
+//!   an ended channel does not reach a newer channel in the same topic.
 
 mod access;
 mod admission;
@@ -185,7 +192,10 @@ impl<S: Socket> Handler for Multiplexer<S> {
 
     fn socket_id(&self) -> Option<&str> {
         match &self.phase {
-            SocketPhase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(logged_id),
+            SocketPhase::Opening(opening) => {
+                let (accepted, _) = opening.as_deref()?;
+                accepted.id.as_deref().map(logged_id)
+            }
             SocketPhase::Open(client, _) => client.id.as_deref().map(logged_id),
             SocketPhase::Closed(_) => None,
         }
@@ -204,9 +214,12 @@ impl OpenSocket<'_> {
             transport::Message::Text(text) => self.client.serializer().decode_unchecked(text),
             transport::Message::Binary(_) => None,
         };
-        if unchecked.as_ref().is_some_and(|unchecked| self.take_shortcut(unchecked, cx)) {
+        if let Some(unchecked) = &unchecked
+            && self.take_shortcut(unchecked, cx)
+        {
             return;
         }
+
         let handled = with_scratch(|scratch| {
             let scanned = unchecked.and_then(UncheckedMessage::scan);
             let check = if scanned.is_some() { PayloadCheck::Readable } else { PayloadCheck::Valid };
@@ -246,7 +259,7 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Handles what tasks, timers and broadcasts have sent to this connection.
+    /// Handles a command that a task, a timer or a broadcast has sent to this connection.
     fn dispatch(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         // This check ends an expired socket, normally when the timer for its deadline fires. It also runs for any other
         // info that arrives after the deadline: the result of a task would otherwise start the callbacks for the
@@ -254,48 +267,62 @@ impl OpenSocket<'_> {
         if self.has_expired() {
             return self.expire(cx);
         }
-        let info = match info.downcast::<ChannelCommand>() {
-            Ok(command) => {
-                return match *command {
-                    ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
-                    ChannelCommand::HandleExpiryAlarm => self.handle_expiry_alarm(cx),
-                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
-                        if let Err(code) = self.end_pause(&alarm, cx) {
-                            self.disconnect(code, "too many pushes", cx);
-                        }
-                    }
-                    ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
-                    ChannelCommand::AskToRenew(alarm) => self.ask_to_renew(&alarm, cx),
-                    ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
-                    ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
-                    ChannelCommand::Ask(question) => self.ask(*question, cx),
-                    ChannelCommand::ForgetQuestions => self.forget_questions(),
-                    ChannelCommand::AddForwarder(instance, forwarder) => self.add_forwarder(instance, forwarder),
-                };
+        match info.downcast::<ChannelCommand>() {
+            Ok(command) => self.handle_channel_command(*command, cx),
+            Err(info) => {
+                if let Ok(command) = info.downcast::<SocketCommand>() {
+                    self.handle_socket_command(*command, cx);
+                }
             }
-            Err(info) => info,
-        };
-        let (instance, notification) = match info.downcast::<SocketCommand>().map(|command| *command) {
-            Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
-            Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
-            Ok(SocketCommand::End(instance, reason)) => (instance, Notification::End(reason)),
-            Ok(SocketCommand::Kick(topic, time)) => return self.handle_kick(&topic, time, cx),
-            Ok(SocketCommand::LateKick(topic)) => return self.handle_late_kick(topic, cx),
-            Ok(SocketCommand::Disconnect) => {
+        }
+    }
+
+    fn handle_channel_command(&mut self, command: ChannelCommand, cx: &mut transport::Context<'_>) {
+        match command {
+            ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
+            ChannelCommand::HandleExpiryAlarm => self.handle_expiry_alarm(cx),
+            ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
+                if let Err(code) = self.end_pause(&alarm, cx) {
+                    self.disconnect(code, "too many pushes", cx);
+                }
+            }
+            ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
+            ChannelCommand::AskToRenew(alarm) => self.ask_to_renew(&alarm, cx),
+            ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
+            ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
+            ChannelCommand::Ask(question) => self.ask(*question, cx),
+            ChannelCommand::ForgetQuestions => self.forget_questions(),
+            ChannelCommand::AddForwarder(instance, forwarder) => self.add_forwarder(instance, forwarder),
+        }
+    }
+
+    fn handle_socket_command(&mut self, command: SocketCommand, cx: &mut transport::Context<'_>) {
+        match command {
+            SocketCommand::HandleInfo(instance, broadcast) => {
+                self.notify(instance, Notification::Info(Info::new(broadcast)), cx);
+            }
+            SocketCommand::HandleOut(instance, intercepted) => {
+                self.notify(instance, Notification::Broadcast(intercepted), cx);
+            }
+            SocketCommand::End(instance, reason) => self.notify(instance, Notification::End(reason), cx),
+            SocketCommand::Kick(topic, time) => self.handle_kick(&topic, time, cx),
+            SocketCommand::LateKick(topic) => self.handle_late_kick(topic, cx),
+            SocketCommand::Disconnect => {
                 self.client.logged_out.store(true, Ordering::Relaxed);
-                return self.disconnect(CloseCode::GOING_AWAY, "", cx);
+                self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }
-            Ok(SocketCommand::FallenBehind) => return self.handle_fallen_behind(cx),
-            Err(_) => return,
-        };
-        self.notify(instance, notification, cx);
+            SocketCommand::FallenBehind => self.handle_fallen_behind(cx),
+        }
     }
 
     /// Returns advice for a client that speaks version 2 of the protocol without having asked for it. A client that
     /// has joined a topic does speak the version of its connection.
     #[cold]
     fn advice(&self, message: transport::Message<'_>, error: &DecodeError) -> Option<&'static str> {
-        let (transport::Message::Text(text), DecodeError::Json(_)) = (message, error) else { return None };
+        let transport::Message::Text(text) = message else { return None };
+        if !matches!(error, DecodeError::Json(_)) {
+            return None;
+        }
         let speaks_version_2 = self.slots.len() == 0 && V2Json.decode_text(text, &mut Vec::new()).is_ok();
         speaks_version_2.then_some("add vsn=2.0.0 to the URL")
     }

@@ -116,21 +116,37 @@ impl SocketState {
             let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
-        let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, cx)));
+        let expiry = expiry.map(|expiry| {
+            let (expires_at, request) = *expiry;
+            Box::new(Expiry::new(expires_at, request, cx))
+        });
         let online = mounted.endpoint.online().and_then(|online| {
             let _client = client_span(peer, id.as_deref()).entered();
             online.sockets.count(id.as_deref()?)
         });
-        let id = id.map(Into::into);
-        let logged_out = false.into();
-        let checked = mounted.removals.up_to_now();
-        let heartbeat_ms = 0.into();
-        let client = Client { id, peer, serializer, transport, logged_out, checked, heartbeat_ms, connection, mounted };
+
+        let client = Client {
+            id: id.map(Into::into),
+            peer,
+            serializer,
+            transport,
+            logged_out: false.into(),
+            checked: mounted.removals.up_to_now(),
+            heartbeat_ms: 0.into(),
+            connection,
+            mounted,
+        };
         client.note_heartbeat();
+
         let counted = counted.map(Box::new);
-        let rare = (counted.is_some() || online.is_some() || expiry.is_some())
-            .then(|| Box::new(RareSocketState { counted, _online: online, expiry, ..RareSocketState::default() }));
-        (client, Self { slots: TopicSlots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
+        let rare = if counted.is_some() || online.is_some() || expiry.is_some() {
+            Some(Box::new(RareSocketState { counted, _online: online, expiry, ..RareSocketState::default() }))
+        } else {
+            None
+        };
+        let state =
+            Self { slots: TopicSlots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare };
+        (client, state)
     }
 
     #[inline]
@@ -179,6 +195,7 @@ impl OpenSocket<'_> {
                 _ => {}
             }
         }
+
         let index = topic.and_then(|topic| self.find_slot(topic));
         if let Some(reason) = self.lost_right(index.map(|index| &*self.slots[index].topic)) {
             return self.refuse_removed(message, reason, cx);
@@ -198,6 +215,7 @@ impl OpenSocket<'_> {
         if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
             return self.refuse(&message.join_ref, message, TOO_LONG, cx);
         }
+
         match self.slots.take(index) {
             SlotStage::Busy(busy) => {
                 self.slots[index].stage = SlotStage::Busy(busy);
@@ -207,11 +225,13 @@ impl OpenSocket<'_> {
                 self.rejoin_idle(index, join, actor, message, cx);
             }
             SlotStage::Idle(join, actor) => {
-                let is_stale = !join.join_ref.accepts(&message.join_ref);
-                match event {
-                    _ if is_stale => self.slots[index].stage = SlotStage::Idle(join, actor),
-                    Some(events::LEAVE) => self.leave(index, join, actor, message, cx),
-                    _ => self.deliver(index, join, actor, message, check, cx),
+                if !join.join_ref.accepts(&message.join_ref) {
+                    // The message is for an earlier join of the topic, so ignore it.
+                    self.slots[index].stage = SlotStage::Idle(join, actor);
+                } else if event == Some(events::LEAVE) {
+                    self.leave(index, join, actor, message, cx);
+                } else {
+                    self.deliver(index, join, actor, message, check, cx);
                 }
             }
             SlotStage::Raw(join, raw) => self.deliver_raw(index, join, raw, message, cx),
@@ -265,9 +285,12 @@ impl OpenSocket<'_> {
     /// Whether the message fits into the memory that the application allows for waiting messages of this client, in
     /// mailboxes and in callbacks.
     pub(super) fn has_space_for(&self, message: &Message<'_>) -> bool {
-        let most = self.client.mounted.options.max_waiting_bytes;
-        let waiting = if most == usize::MAX { 0 } else { self.slots.waiting_bytes() };
-        waiting == 0 || waiting + message.len() <= most
+        let max_bytes = self.client.mounted.options.max_waiting_bytes;
+        if max_bytes == usize::MAX {
+            return true;
+        }
+        let waiting_bytes = self.slots.waiting_bytes();
+        waiting_bytes == 0 || waiting_bytes + message.len() <= max_bytes
     }
 
     /// Handles the items that have waited in the mailbox of `topic`. If a callback has to wait again, or the client
@@ -302,15 +325,19 @@ impl OpenSocket<'_> {
 
     /// Ends every channel after the connection has closed.
     pub(super) fn end_with(&mut self, closed: &Closed, cx: &mut transport::Context<'_>) {
-        let is_draining = matches!(closed.cause, Cause::Local | Cause::Shutdown)
-            && closed.sent.or(Some(closed.code)) == Some(CloseCode::SERVICE_RESTART);
+        let is_closed_by_server = matches!(closed.cause, Cause::Local | Cause::Shutdown);
+        let is_draining = is_closed_by_server && closed.sent.unwrap_or(closed.code) == CloseCode::SERVICE_RESTART;
         let is_inactive = closed.cause == Cause::Idle && self.client.transport == Transport::LongPoll;
-        let reason = match (is_draining, is_inactive) {
-            (true, _) => Reason::Draining,
-            (_, true) => Reason::Inactive,
-            _ => Reason::Closed,
+        let reason = if is_draining {
+            Reason::Draining
+        } else if is_inactive {
+            Reason::Inactive
+        } else {
+            Reason::Closed
         };
-        // If the server has only had no memory for a new message, the earlier ones are still handled.
+
+        // A client has not misbehaved if the server merely lacked the memory for its newest message. Its earlier
+        // messages are still handled.
         let is_refused = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.claim_input().is_ended();
         let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig) && !is_refused;
         let queued = if has_misbehaved || self.client.is_logged_out() {
@@ -328,9 +355,13 @@ impl OpenSocket<'_> {
         let connection = self.client.connection.id();
         deliveries.forget_dismissals(connection);
         let id = self.client.id.as_deref().map(Topic::from);
-        if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
+        if let Some(member_index) = self.member_index.take()
+            && let Some(id) = id
+        {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
+
+        // All channels with queued pushes share these permits, which the first of them creates.
         let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
@@ -353,11 +384,8 @@ impl OpenSocket<'_> {
                     }
                     let mut work = self.claim_for_task(busy.memory_bytes() - busy.passed_bytes(), cx);
                     work.queued = busy.take_work();
-                    if work
-                        .queued
-                        .iter()
-                        .any(|queued| matches!(queued, QueuedWork::Event(_) | QueuedWork::Forwarded(_)))
-                    {
+                    let is_push = |work: &QueuedWork| matches!(work, QueuedWork::Event(_) | QueuedWork::Forwarded(_));
+                    if work.queued.iter().any(is_push) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
                     }
                     let right = self.right(&slot.topic, busy.instance);
@@ -392,9 +420,9 @@ impl OpenSocket<'_> {
     pub(super) fn refuse_malformed(&self, cx: &mut transport::Context<'_>) {
         let refusal = Refusal::reason("malformed message");
         let topic = &events::PHOENIX.into();
-        let status = "error";
         let payload = refusal.payload();
-        self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref: Ref::NULL, topic, status, payload }, cx);
+        let reply = Outgoing::Reply { join_ref: Ref::NULL, message_ref: Ref::NULL, topic, status: "error", payload };
+        self.send(&reply, cx);
     }
 
     /// Sends an error reply without calling a channel.

@@ -44,7 +44,7 @@ struct ClientAnswer<'a> {
 fn whole_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let number = f64::deserialize(deserializer)?;
     let is_whole = number.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(&number);
-    is_whole.then_some(number as u64).ok_or_else(|| D::Error::custom("expected a whole number"))
+    if is_whole { Ok(number as u64) } else { Err(D::Error::custom("expected a whole number")) }
 }
 
 impl OpenSocket<'_> {
@@ -57,24 +57,28 @@ impl OpenSocket<'_> {
         self.forget_questions();
         let Some(index) = self.slots.find_instance(question.instance) else { return };
         let slot = &self.slots[index];
-        let (is_joining, is_ending) = match &slot.stage {
-            SlotStage::Busy(busy) => (matches!(busy.activity, TaskActivity::Joining(_)), busy.has_end()),
-            _ => (false, false),
-        };
+        let is_joining =
+            matches!(&slot.stage, SlotStage::Busy(busy) if matches!(busy.activity, TaskActivity::Joining(_)));
+        let is_ending = matches!(&slot.stage, SlotStage::Busy(busy) if busy.has_end());
         let is_member = is_joining || slot.join().is_some();
-        if !is_member || is_ending || self.lost_right(Some(&slot.topic)).is_some() || question.asker.is_closed() {
+        let can_answer = is_member && !is_ending && self.lost_right(Some(&slot.topic)).is_none();
+        if !can_answer || question.asker.is_closed() {
             return;
         }
+
         let questions = &mut self.seldom().questions;
         if questions.is_full() {
-            return drop(question.asker.send(Err(AskError::TooMany)));
+            let _ = question.asker.send(Err(AskError::TooMany));
+            return;
         }
         if is_joining {
             return questions.add_early(question);
         }
         let id = questions.new_id();
         match self.send_question(index, id, &question, cx) {
-            Err(error) => drop(question.asker.send(Err(error.into()))),
+            Err(error) => {
+                let _ = question.asker.send(Err(error.into()));
+            }
             // Drop the question if the server has sent its Close frame, for example because the client's output is
             // full.
             Ok(()) if !cx.is_open() => {}
@@ -105,12 +109,13 @@ impl OpenSocket<'_> {
     pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
         let slot = &self.slots[index];
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
-        if matches!(slot.stage, SlotStage::Raw(..))
-            || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed))
-        {
+        let is_raw = matches!(slot.stage, SlotStage::Raw(..));
+        if is_raw || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
             return false;
         }
-        if let Some(join) = slot.join().filter(|join| join.join_ref.accepts(&message.join_ref)) {
+        if let Some(join) = slot.join()
+            && join.join_ref.accepts(&message.join_ref)
+        {
             let join_ref = join.join_ref.stamp().as_ref();
             match message.payload.parse::<ClientAnswer<'_>>() {
                 Ok(_) => self.reply(&join_ref, message, "ok", None, cx),
@@ -122,12 +127,16 @@ impl OpenSocket<'_> {
 
     /// Makes all unanswered questions of the channel with the number `instance` fail with `AskError::Ended`.
     pub(super) fn end_questions(&mut self, instance: u32) {
-        self.questions().into_iter().for_each(|questions| questions.retain(|other, _| other != instance));
+        if let Some(questions) = self.questions() {
+            questions.retain(|other, _| other != instance);
+        }
     }
 
     /// Frees the questions for whose answers nobody waits any more.
     pub(super) fn forget_questions(&mut self) {
-        self.questions().into_iter().for_each(|questions| questions.retain(|_, asker| !asker.is_closed()));
+        if let Some(questions) = self.questions() {
+            questions.retain(|_, asker| !asker.is_closed());
+        }
     }
 
     fn questions(&mut self) -> Option<&mut OpenQuestions> {
@@ -147,7 +156,9 @@ impl OpenSocket<'_> {
         // Write the route's `has_asked` only if it is not set yet, because all workers read that flag, and each write
         // would invalidate their CPU caches.
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
-        if let Some(route) = route.filter(|route| !route.has_asked.load(Ordering::Relaxed)) {
+        if let Some(route) = route
+            && !route.has_asked.load(Ordering::Relaxed)
+        {
             route.has_asked.store(true, Ordering::Relaxed);
         }
         let join_ref = join.join_ref.stamp().as_ref();
@@ -159,9 +170,16 @@ impl OpenSocket<'_> {
     /// answers no open question of the channel that it is sent to.
     #[cold]
     fn settle_question(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Option<()> {
-        let slot = &self.slots[self.find_slot(message.topic.as_str()?)?];
-        let may_answer = self.lost_right(Some(&slot.topic)).is_none();
-        let join = slot.join().filter(|join| may_answer && join.join_ref.accepts(&message.join_ref))?;
+        let index = self.find_slot(message.topic.as_str()?)?;
+        let slot = &self.slots[index];
+        if self.lost_right(Some(&slot.topic)).is_some() {
+            return None;
+        }
+        let join = slot.join()?;
+        if !join.join_ref.accepts(&message.join_ref) {
+            return None;
+        }
+
         let instance = join.instance;
         let join_ref = join.join_ref.stamp().clone();
         let ClientAnswer { id, status, response } = message.payload.parse().ok()?;

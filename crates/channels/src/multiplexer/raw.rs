@@ -69,6 +69,7 @@ impl OpenSocket<'_> {
         self.settle_raw(index, join, raw, kept, cx);
     }
 
+    /// Carries out the result of a raw channel's callback: puts the channel back into its slot, or ends it.
     fn settle_raw(
         &mut self,
         index: usize,
@@ -85,7 +86,9 @@ impl OpenSocket<'_> {
         discard(raw);
         match kept {
             Err(RawChannelPanic) => self.fail(index, &join.join_ref, Reason::Crashed.error(), cx),
-            Ok(_) => drop(self.slots.remove(index)),
+            Ok(_) => {
+                self.slots.remove(index);
+            }
         }
     }
 

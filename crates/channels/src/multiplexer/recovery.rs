@@ -1,5 +1,8 @@
 //! Connects a client to the [`Replay`](crate::history::Replay) of its topics with history, and encodes the messages
 //! that the replay sends.
+//!
+//! A client that joins again names the last *position* that it has seen in the topic's history. The *replay* then
+//! sends it the messages that it has missed, or reports a *gap* if the history no longer has them.
 
 use serde::Serialize;
 use serde_json::json;
@@ -98,13 +101,16 @@ impl OpenSocket<'_> {
     pub(super) fn send_positions(&self, cx: &mut transport::Context<'_>) {
         let Some(payload) = &self.position(cx) else { return };
         let deliveries = Deliveries::of(cx.turn());
-        self.positioned(&deliveries).for_each(|channel| self.send_history(channel, payload, cx));
+        for channel in self.positioned(&deliveries) {
+            self.send_history(channel, payload, cx);
+        }
     }
 
     fn feed(&self) -> Option<&Feed> {
         Some(self.pubsub().histories()?.feed())
     }
 
+    /// The client's channels in which it gets each broadcast with its position in the history.
     fn positioned<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = HistoryChannel<'a>> {
         self.slots.iter().filter_map(|slot| {
             let join = slot.join()?;
@@ -170,7 +176,9 @@ impl ReplayClient for ReplayOutput<'_, '_> {
         let position = broadcast.position_message(serializer);
         let mut messages = broadcast.encoded(serializer).into_iter().chain(&position);
         let is_sent = messages.all(|message| self.cx.send_encoded(message).is_ok());
-        self.socket.client.tally().recovered_messages.add(is_sent.into());
+        if is_sent {
+            self.socket.client.tally().recovered_messages.increment();
+        }
         is_sent
     }
 

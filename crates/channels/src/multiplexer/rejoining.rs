@@ -43,7 +43,7 @@ impl OpenSocket<'_> {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
             let work = self.claim_for_task(busy.callback_bytes, cx);
-            let reply_to = message_ref.filter(|_| has_left);
+            let reply_to = if has_left { message_ref } else { None };
             if reply_to.is_some() {
                 busy.task.limit_to_grace(work);
             } else {

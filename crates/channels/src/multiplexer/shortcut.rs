@@ -22,7 +22,8 @@ impl OpenSocket<'_> {
     /// Tries to pass a push directly to its idle channel. Returns whether the channel has taken the message.
     #[inline]
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
-        let (Some(topic), Some(event)) = (message.topic.as_str(), message.event.as_str()) else { return false };
+        let Some(topic) = message.topic.as_str() else { return false };
+        let Some(event) = message.event.as_str() else { return false };
         let is_of_protocol =
             topic == events::PHOENIX || matches!(event, events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER);
         if is_of_protocol || !self.admits_every_push() {

@@ -84,7 +84,8 @@ pub(super) struct JoinRef {
 impl JoinRef {
     pub(super) fn new(join_ref: &Ref<'_>, message_ref: &Ref<'_>) -> Self {
         let was_given = !join_ref.is_null();
-        Self { stamp: if was_given { join_ref } else { message_ref }.to_buf(), was_given }
+        let stamp = if was_given { join_ref } else { message_ref };
+        Self { stamp: stamp.to_buf(), was_given }
     }
 
     /// The `join_ref` that the server writes into the channel's messages: the client's `join_ref`, or else the `ref` of
@@ -222,6 +223,7 @@ pub(super) struct Joining {
 #[derive(Default)]
 pub(super) struct WaitingPushes {
     pub(super) memory_bytes: usize,
+    /// The part of `memory_bytes` that the tasks of ending channels count in the input budget themselves.
     pub(super) passed_bytes: usize,
     pub(super) count: usize,
 }
@@ -241,15 +243,21 @@ impl TopicSlots {
     }
 
     pub(super) fn waiting_pushes(&self) -> WaitingPushes {
-        self.busy().fold(WaitingPushes::default(), |sum, busy| WaitingPushes {
-            memory_bytes: sum.memory_bytes + busy.memory_bytes(),
-            passed_bytes: sum.passed_bytes + busy.passed_bytes(),
-            count: sum.count + 1 + busy.mailbox.messages(),
-        })
+        let mut waiting = WaitingPushes::default();
+        for busy in self.busy() {
+            waiting.memory_bytes += busy.memory_bytes();
+            waiting.passed_bytes += busy.passed_bytes();
+            // The waiting callback counts as one message.
+            waiting.count += 1 + busy.mailbox.messages();
+        }
+        waiting
     }
 
     fn busy(&self) -> impl Iterator<Item = &Busy> {
-        self.0.iter().filter_map(|slot| if let SlotStage::Busy(busy) = &slot.stage { Some(&**busy) } else { None })
+        self.0.iter().filter_map(|slot| match &slot.stage {
+            SlotStage::Busy(busy) => Some(&**busy),
+            _ => None,
+        })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &TopicSlot> {

@@ -108,7 +108,8 @@ impl Client {
     }
 
     pub(crate) fn since_heartbeat(&self) -> Duration {
-        Duration::from_millis(self.mounted.now_ms().wrapping_sub(self.heartbeat_ms.load(Ordering::Relaxed)).into())
+        let elapsed_ms = self.mounted.now_ms().wrapping_sub(self.heartbeat_ms.load(Ordering::Relaxed));
+        Duration::from_millis(elapsed_ms.into())
     }
 
     #[inline]
@@ -128,7 +129,7 @@ impl Client {
     }
 }
 
-/// What all connections of one mount share.
+/// The state that all connections of one mount share. A *mount* is one type of socket at one path, with its options.
 pub(crate) struct MountState {
     pub(crate) routes: RouteTable,
     /// Whether messages other than joins have a rate limit.

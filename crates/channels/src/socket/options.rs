@@ -460,9 +460,10 @@ impl MountOptions {
     /// Whether a page of any site could act for a logged-in user: the mount has sessions, but checks neither the origin
     /// nor a CSRF token. The endpoint does not start then.
     pub(crate) fn is_unguarded(&self) -> bool {
-        let of_longpoll = self.longpoll.iter().filter_map(|longpoll| longpoll.check_origin.as_ref());
-        let is_any = [&self.check_origin].into_iter().chain(of_longpoll).any(|check| matches!(check, CheckOrigin::Any));
-        self.session.is_some() && !self.check_csrf && is_any
+        let longpoll_check = self.longpoll.as_ref().and_then(|longpoll| longpoll.check_origin.as_ref());
+        let allows_any_origin =
+            matches!(self.check_origin, CheckOrigin::Any) || matches!(longpoll_check, Some(CheckOrigin::Any));
+        self.session.is_some() && !self.check_csrf && allows_any_origin
     }
 
     pub(crate) fn to_transport(&self) -> transport::SocketOptions {

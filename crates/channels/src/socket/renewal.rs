@@ -105,7 +105,7 @@ impl<S: Socket> Renewal<S> {
             head,
             peer_addr: kept.peer_addr,
             path_params: PathParams::new(),
-            auth_token: auth_token.filter(|_| mounted.options.auth_token),
+            auth_token: if mounted.options.auth_token { auth_token } else { None },
             session: None,
             values: mounted.options.values.clone(),
             login_time: LoginTime::now(),
@@ -123,10 +123,12 @@ impl<S: Socket> Renewal<S> {
             Ok::<_, Refusal>(expires_at)
         }));
         match timeout(TIME_LIMIT, catch(checked)).await {
-            Ok(Some(checked)) => checked.inspect_err(|refusal| {
+            Ok(Some(Ok(expires_at))) => Ok(expires_at),
+            Ok(Some(Err(refusal))) => {
                 let _client = client.name_in_log();
                 refusal.log("reauth", type_name::<S>(), None);
-            }),
+                Err(refusal)
+            }
             Ok(None) => Err(Refusal::reason("reauth crashed")),
             Err(_) => Err(Refusal::reason("reauth timeout")),
         }

@@ -285,8 +285,8 @@ impl RouteTable {
     /// The highest number of token buckets that one topic needs: one for the topic's rate limit, and one for each event
     /// with a rate limit.
     pub(crate) fn max_buckets_per_topic(&self) -> usize {
-        let of = |route: &Route| usize::from(route.options.topic.is_some()) + route.options.events.len();
-        self.routes.iter().map(of).max().unwrap_or_default()
+        let buckets = |route: &Route| route.options.events.len() + usize::from(route.options.topic.is_some());
+        self.routes.iter().map(buckets).max().unwrap_or_default()
     }
 
     /// Whether any route has a rate limit.

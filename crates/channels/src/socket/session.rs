@@ -11,7 +11,7 @@ use http::header::COOKIE;
 
 use crate::header_parts::header_parts;
 
-/// What [`ConnectInfo::session`](crate::ConnectInfo::session) returns. The application chooses its type.
+/// The value that [`ConnectInfo::session`](crate::ConnectInfo::session) returns. The application chooses its type.
 pub(crate) type CookieSession = Box<dyn Any + Send + Sync>;
 
 /// The parts of a request that a session hook gets: its cookies and its CSRF token.

@@ -34,6 +34,12 @@ const TEMPORARY: &[&str] = &[
     "unavailable",
 ];
 
+/// After a temporary refusal, a client waits at least this much longer than the refusal asks for.
+const EXTRA_RETRY_MS: u64 = 1000;
+
+/// The client also waits a random time of up to this length.
+const RETRY_SPREAD_MS: u64 = 4000;
+
 /// Why a stream does not begin.
 pub(super) struct StreamRefusal {
     /// The status with which a WebSocket would be refused.
@@ -87,7 +93,8 @@ impl StreamRefusal {
         let refusal: Value = serde_json::from_slice(&self.body)
             .unwrap_or_else(|_| json!({ "reason": String::from_utf8_lossy(self.body.trim_ascii()) }));
         let mut body = Vec::new();
-        let retry_ms = block::write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
+        let min_retry_ms = self.retry_after_ms.saturating_add(EXTRA_RETRY_MS);
+        let retry_ms = block::write_retry(min_retry_ms, RETRY_SPREAD_MS, &mut body);
         // Repeat the last event id that the client has sent, or the client would lose it. By the HTML Standard, each
         // response begins with an empty event id, which the client adopts at the first empty line (§9.2.6).
         block::write_stream_event(&json!({ "refusal": refusal, "retry_after_ms": retry_ms }), id, &mut body);

@@ -1,4 +1,5 @@
-//! The one shape of all blocks of a stream: the data, the name if the event has one, and the id. This file does no IO.
+//! Writes the blocks of a stream. A *block* is the lines of one server-sent event, up to the empty line. All blocks
+//! have one shape: the data, the name if the event has one, and the id. This file does no IO.
 //!
 //! The HTML Standard allows other shapes, but popular libraries mishandle them. Some adopt an id as soon as they have
 //! read its line, some forget the id at an event without one, and some report a block without data as an event.
@@ -29,13 +30,17 @@ pub(super) fn begin(topic: &str, output: &mut Vec<u8>) {
 /// its tokens, and [`UNICODE_LINE_BREAKS`] only in strings (RFC 8259 §2, §7).
 pub(super) fn remove_line_breaks(output: &mut Vec<u8>, start: usize) {
     for byte in &mut output[start..] {
-        *byte = if matches!(*byte, b'\r' | b'\n') { b' ' } else { *byte };
+        if matches!(*byte, b'\r' | b'\n') {
+            *byte = b' ';
+        }
     }
     if output[start..].is_ascii() {
         return;
     }
     for (line_break, escape) in UNICODE_LINE_BREAKS {
-        if let Some(json) = str::from_utf8(&output[start..]).ok().filter(|json| json.contains(line_break)) {
+        if let Ok(json) = str::from_utf8(&output[start..])
+            && json.contains(line_break)
+        {
             let escaped = json.replace(line_break, escape);
             output.splice(start.., escaped.into_bytes());
         }

@@ -23,6 +23,7 @@ pub(super) struct EventId(Box<[IdEntry]>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct IdEntry {
+    /// The hash of the topic, as hexadecimal digits.
     key: [u8; KEY_BYTES],
     /// The client's position in the topic's history. Empty if the client has not been in the topic yet.
     position: String,
@@ -34,29 +35,34 @@ impl EventId {
     pub(super) fn read(text: &[u8], topics: &[Box<str>]) -> Self {
         let mut id = Self(topics.iter().map(|topic| IdEntry { key: key_of(topic), position: String::new() }).collect());
         if !text.is_empty() && id.fill(text).is_none() {
-            id.0.iter_mut().for_each(|entry| entry.position = UNKNOWN.into());
+            for entry in &mut id.0 {
+                entry.position = UNKNOWN.into();
+            }
         }
         id
     }
 
+    /// Sets the positions that `text` has for the topics of this id. Returns `None` if `text` is malformed.
     fn fill(&mut self, text: &[u8]) -> Option<()> {
         for part in str::from_utf8(text).ok()?.split(',') {
             let (key, position) = part.split_at_checked(KEY_BYTES)?;
-            if !key.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) || !is_position(position) {
+            let is_hex = key.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+            if !is_hex || !is_position(position) {
                 return None;
             }
             for entry in self.0.iter_mut().filter(|entry| entry.key == key.as_bytes()) {
                 // If the event id has the same topic hash twice, two topics share that hash. Their positions cannot be
                 // told apart, so both count as unknown.
                 let is_unknown = !entry.position.is_empty() || position[1..] == *UNKNOWN;
-                entry.position = if is_unknown { UNKNOWN } else { position }.into();
+                entry.position = if is_unknown { UNKNOWN.into() } else { position.into() };
             }
         }
         Some(())
     }
 
     pub(super) fn position(&self, topic: usize) -> Option<&str> {
-        Some(self.0[topic].position.as_str()).filter(|position| !position.is_empty())
+        let position = self.0[topic].position.as_str();
+        if position.is_empty() { None } else { Some(position) }
     }
 
     /// Sets the position of the topic with the index `topic`. Text that does not have the form of a position becomes

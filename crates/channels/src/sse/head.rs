@@ -36,6 +36,8 @@ pub(super) enum LineKind {
     Hidden,
 }
 
+/// All kinds, in the order of their declaration. In a head, the letter `a` stands for the first, `b` for the second,
+/// and so on.
 const KINDS: [LineKind; 10] = {
     use LineKind::{Accepted, Event, Heartbeat, Hidden, History, Kicked, Last, Question, Refused, Start};
     [Event, Accepted, Refused, Start, History, Last, Kicked, Heartbeat, Question, Hidden]
@@ -53,9 +55,10 @@ pub(super) struct LineHead<'a> {
 impl<'a> LineHead<'a> {
     /// Parses a head. `bytes` must not include [`END_OF_HEAD`].
     pub(super) fn read(bytes: &'a [u8]) -> Option<Self> {
-        let (kind, rest) = bytes.split_first()?;
+        let (letter, rest) = bytes.split_first()?;
         let (detail, topic) = str::from_utf8(rest).ok()?.split_once(' ')?;
-        Some(Self { kind: *KINDS.get(usize::from(kind.wrapping_sub(b'a')))?, detail, topic })
+        let kind = *KINDS.get(usize::from(letter.wrapping_sub(b'a')))?;
+        Some(Self { kind, detail, topic })
     }
 
     /// Writes a head, and encodes `topic` as a JSON string. Leaves out a `detail` that is not printable ASCII without

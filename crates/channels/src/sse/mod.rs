@@ -100,12 +100,14 @@ impl SseMountState {
         // another origin, it is checked as `Origin: null`, like a page that hides its origin (RFC 6454 §7.3).
         let headers = &request.head.headers;
         let is_foreign = headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site" || site == "same-site");
-        let hidden = (is_foreign && !headers.contains_key(http::header::ORIGIN)).then(|| {
+        let is_allowed = if is_foreign && !headers.contains_key(http::header::ORIGIN) {
             let mut request = request.clone();
             request.head.headers.insert(http::header::ORIGIN, http::HeaderValue::from_static("null"));
-            request
-        });
-        if !self.opener.allows(None, hidden.as_ref().unwrap_or(request)) {
+            self.opener.allows(None, &request)
+        } else {
+            self.opener.allows(None, request)
+        };
+        if !is_allowed {
             return Err(answer::failed(StatusCode::FORBIDDEN, "the origin is not allowed").into());
         }
         match &request.head.method {

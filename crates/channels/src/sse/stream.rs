@@ -61,7 +61,9 @@ impl SseStream {
         let limits = MemoryLimits::default().with_max_waiting(PIECE_BYTES / 2, 128).with_max_unread_bytes(usize::MAX);
         let (connection, client) = memory(limits);
         client.receive_as_lines();
-        joins.iter().for_each(|join| _ = client.send(Message::Text(join)));
+        for join in joins {
+            let _ = client.send(Message::Text(join));
+        }
         let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
         request.workers.open(worker, upgrade, connection)?;
         Ok(Self { client, input: Vec::new(), translator, heartbeat: Box::pin(tokio::time::sleep(HEARTBEAT_INTERVAL)) })
@@ -91,9 +93,9 @@ impl SseStream {
                 break;
             } else {
                 let Poll::Ready(lines) = self.poll_lines(cx) else {
-                    if early.awaited == AwaitedMessages::Positions
-                        && !std::mem::replace(&mut early.has_sent_heartbeat, true)
-                    {
+                    // A raw channel sends no position. The reply to a heartbeat ends the wait in that case.
+                    if early.awaited == AwaitedMessages::Positions && !early.has_sent_heartbeat {
+                        early.has_sent_heartbeat = true;
                         self.send(HEARTBEAT);
                     }
                     return Poll::Pending;
@@ -111,10 +113,14 @@ impl SseStream {
             self.translator.write_keep_alive();
         }
         while self.translator.has_space() && self.poll_translate(cx).is_ready() {}
-        match std::mem::take(&mut self.translator.output) {
-            piece if !piece.is_empty() => Poll::Ready(Some(piece.into())),
-            _ if self.translator.has_ended => Poll::Ready(None),
-            _ => Poll::Pending,
+
+        let piece = std::mem::take(&mut self.translator.output);
+        if !piece.is_empty() {
+            Poll::Ready(Some(piece.into()))
+        } else if self.translator.has_ended {
+            Poll::Ready(None)
+        } else {
+            Poll::Pending
         }
     }
 
@@ -130,7 +136,9 @@ impl SseStream {
         }
         let used = self.translator.handle_input(&self.input);
         self.input = self.input[used..].to_vec();
-        std::mem::take(&mut self.translator.answers).iter().for_each(|answer| self.send(answer));
+        for answer in std::mem::take(&mut self.translator.answers) {
+            self.send(&answer);
+        }
         // Close the connection at once, so that the stream's other channels end without waiting until the client has
         // read the last event.
         if self.translator.has_ended {

@@ -1,6 +1,9 @@
 //! Turns the messages of a connection into events, piece by piece, and keeps the event id up to date.
 //! This file does no IO.
 //!
+//! Each message is one line that begins with a *head*, which `head.rs` describes. The *event id* holds the client's
+//! position in the history of each topic. A client sends it back when it reconnects, and gets what it has missed.
+//!
 //! A new id is sent in the same event as the message that has changed it. A client drops an event that is cut off, and
 //! so keeps the id of the last message that it has received completely.
 
@@ -18,6 +21,15 @@ use super::head::{END_OF_HEAD, LineHead, LineKind};
 
 /// The translator takes no more input while its output has this many bytes.
 pub(super) const PIECE_BYTES: usize = 16 << 10;
+
+/// When a stream has ended, its client waits at least this long before it reconnects.
+const MIN_RETRY_MS: u64 = 500;
+
+/// The client also waits a random time of up to this length.
+const RETRY_SPREAD_MS: u64 = 2000;
+
+/// Roughly how many bytes each topic adds to an event id.
+const ID_BYTES_PER_TOPIC: usize = 48;
 
 /// The application's [`Socket::unscope`](crate::Socket::unscope), which converts a topic to the name that clients use.
 pub(super) type Unscope = fn(&str) -> &str;
@@ -74,7 +86,7 @@ impl Translator {
     pub(super) fn new(topics: Vec<Box<str>>, id: EventId, unscope: Unscope) -> Self {
         let topics = topics.into_iter().map(|name| StreamTopic { name, stage: StreamJoinStage::Sent }).collect();
         let mut output = Vec::new();
-        block::write_retry(500, 2000, &mut output);
+        block::write_retry(MIN_RETRY_MS, RETRY_SPREAD_MS, &mut output);
         Self {
             topics,
             id,
@@ -96,14 +108,16 @@ impl Translator {
     /// The message refuses a join, and the stream cannot go on without that topic.
     pub(super) fn preview(&mut self, line: &[u8]) -> Result<AwaitedMessages, StreamRefusal> {
         let mut parts = line.splitn(2, |byte| *byte == END_OF_HEAD);
-        if let (Some(head), Some(rest)) = (parts.next().and_then(LineHead::read), parts.next()) {
+        if let Some(head) = parts.next().and_then(LineHead::read)
+            && let Some(fields) = parts.next()
+        {
             let (name, topic) = self.find(head.topic);
             match (head.kind, topic) {
                 (LineKind::Heartbeat, _) => return Ok(AwaitedMessages::Nothing),
                 (LineKind::Refused, _) => {
                     self.handle_refusal(topic, head.detail);
                     if !self.goes_on_without(topic) {
-                        return Err(StreamRefusal::of_join(&name, head.detail, rest));
+                        return Err(StreamRefusal::of_join(&name, head.detail, fields));
                     }
                 }
                 (LineKind::Accepted, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Accepted,
@@ -128,11 +142,13 @@ impl Translator {
         })
     }
 
-    /// A client reconnects with the same URL. If it has been in the refused topic before, it therefore loses only that
-    /// topic. Otherwise a removal from one topic would keep it out of all others.
+    /// Marks `topic` as removed if its join is refused for good, and the client has been in the topic before. A client
+    /// reconnects with the same URL, so a removal from one topic would otherwise keep it out of all others.
     fn handle_refusal(&mut self, topic: Option<usize>, status: &str) {
-        let is_lost = status.parse().is_ok_and(is_permanent);
-        if let Some(topic) = topic.filter(|topic| is_lost && self.id.position(*topic).is_some()) {
+        if let Some(topic) = topic
+            && status.parse().is_ok_and(is_permanent)
+            && self.id.position(topic).is_some()
+        {
             self.topics[topic].stage = StreamJoinStage::Removed;
         }
     }
@@ -151,7 +167,8 @@ impl Translator {
     /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
     pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
         // Reserve enough output for most events, so that they need only one allocation.
-        let expected = (self.output.len() + input.len() * 3 / 2).min(PIECE_BYTES) + 48 * self.topics.len();
+        let id_bytes = ID_BYTES_PER_TOPIC * self.topics.len();
+        let expected = (self.output.len() + input.len() * 3 / 2).min(PIECE_BYTES) + id_bytes;
         self.output.reserve_exact(expected.saturating_sub(self.output.len()));
         let mut rest = input;
         while !rest.is_empty() && self.has_space() {
@@ -186,6 +203,8 @@ impl Translator {
         }
     }
 
+    /// Takes the head of the next message from `input`, and handles it. Keeps the bytes of an incomplete head for the
+    /// next call.
     fn read_head(&mut self, input: &mut &[u8]) {
         let Some(end) = input.iter().position(|byte| *byte == END_OF_HEAD) else {
             return self.head.extend_from_slice(std::mem::take(input));
@@ -205,7 +224,9 @@ impl Translator {
     fn handle_head(&mut self, LineHead { kind, detail, topic }: LineHead<'_>) {
         let (name, topic) = self.find(topic);
         match (kind, topic) {
-            (LineKind::Event, Some(topic)) if !detail.is_empty() => _ = self.id.set(topic, detail),
+            (LineKind::Event, Some(topic)) if !detail.is_empty() => {
+                self.id.set(topic, detail);
+            }
             (LineKind::Start | LineKind::History, Some(topic)) if !detail.is_empty() => {
                 self.topics[topic].stage = StreamJoinStage::Placed;
                 self.id.set(topic, detail);
@@ -213,15 +234,18 @@ impl Translator {
             // The HTTP response began before this join was accepted, so the event id has no position for the topic. Set
             // the position to `UNKNOWN`: if the stream breaks before `phx_history`, the client then gets a gap when it
             // reconnects.
-            (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => _ = self.id.set(topic, UNKNOWN),
+            (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => {
+                self.id.set(topic, UNKNOWN);
+            }
             (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
             (LineKind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
             (LineKind::Refused, _) => self.handle_refusal(topic, detail),
             (LineKind::Kicked, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Removed,
             _ => {}
         }
-        self.is_last =
-            matches!(kind, LineKind::Last | LineKind::Kicked | LineKind::Refused) && !self.goes_on_without(topic);
+
+        let ends_channel = matches!(kind, LineKind::Last | LineKind::Kicked | LineKind::Refused);
+        self.is_last = ends_channel && !self.goes_on_without(topic);
         if kind.is_shown() {
             block::begin(&name, &mut self.output);
         }
@@ -261,10 +285,9 @@ impl Translator {
     /// Returns the client's name for `topic`, and the topic's index among the topics of the stream. Both `topic` and
     /// the returned name are JSON strings.
     fn find<'a>(&self, topic: &'a str) -> (Cow<'a, str>, Option<usize>) {
-        let scoped: Cow<'_, str> = match topic.contains('\\') {
-            false => topic[1..topic.len() - 1].into(),
-            true => from_json(topic).unwrap_or_default(),
-        };
+        // A JSON string without escapes only needs its quotes removed.
+        let scoped: Cow<'_, str> =
+            if topic.contains('\\') { from_json(topic).unwrap_or_default() } else { topic[1..topic.len() - 1].into() };
         let name = (self.unscope)(&scoped);
         let json = if name.len() == scoped.len() { topic.into() } else { json!(name).to_string().into() };
         (json, self.topics.iter().position(|topic| *topic.name == *name))

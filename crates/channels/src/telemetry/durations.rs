@@ -70,8 +70,11 @@ impl Lookup {
 
     fn record_since(&self, begun: Instant) {
         let now = Instant::now();
-        let renewed = (!self.is_fresh(now)).then(|| self.histogram.look_up(now));
-        renewed.as_deref().unwrap_or(self).values.record(now - begun);
+        if self.is_fresh(now) {
+            self.values.record(now - begun);
+        } else {
+            self.histogram.look_up(now).values.record(now - begun);
+        }
     }
 }
 
@@ -85,9 +88,8 @@ pub(crate) struct RouteHistograms {
 impl RouteHistograms {
     pub(crate) fn new(socket: &'static str, route: &str) -> Self {
         let labels = vec![Label::new("socket", socket), Label::new("route", route.to_owned())];
-        let [join, handle_in] =
-            [JOIN, HANDLE_IN].map(|name| Histogram(Arc::new(Key::from_parts(name, labels.clone()))));
-        Self { join, handle_in }
+        let histogram = |name: &'static str| Histogram(Arc::new(Key::from_parts(name, labels.clone())));
+        Self { join: histogram(JOIN), handle_in: histogram(HANDLE_IN) }
     }
 }
 

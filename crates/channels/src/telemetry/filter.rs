@@ -49,12 +49,15 @@ pub(crate) fn connect_reason(result: Verdict<'_>, params: &Params, redaction: &R
 /// Why `join` has refused this `payload`. `None` also if the payload is too large to search for secrets.
 pub(crate) fn join_reason(result: Verdict<'_>, payload: &Payload, redaction: &Redaction) -> Option<String> {
     let Verdict::Refused(refusal) = result else { return None };
-    let sent = (payload.borrow().len() <= MAX_SHOWN_BYTES).then(|| payload.parse().unwrap_or_default())?;
+    if payload.borrow().len() > MAX_SHOWN_BYTES {
+        return None;
+    }
+    let sent: Value = payload.parse().unwrap_or_default();
     Some(reason(&refusal.as_reason()?, &sent, redaction))
 }
 
-/// An application's reason may quote a secret that the client has `sent`. It may also quote a token from elsewhere,
-/// such as a cookie, which only its form gives away.
+/// Returns the reason of a refusal as the log shows it. An application's reason may quote a secret that the client has
+/// `sent`. It may also quote a token from elsewhere, such as a cookie, which can be recognized only by its form.
 fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
     if text.len() > MAX_SHOWN_BYTES || has_secret(text, redaction) || quotes_secret(text, sent, false, redaction) {
         return FILTERED.into();
@@ -69,7 +72,8 @@ fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
 
 /// Whether `word` is long enough for a token, and is no name such as `oauth2_token_expired`.
 fn may_be_token(word: &str) -> bool {
-    let is_long = word.len() >= 32 || word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit());
+    let is_long = word.len() >= 32 || (word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit()));
+    // A part of a name is a word in lower case, or a short word with one other character.
     let is_readable = |part: &str| match part.bytes().filter(|byte| !byte.is_ascii_lowercase()).count() {
         0 => part.len() < 16,
         1 => part.len() <= "oauth2".len(),
@@ -108,7 +112,11 @@ fn filter(value: &mut Value, redaction: &Redaction) {
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| filter(item, redaction)),
+        Value::Array(items) => {
+            for item in items {
+                filter(item, redaction);
+            }
+        }
         Value::String(text) if has_secret(text, redaction) => *value = FILTERED.into(),
         _ => {}
     }
@@ -122,8 +130,8 @@ fn has_secret(text: &str, redaction: &Redaction) -> bool {
     text.match_indices('=').any(|(at, _)| {
         let before = &text[..at];
         let is_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-' | '.' | '[' | ']');
-        let name = before.trim_end_matches(is_of_name).len();
-        redaction.is_secret(&before[name..])
+        let name_start = before.trim_end_matches(is_of_name).len();
+        redaction.is_secret(&before[name_start..])
     })
 }
 

@@ -131,7 +131,11 @@ impl Telemetry {
 
     pub(crate) fn stats(&self) -> ChannelStats {
         let mut stats = self.shared_tally.read();
-        self.tallies.get().into_iter().flatten().for_each(|tally| stats.add(&tally.read()));
+        if let Some(tallies) = self.tallies.get() {
+            for tally in tallies {
+                stats.add(&tally.read());
+            }
+        }
         stats
     }
 

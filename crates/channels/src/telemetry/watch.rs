@@ -98,8 +98,12 @@ impl WatchedChannel<'_> {
     /// that only observers do, and `Some(Some(level))` that it is logged at `level`.
     #[inline]
     fn wanted(&self, level: Option<Level>) -> Option<Option<Level>> {
-        let level = enabled(level).filter(|_| !self.topic.starts_with(OWN_TOPICS));
-        (level.is_some() || self.telemetry.is_observed()).then_some(level)
+        if let Some(level) = enabled(level)
+            && !self.topic.starts_with(OWN_TOPICS)
+        {
+            return Some(Some(level));
+        }
+        if self.telemetry.is_observed() { Some(None) } else { None }
     }
 }
 
@@ -138,7 +142,10 @@ impl Watch {
         payload: &Payload,
         timeout: Duration,
     ) -> Self {
-        watched.wanted(level).map_or(Self(None), |level| Self::begin_join(watched, level, payload, timeout))
+        match watched.wanted(level) {
+            Some(level) => Self::begin_join(watched, level, payload, timeout),
+            None => Self(None),
+        }
     }
 
     #[cold]
@@ -291,7 +298,10 @@ impl WatchedCallback {
 
 /// The field `result` of a log line, which is left out after a success.
 fn failure(result: Verdict<'_>) -> Option<&'static str> {
-    (!matches!(result, Verdict::Ok)).then(|| result.name())
+    match result {
+        Verdict::Ok => None,
+        _ => Some(result.name()),
+    }
 }
 
 /// Logs the end of a `join` or a `handle_in`. The line leaves out the topic, the channel and the event, because the
