@@ -8,7 +8,10 @@ use wingbeat::prelude::*;
 
 /// The options with these keys; `None` if all are empty.
 pub(crate) fn with_keys(keys: &[&str]) -> Option<ApiOptions> {
-    keys.iter().any(|key| !key.trim().is_empty()).then(|| keys.iter().fold(ApiOptions::new(), ApiOptions::with_key))
+    if keys.iter().all(|key| key.trim().is_empty()) {
+        return None;
+    }
+    Some(keys.iter().fold(ApiOptions::new(), ApiOptions::with_key))
 }
 
 /// The options with the keys of the environment; `None` if it has none.

@@ -75,10 +75,14 @@ impl Arguments {
     }
 }
 
+/// A word of at least this length may be a secret.
+const MIN_SECRET_BYTES: usize = 16;
+
 /// The error for an unknown argument. It repeats only the name of an option or command, because a value may be a secret.
 fn refusal(word: &str) -> String {
     let name = word.split('=').next().unwrap_or_default();
     let is_name = name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
-    let found = if is_name && (name.starts_with('-') || name.len() < 16) { name } else { "another argument" };
+    let found =
+        if is_name && (name.starts_with('-') || name.len() < MIN_SECRET_BYTES) { name } else { "another argument" };
     format!("expected only --listen ADDR, found {found}. Give the same arguments to `{WINGBEAT} -- ARGUMENTS`.")
 }

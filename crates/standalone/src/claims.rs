@@ -95,7 +95,10 @@ impl RareClaims {
     fn read(json: &str, raw_info: Option<&RawValue>, names: &ClaimNames) -> Result<Option<Box<Self>>, String> {
         let info = raw_info.map(as_map).map(info).transpose().map_err(named("info"))?;
         let in_patterns: Box<[_]> = names.in_patterns.iter().map(|name| values(json, name)).collect();
-        Ok((info.is_some() || !in_patterns.is_empty()).then(|| Box::new(Self { info, in_patterns })))
+        if info.is_none() && in_patterns.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Box::new(Self { info, in_patterns })))
     }
 }
 
@@ -105,10 +108,14 @@ fn find<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
     let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
     let mut keys = std::iter::successors(Some(name), |key| Some(key.rsplit_once('.')?.0));
     let (key, value) = keys.find_map(|key| object.get_key_value(key))?;
-    name[key.len()..].strip_prefix('.').map_or(Some(value), |inner| find(value.get(), inner))
+    match name[key.len()..].strip_prefix('.') {
+        Some(inner_name) => find(value.get(), inner_name),
+        None => Some(value),
+    }
 }
 
-/// Reads a claim that a pattern names: one value, or a list. An unfit value gives no right, but refuses no login.
+/// Reads a claim that a pattern names: one value, or a list. A value that cannot be a segment of a topic is
+/// ignored: it gives no right, but the token stays valid.
 fn values(json: &str, name: &Arc<str>) -> ClaimValues {
     let listed = find(json, name).map(|claim| serde_json::from_str(claim.get()).unwrap_or_else(|_| vec![claim]));
     ClaimValues::new(name.clone(), listed.into_iter().flatten().filter_map(text))
@@ -117,7 +124,8 @@ fn values(json: &str, name: &Arc<str>) -> ClaimValues {
 fn user_id(claim: Option<&RawValue>) -> Result<Box<str>, String> {
     let claim = claim.ok_or("expected the id of the user, found none; --user-claim names the claim that has it")?;
     let id = text(claim).ok_or_else(|| unexpected("a string, or a number of only digits", claim.get()))?;
-    check_size(&id, MAX_SUB_BYTES).map(|()| id)
+    check_size(&id, MAX_SUB_BYTES)?;
+    Ok(id)
 }
 
 /// Reads a string or a number. A number keeps its digits as text: as floats, two large ids could become the same.
@@ -128,7 +136,7 @@ fn text(json: &RawValue) -> Option<Box<str>> {
     }
 }
 
-/// PHP writes an empty map as `[]`.
+/// Returns the text of `json`, but `{}` for an empty list, because PHP writes an empty map as `[]`.
 fn as_map(json: &RawValue) -> &str {
     if json.get().trim_start_matches('[').trim_start() == "]" { "{}" } else { json.get() }
 }
@@ -141,9 +149,12 @@ fn issued_at(json: &str) -> Result<SystemTime, String> {
 }
 
 fn info(json: &str) -> Result<Box<RawValue>, String> {
-    let object = RawValue::from_string(json.to_owned()).ok().filter(|_| json.starts_with('{'));
-    let object = object.ok_or_else(|| unexpected("an object", json))?;
-    check_size(json, MAX_INFO_BYTES).map(|()| object)
+    let object = match RawValue::from_string(json.to_owned()) {
+        Ok(object) if json.starts_with('{') => object,
+        _ => return Err(unexpected("an object", json)),
+    };
+    check_size(json, MAX_INFO_BYTES)?;
+    Ok(object)
 }
 
 fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
@@ -160,6 +171,7 @@ fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
     topics.into_iter().map(rule).collect()
 }
 
+/// Returns a function that puts the name of a claim before an error.
 fn named(claim: &str) -> impl Fn(String) -> String {
     move |why| format!("the token's claim {claim} is invalid: {why}")
 }

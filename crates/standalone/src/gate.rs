@@ -1,4 +1,7 @@
 //! Decides who may connect, and which rights a client has in a topic.
+//!
+//! The code says "right" where messages and the manual say "permission": `join`, `presence` or `send`. A client has up
+//! to two tokens, one of its socket and one of its join. Its rights are the sum of what the rules give to each token.
 
 use std::collections::HashSet;
 use std::iter::repeat;
@@ -62,6 +65,8 @@ impl AccessRules {
     pub(crate) fn refuse_join(&self, topic: &str, tokens: Tokens<'_>) -> Refusal {
         let rules = || self.rules(tokens).filter(|(rule, _)| rule.has_rights());
         let obstacle = rules().find_map(|(rule, placeholders)| rule.obstacle(topic, placeholders));
+        // If a token alone would allow the join, it must be revoked for this topic. The refusal names it as stale, so
+        // that the client fetches a new one.
         let mut candidates = ["socket", "token"].into_iter().zip(tokens);
         let stale = candidates.find(|(_, claims)| self.rights(topic, [*claims, None]).join);
         let why = match &obstacle {
@@ -72,16 +77,21 @@ impl AccessRules {
             None if tokens.iter().all(Option::is_none) => "the topic is not public, and the client has no token",
             None => "none of the client's patterns matches",
         };
+
         let mut seen = HashSet::new();
+        let patterns: Vec<_> =
+            rules().map(|(rule, _)| rule.pattern()).filter(|pattern| seen.insert(*pattern)).collect();
         let mut payload = json!({
             "reason": format!("missing the permission join in {topic}: {why}"),
             "topic": topic,
             "right": "join",
-            "patterns": Vec::from_iter(rules().map(|(rule, _)| rule.pattern()).filter(|pattern| seen.insert(*pattern))),
+            "patterns": patterns,
         });
         if let Some((name, claims)) = stale {
             payload["stale"] = name.into();
-            if let Some(claims) = claims.filter(|claims| claims.issued_at.is_none()) {
+            if let Some(claims) = claims
+                && claims.issued_at.is_none()
+            {
                 let advice = "give tokens an iat: without it, new tokens are revoked, too";
                 wingbeat_base::log_throttled!(info, id = &*claims.sub, topic, advice, "refused a join");
             }
@@ -89,11 +99,13 @@ impl AccessRules {
         Refusal::with(payload)
     }
 
-    /// Each token fills the placeholders by itself, so that no right comes from the claims of two tokens together.
+    /// All rules that apply to a client with these tokens, each with the values for its placeholders. Each token fills
+    /// the placeholders by itself, so that no right comes from the claims of two tokens together.
     fn rules<'a>(&'a self, tokens: Tokens<'a>) -> impl Iterator<Item = (&'a TopicRule, Placeholders<'a>)> {
         let of_token =
             |claims: &'a UserClaims| self.allowed.iter().chain(&claims.rules).zip(repeat(claims.placeholders()));
-        self.public.iter().zip(repeat(Placeholders::default())).chain(tokens.into_iter().flatten().flat_map(of_token))
+        let public = self.public.iter().zip(repeat(Placeholders::default()));
+        public.chain(tokens.into_iter().flatten().flat_map(of_token))
     }
 }
 

@@ -1,4 +1,8 @@
-//! The channel: one client in one topic.
+//! The channel: one client in one topic, called a member. It checks the client's rights at the join and after each new
+//! token, lists the user in the topic's presence, and relays the client's pushes to the other members.
+//!
+//! A token is stale if it has expired or is revoked for the topic. A client may still join with a stale token if it has
+//! the right without it. The server then keeps asking the client for a new one.
 
 use std::time::Duration;
 
@@ -94,18 +98,18 @@ impl Channel for Member {
             match Box::pin(member.accept(&token, cx)).await {
                 // Clients send the same token with each rejoin. If that token has expired, the join still succeeds if
                 // the client has the right to join without it.
-                Err(refusal) if is_expiry(&refusal) && member.due_rights(cx).join => {
+                Err(refusal) if is_expiry(&refusal) && member.current_rights(cx).join => {
                     member.ask_for(AwaitedToken::OfJoin, cx);
                 }
                 accepted => accepted.map_err(|refusal| name_the_right(refusal, topic))?,
             }
         }
-        member.rights = member.due_rights(cx);
+        member.rights = member.current_rights(cx);
         if !member.rights.join {
             return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
         }
         member.watch_tokens(cx);
-        member.meta = member.due_meta(cx).map(Box::new);
+        member.meta = member.current_meta(cx).map(Box::new);
         let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
         cx.join_presence(sub(cx).to_owned(), meta).await?;
         Ok(Joined::from(member).deaf_to(HIDDEN))
@@ -116,14 +120,14 @@ impl Channel for Member {
         // `reauth`. It must not be relayed, because its payload has a token, which nobody else may see.
         if push.event == events::REAUTH {
             let renewed = Box::pin(self.reauth(push.payload, cx)).await;
-            return renewed.map_or_else(Outcome::from, |()| Outcome::ok(json!({})));
+            return reply_with(renewed);
         }
         if !self.rights.send {
             let topic = cx.topic().as_str();
             let reason = format!("missing the permission send in {topic}");
             return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
         }
-        relay(&push, cx).map_or_else(Outcome::from, |()| Outcome::ok(json!({})))
+        reply_with(relay(&push, cx))
     }
 
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
@@ -136,7 +140,8 @@ impl Channel for Member {
     }
 
     async fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> Outcome {
-        if self.awaited.take_if(|token| *token == AwaitedToken::OfSocket && !is_socket_revoked(cx)).is_some() {
+        if self.awaited == Some(AwaitedToken::OfSocket) && !is_socket_revoked(cx) {
+            self.awaited = None;
             cx.expire_in(Duration::MAX);
         }
         if self.follow_claims(cx) { Outcome::NoReply } else { Outcome::stop(Reason::Expired) }
@@ -169,7 +174,8 @@ impl Member {
         }
     }
 
-    /// Starts the requests only once, so that their pauses keep growing while the client answers with stale tokens.
+    /// Starts to ask the client for a new token. The requests start only once, so that their pauses keep growing while
+    /// the client answers with stale tokens.
     fn ask_for(&mut self, token: AwaitedToken, cx: &mut Context<Self>) {
         if self.awaited.replace(token).is_none() {
             cx.ask_for_credentials();
@@ -177,19 +183,25 @@ impl Member {
     }
 
     /// Returns the rights of the tokens that are not revoked for this topic. Each token is judged by its own `iat`.
-    fn due_rights(&self, cx: &Context<Self>) -> Rights {
-        let counts = |claims: &&UserClaims| !is_revoked(claims, cx);
+    fn current_rights(&self, cx: &Context<Self>) -> Rights {
+        let is_valid = |claims: &&UserClaims| !is_revoked(claims, cx);
         let of_socket = cx.socket().claims.lock();
-        cx.state().rights(cx.topic(), [of_socket.as_ref(), self.claims.as_deref()].map(|claims| claims.filter(counts)))
+        let tokens = [of_socket.as_ref().filter(is_valid), self.claims.as_deref().filter(is_valid)];
+        cx.state().rights(cx.topic(), tokens)
     }
 
     /// Returns the meta of the user's presence under the current tokens, or `None` without the right `presence`. The
     /// `info` of the join's token takes precedence over that of the socket's token.
-    fn due_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
-        self.rights.presence.then(|| {
-            let of_socket = cx.socket().claims.lock();
-            let info = self.claims.as_deref().into_iter().chain(&*of_socket).find_map(UserClaims::info);
-            info.map_or_else(|| RawValue::from_string("{}".into()).expect("an empty object"), RawValue::to_owned)
+    fn current_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
+        if !self.rights.presence {
+            return None;
+        }
+        let of_socket = cx.socket().claims.lock();
+        let join_info = self.claims.as_deref().and_then(UserClaims::info);
+        let socket_info = of_socket.as_ref().and_then(UserClaims::info);
+        Some(match join_info.or(socket_info) {
+            Some(info) => info.to_owned(),
+            None => RawValue::from_string("{}".into()).expect("an empty object"),
         })
     }
 
@@ -197,8 +209,8 @@ impl Member {
     /// gained or lost the right `presence`. That right needs a new join, because only a join can choose the broadcasts
     /// that a member gets.
     fn follow_claims(&mut self, cx: &mut Context<Self>) -> bool {
-        self.rights = self.due_rights(cx);
-        match (&self.meta, self.due_meta(cx)) {
+        self.rights = self.current_rights(cx);
+        match (&self.meta, self.current_meta(cx)) {
             (None, None) => self.rights.join,
             (Some(old), Some(new)) if old.get() == new.get() => true,
             (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
@@ -211,6 +223,13 @@ impl Member {
             },
             _ => false,
         }
+    }
+}
+
+fn reply_with(result: Result<(), Refusal>) -> Outcome {
+    match result {
+        Ok(()) => Outcome::ok(json!({})),
+        Err(refusal) => Outcome::from(refusal),
     }
 }
 
@@ -269,6 +288,7 @@ fn is_expiry(refusal: &Refusal) -> bool {
     refusal.as_reason() == Some(TokenError::Expired.to_string())
 }
 
+/// The id of the user; empty for a client without a token.
 fn sub(cx: &Context<Member>) -> &str {
     cx.socket_id().unwrap_or_default()
 }

@@ -1,5 +1,8 @@
 //! A rule gives rights in the topics that match its pattern. Rights add up, and no rule takes one away.
 //!
+//! A segment is a part of a topic between colons. A placeholder, such as `{sub}` in `inbox:{sub}`, stands for one
+//! segment, which must equal a value of that claim in the client's token.
+//!
 //! The fuzzer compiles this file and `claims.rs` alone, so they import no other file of this crate.
 
 use std::ops::BitOr;
@@ -91,6 +94,25 @@ struct Piece<'a> {
     name: Option<&'a str>,
 }
 
+impl Piece<'_> {
+    /// Matches this piece against the start of `topic`, and returns what follows it. `None` if it does not match.
+    ///
+    /// Values are compared as plain text, so that a star in one is no wildcard. Each segment is looked up by itself, so
+    /// the lengths of two lists of values add up instead of multiplying.
+    fn strip_from<'t>(&self, topic: &'t str, placeholders: Placeholders<'_>) -> Option<&'t str> {
+        let Some(name) = self.name else {
+            return match self.text.strip_suffix('*') {
+                Some(prefix) => topic.starts_with(prefix).then_some(""),
+                None => topic.strip_prefix(self.text),
+            };
+        };
+        let after_text = topic.strip_prefix(self.text)?;
+        let segment_end = after_text.find(':').unwrap_or(after_text.len());
+        let (segment, remainder) = after_text.split_at(segment_end);
+        placeholders.values(name).any(|value| value == segment).then_some(remainder)
+    }
+}
+
 impl TopicRule {
     /// Creates a rule of a token. `pattern` has the syntax of a route's pattern, and may also have `{sub}` as a whole
     /// segment between colons.
@@ -136,7 +158,7 @@ impl TopicRule {
 
     /// Whether this rule has the pattern `*`, and gives all that the narrower rule `other` gives.
     pub(crate) fn makes_needless(&self, other: &Self) -> bool {
-        &*self.pattern == "*" && !self.spares(&other.pattern) && (self.rights | other.rights) == self.rights
+        &*self.pattern == "*" && !self.excludes(&other.pattern) && (self.rights | other.rights) == self.rights
     }
 
     /// The claims that the pattern names, besides the id of the user.
@@ -151,10 +173,13 @@ impl TopicRule {
 
     /// Returns the reason if the rule seems to be meant for `topic`, but cannot apply to it.
     pub(crate) fn obstacle(&self, topic: &str, placeholders: Placeholders<'_>) -> Option<String> {
-        if self.spares(topic) {
+        if self.excludes(topic) {
             return Some("the pattern * matches only topics with a colon".into());
         }
-        topic.strip_prefix(self.pieces().next()?.text)?;
+        if !topic.starts_with(self.pieces().next()?.text) {
+            return None;
+        }
+        // Look for a placeholder for which the token has no value.
         let name =
             self.pieces().filter_map(|piece| piece.name).find(|name| placeholders.values(name).next().is_none())?;
         Some(match name {
@@ -163,23 +188,14 @@ impl TopicRule {
         })
     }
 
-    /// Compares values as plain text, so that a star in one is no wildcard. Each segment is looked up by itself, so the
-    /// lengths of two lists add up instead of multiplying.
     fn matches(&self, topic: &str, placeholders: Placeholders<'_>) -> bool {
-        let rest = self.pieces().try_fold(topic, |rest, Piece { text, name }| match (name, text.strip_suffix('*')) {
-            (Some(name), _) => {
-                let rest = rest.strip_prefix(text)?;
-                let (segment, rest) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
-                placeholders.values(name).any(|value| value == segment).then_some(rest)
-            }
-            (None, Some(prefix)) => rest.starts_with(prefix).then_some(""),
-            (None, None) => rest.strip_prefix(text),
-        });
-        rest == Some("") && !self.spares(topic)
+        let unmatched = self.pieces().try_fold(topic, |remainder, piece| piece.strip_from(remainder, placeholders));
+        unmatched == Some("") && !self.excludes(topic)
     }
 
-    /// A topic without a colon could be the id of a user, on which the server sends that user's logout.
-    fn spares(&self, topic: &str) -> bool {
+    /// Whether this rule has the pattern `*`, and `topic` has no colon. The pattern does not match such a topic,
+    /// because it could be the id of a user, on which the server sends that user's logout.
+    fn excludes(&self, topic: &str) -> bool {
         &*self.pattern == "*" && !topic.contains(':')
     }
 

@@ -68,17 +68,28 @@ pub(super) struct VerifierParts {
 }
 
 impl VerifierParts {
-    /// One rule holds for all tokens: one of the keys, one of the issuers, and one of the audiences.
+    /// Combines the parts into one verifier, which starts to fetch the keys of the provider. It accepts a token that
+    /// matches any of the keys, any of the issuers and any of the audiences.
     pub(super) fn start(self) -> Result<Verifier, String> {
         let mut issuers = self.issuers.into_iter();
         let mut audiences = self.audiences.into_iter();
+        // The verifier of a provider takes the first issuer and audience. The others are added below.
         let provider =
             self.provider.and_then(|jwks| Some(Verifier::from_jwks(jwks, issuers.next()?, audiences.next()?)));
         let provider = provider.transpose().map_err(|error| named("jwks")(error.to_string()))?;
         let verifier = provider.into_iter().chain(self.own).reduce(|first, other| first.or_keys_of(&other));
-        let verifier = issuers.fold(verifier.ok_or(NO_KEY)?, Verifier::with_issuer);
-        let verifier = audiences.fold(verifier, Verifier::with_audience);
-        Ok(self.audience_claim.iter().fold(verifier, Verifier::with_audience_claim))
+        let mut verifier = verifier.ok_or(NO_KEY)?;
+
+        for issuer in issuers {
+            verifier = verifier.with_issuer(issuer);
+        }
+        for audience in audiences {
+            verifier = verifier.with_audience(audience);
+        }
+        if let Some(claim) = &self.audience_claim {
+            verifier = verifier.with_audience_claim(claim);
+        }
+        Ok(verifier)
     }
 }
 
@@ -114,7 +125,10 @@ impl VerifierOptions {
         }
         let url = self.jwks.as_deref();
         let provider = url.map(|url| self.jwks_tls.jwks(url)).transpose()?;
-        if let Some((url, policy)) = url.zip(self.jwks_tls.policy(url)?) {
+        let policy = self.jwks_tls.policy(url)?;
+        if let Some(url) = url
+            && let Some(policy) = policy
+        {
             rules.push(format!("provider: {}, {policy}", values::host(url)));
         }
         if own.is_empty() && provider.is_none() {
@@ -129,14 +143,12 @@ impl VerifierOptions {
     }
 
     pub(super) fn user_claim(&self) -> Result<&str, String> {
-        match self.user_claim.as_deref().unwrap_or("sub") {
-            name if name.is_empty()
-                || name.contains(|letter: char| letter.is_whitespace() || "{}'\"".contains(letter)) =>
-            {
-                Err(named("user-claim")(format!("expected the name of a claim, such as user_id, found {name:?}")))
-            }
-            name => Ok(name),
+        let name = self.user_claim.as_deref().unwrap_or("sub");
+        let is_forbidden = |letter: char| letter.is_whitespace() || "{}'\"".contains(letter);
+        if name.is_empty() || name.contains(is_forbidden) {
+            return Err(named("user-claim")(format!("expected the name of a claim, such as user_id, found {name:?}")));
         }
+        Ok(name)
     }
 }
 

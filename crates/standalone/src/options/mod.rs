@@ -1,5 +1,8 @@
 //! The command line of the server, and the endpoint that follows from it. clap takes each value as text, because its
 //! own errors would not name the variable that the value may come from.
+//!
+//! `Options::check` parses the values into `CheckedOptions`, whose `mount` then adds them to an endpoint. Each step of
+//! the check appends lines to `rules`, the summary of the settings that `wingbeat serve` prints.
 
 pub(crate) mod base64_secrets;
 mod keys;
@@ -176,9 +179,16 @@ impl Options {
         }
         let mut rules = Vec::new();
         let gate = self.gate(&mut rules)?;
-        let keys = self.has_users().then(|| self.keys.check(&mut rules)).transpose()?;
-        let api = api_keys.iter().fold(ApiOptions::new().with_online_list().with_topic_info(), ApiOptions::with_key);
-        let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
+        let keys = if self.has_users() { Some(self.keys.check(&mut rules)?) } else { None };
+
+        let mut api = ApiOptions::new().with_online_list().with_topic_info();
+        for key in api_keys {
+            api = api.with_key(key);
+        }
+        if let Some(revoke_for) = gate.revoke_for {
+            api = api.with_revocations(revoke_for);
+        }
+
         let socket = self.connection.apply(Client::mount_options(self.origins(&mut rules)?), &mut rules)?;
         let webhook = self.webhook(&mut rules)?;
         let histories = self.histories().map_err(named("history"))?;
@@ -187,6 +197,7 @@ impl Options {
         Ok(CheckedOptions { rules, keys, gate, socket, api, histories, webhook })
     }
 
+    /// Whether clients can log in with tokens. They cannot if the server has only public topics.
     fn has_users(&self) -> bool {
         self.public.is_empty()
             || !self.allow.is_empty()
@@ -195,9 +206,7 @@ impl Options {
     }
 
     fn gate(&self, rules: &mut Vec<String>) -> Result<AccessRules, String> {
-        let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| text.trim() != "off");
-        let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
-        let revoke_for = revoke_for.filter(|_| self.has_users());
+        let revoke_for = self.revoke_for()?;
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
         warn_of_stray_star("allow", &allowed);
@@ -208,6 +217,16 @@ impl Options {
         rules.push(format!("open to each token: {}", listed(&self.allow, "no topic")?));
         rules.push(format!("revocations: {}", revoke_for.map_or_else(|| "off".into(), format_duration)));
         Ok(AccessRules { verifier: None, names, revoke_for, public, allowed, max_push_bytes })
+    }
+
+    /// Parses `--revoke-for`. Returns `None` if it is `off`, or if the server accepts no tokens.
+    fn revoke_for(&self) -> Result<Option<Duration>, String> {
+        let text = self.revoke_for.as_deref().unwrap_or("1d");
+        if text.trim() == "off" {
+            return Ok(None);
+        }
+        let duration = values::duration(text).map_err(named("revoke-for"))?;
+        Ok(self.has_users().then_some(duration))
     }
 
     fn histories(&self) -> Result<Vec<KeptTopics>, String> {
@@ -248,11 +267,9 @@ impl Options {
     /// Parses `--origin`. By default, pages of all origins may connect. That is safe because no cookie logs a client
     /// in.
     fn origins(&self, rules: &mut Vec<String>) -> Result<CheckOrigin, String> {
-        let parse = |text: &str| {
-            let origin = text.parse().ok().filter(|_| !text.contains(','));
-            origin.ok_or_else(|| {
-                format!("expected origins such as https://example.com with spaces between them, found {text:?}")
-            })
+        let parse = |text: &str| match text.parse() {
+            Ok(origin) if !text.contains(',') => Ok(origin),
+            _ => Err(format!("expected origins such as https://example.com with spaces between them, found {text:?}")),
         };
         let origins = each(&self.origin, parse).map_err(named("origin"))?;
         rules.push(format!("origins: {}", listed(&self.origin, "all")?));
@@ -283,7 +300,8 @@ impl fmt::Debug for Options {
     }
 }
 
-/// With a stray space, `org:{org_id}: *` is two patterns.
+/// Warns if a pattern `*` makes another one needless. The likely cause is a stray space: `org:{org_id}: *` is two
+/// patterns, and opens all topics.
 fn warn_of_stray_star(flag: &str, rules: &[TopicRule]) {
     if let Some(needless) = rules.iter().rfind(|other| rules.iter().any(|rule| rule.makes_needless(other))) {
         let pattern = needless.pattern();

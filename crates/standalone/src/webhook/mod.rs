@@ -70,8 +70,8 @@ impl WebhookKey {
     /// Parses a secret of the form `whsec_BASE64`, as the libraries of Standard Webhooks do. The error does not show
     /// the secret.
     pub(crate) fn parse(secret: &str) -> Result<Self, String> {
-        let found = match STANDARD_NO_PAD.decode(secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('='))
-        {
+        let base64 = secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('=');
+        let found = match STANDARD_NO_PAD.decode(base64) {
             Ok(bytes) if bytes.len() >= MIN_KEY_BYTES => return Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes))),
             Ok(bytes) => format!("{} bytes", bytes.len()),
             Err(_) => "other text".into(),
@@ -95,8 +95,9 @@ impl Webhook {
         let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
             return Err(invalid("one without http:// or https://"));
         };
-        if authority.host().is_empty() || authority.port().is_none() && !authority.as_str().ends_with(authority.host())
-        {
+        // If text follows the host but is no number, `port` returns `None`.
+        let has_invalid_port = authority.port().is_none() && !authority.as_str().ends_with(authority.host());
+        if authority.host().is_empty() || has_invalid_port {
             return Err(invalid("an invalid host or port"));
         }
         let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
@@ -143,11 +144,12 @@ impl Webhook {
     async fn post(&self, change: &Change) -> Result<Response<()>, WebhookError> {
         let _running = RunningRequest::start(&self.window);
         let started_at = Instant::now();
-        let posted = timeout(TIMEOUT, self.connect_and_post(change)).await.inspect_err(|_| {
+        let posted = timeout(TIMEOUT, self.connect_and_post(change)).await;
+        if posted.is_err() {
             self.window.lock().handle_timeout();
             // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
             self.idle.lock().clear();
-        });
+        }
         let (response, is_reused) = posted??;
         self.window.lock().handle_answer(started_at.elapsed(), is_reused);
         Ok(response)

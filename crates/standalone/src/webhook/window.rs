@@ -45,8 +45,14 @@ impl ConcurrencyLimit {
     /// show that the backend can take more.
     pub(super) fn handle_answer(&mut self, after: Duration, is_connection_reused: bool) {
         if after >= FAST {
-            self.size -= usize::from(self.size > START);
-        } else if 2 * self.running > self.size && self.size < if is_connection_reused { MAX } else { START } {
+            if self.size > START {
+                self.size -= 1;
+            }
+            return;
+        }
+        let max_size = if is_connection_reused { MAX } else { START };
+        let is_mostly_used = 2 * self.running > self.size;
+        if is_mostly_used && self.size < max_size {
             self.size += 1;
         }
     }
