@@ -66,7 +66,9 @@ impl ConnectionArgs {
             let proxy = Proxy::from_environment(url);
             let proxy =
                 proxy.map_err(|error| Failure::usage(format!("--env-proxy: invalid environment variable: {error}")))?;
-            options = proxy.into_iter().fold(options, ConnectOptions::with_proxy);
+            if let Some(proxy) = proxy {
+                options = options.with_proxy(proxy);
+            }
         }
         options.dial.unix_socket.clone_from(&self.unix);
         Ok(options)
@@ -92,7 +94,9 @@ impl ConnectionArgs {
             let trusted = tls.with_authorities_pem(&read(ca)?);
             tls = trusted.map_err(|error| Failure::input(format!("--ca {}: {error}", ca.display())))?;
         }
-        if let (Some(cert), Some(key)) = (&self.cert, &self.key) {
+        if let Some(cert) = &self.cert
+            && let Some(key) = &self.key
+        {
             let shown = tls.with_certificate_pem(&read(cert)?, &read(key)?);
             tls = shown.map_err(|error| match error {
                 TlsOptionsError::Key(_) => Failure::input(format!("--key {}: {error}", key.display())),

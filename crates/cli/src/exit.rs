@@ -49,8 +49,10 @@ impl Failure {
     /// The failure to connect. If `error` is a [`ConnectError`], its kind decides the exit status. Other errors have
     /// exit status 3.
     pub(crate) fn unconnected(error: &(dyn std::error::Error + Send + Sync + 'static)) -> Self {
-        let known = error.downcast_ref::<ConnectError>();
-        known.map_or_else(|| Self { status: 3, message: format!("no connection: {error}") }, Self::from)
+        match error.downcast_ref::<ConnectError>() {
+            Some(error) => Self::from(error),
+            None => Self { status: 3, message: format!("no connection: {error}") },
+        }
     }
 
     /// The server refused the request.
@@ -98,9 +100,9 @@ impl From<&ConnectError> for Failure {
             ConnectError::Refused(_) if error.location().is_some() => Self { status: 4, message: error.to_string() },
             ConnectError::Refused(response) => {
                 let body = String::from_utf8_lossy(response.body());
-                let said = readable(body.trim());
+                let shown_body = readable(body.trim());
                 let between = if body.trim().is_empty() { "" } else { "\n" };
-                Self { status: 4, message: format!("{error}{between}{said}") }
+                Self { status: 4, message: format!("{error}{between}{shown_body}") }
             }
             _ => Self { status: 3, message: format!("no connection: {error}") },
         }
@@ -113,9 +115,9 @@ impl From<ConnectError> for Failure {
     }
 }
 
-/// Fails if a connection did not end normally. `said` is the close code that this program sent: if the connection
+/// Fails if a connection did not end normally. `sent_code` is the close code that this program sent: if the connection
 /// closed with that code, it is no error.
-pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Result<(), Failure> {
+pub(crate) fn check_end(closed: &WebSocketEnd, sent_code: Option<CloseCode>) -> Result<(), Failure> {
     match closed.cause {
         EndCause::Local if closed.code == CloseCode::ABNORMAL => {
             let expired = closed.timeout.map(|option| format!(" ({option} has expired)")).unwrap_or_default();
@@ -124,7 +126,7 @@ pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Resul
                  may be missing; --linger SECONDS waits longer for them"
             )))
         }
-        EndCause::Local | EndCause::Peer if is_good(closed.code) || Some(closed.code) == said => Ok(()),
+        EndCause::Local | EndCause::Peer if is_good(closed.code) || Some(closed.code) == sent_code => Ok(()),
         EndCause::Local | EndCause::Peer => Err(Failure::closed(closed.code, &closed.reason)),
         _ => Err(Failure::lost(format!("{closed}{}", reason_suffix(&closed.reason)))),
     }

@@ -55,15 +55,6 @@ impl Listen {
     /// Adds the listeners to `config`, and describes them in `rules`.
     pub(crate) fn apply(&self, mut config: Config, rules: &mut Vec<String>) -> Result<Config, BoxError> {
         let networks = self.networks().map_err(|why| format!("--trusted-proxy or WINGBEAT_TRUSTED_PROXY: {why}"))?;
-        let believing = |listener: Listener| {
-            let believed = match (&networks[..], self.proxy_protocol) {
-                ([], false) => return listener,
-                ([], true) => return listener.with_proxy_protocol(Network::loopback()),
-                (_, false) => listener,
-                (networks, true) => listener.with_proxy_protocol(networks.iter().copied()),
-            };
-            believed.with_trusted_proxies(networks.iter().copied())
-        };
         let address = match &self.listen {
             Some(listen) => Some(listen.parse::<SocketAddr>().map_err(|_| {
                 format!("--listen is {listen:?}, expected an address and a port such as 127.0.0.1:4000")
@@ -72,7 +63,7 @@ impl Listen {
         };
         if let Some(address) = address {
             config.transport.listen = address;
-            let listener = believing(Listener::tcp(address));
+            let listener = self.with_proxies(Listener::tcp(address), &networks);
             let listener = match self.tls()? {
                 Some(tls) => listener.with_tls(tls),
                 None => listener,
@@ -83,7 +74,7 @@ impl Listen {
             return Err("--tls-cert and --dev-cert need a TCP address: please add --listen ADDR".into());
         }
         if let Some(path) = &self.unix {
-            config.transport = config.transport.with_listener(believing(Listener::unix(path)));
+            config.transport = config.transport.with_listener(self.with_proxies(Listener::unix(path), &networks));
             rules.push(format!("address: unix:{}", path.display()));
         }
         let proxies = match &networks[..] {
@@ -101,12 +92,24 @@ impl Listen {
         })
     }
 
+    /// Lets `listener` trust the proxies in `networks`, and expect the PROXY protocol if that is turned on.
+    fn with_proxies(&self, mut listener: Listener, networks: &[Network]) -> Listener {
+        if networks.is_empty() {
+            return if self.proxy_protocol { listener.with_proxy_protocol(Network::loopback()) } else { listener };
+        }
+        if self.proxy_protocol {
+            listener = listener.with_proxy_protocol(networks.iter().copied());
+        }
+        listener.with_trusted_proxies(networks.iter().copied())
+    }
+
     fn networks(&self) -> Result<Vec<Network>, BoxError> {
         let lists = self.trusted_proxy.iter().map(|text| setting::list(text)).collect::<Result<Vec<_>, _>>()?;
         Ok(lists.into_iter().flatten().map(str::parse).collect::<Result<_, _>>()?)
     }
 
-    /// Whether variables ask for a Unix socket and a port. An address without a port, as the image sets, asks for none.
+    /// Whether variables ask for a Unix socket and a port. The container image sets WINGBEAT_LISTEN to an address
+    /// without a port, which does not count.
     fn has_both_in_variables(&self) -> bool {
         variables::value("WINGBEAT_UNIX").map(PathBuf::from) == self.unix
             && variables::value("WINGBEAT_LISTEN").is_some_and(|text| text.trim().parse::<SocketAddr>().is_ok())

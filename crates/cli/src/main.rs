@@ -102,9 +102,13 @@ fn main() -> ExitCode {
     if matches!(command, Command::Serve(_)) {
         allocator::keep_small();
         wingbeat::log::init();
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        for warning in &warnings {
+            tracing::warn!("{warning}");
+        }
     } else {
-        warnings.iter().for_each(|warning| output::remark(format_args!("wingbeat: {warning}")));
+        for warning in &warnings {
+            output::remark(format_args!("wingbeat: {warning}"));
+        }
     }
     // If the limit on open files cannot be raised, the server logs a warning when it nears the limit.
     let _ = wingbeat::transport::raise_open_files_limit();

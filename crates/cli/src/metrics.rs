@@ -91,7 +91,8 @@ fn cannot_listen(address: SocketAddr, error: &io::Error) -> String {
 /// Whether listeners on these two addresses would compete for connections: they have the same port, and the same IP
 /// address or a wildcard address.
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
-    one.port() == other.port() && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    one.port() == other.port() && (one.ip() == other.ip() || has_wildcard)
 }
 
 async fn keep_up(metrics: PrometheusHandle) {

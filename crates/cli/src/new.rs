@@ -189,9 +189,11 @@ fn write(folder: &Path, files: impl IntoIterator<Item = (String, String)>) -> io
         fs::create_dir_all(file.parent().unwrap_or(&unfinished))?;
         fs::write(file, content)
     });
-    written.and_then(|()| fs::rename(&unfinished, folder)).inspect_err(|_| {
+    let outcome = written.and_then(|()| fs::rename(&unfinished, folder));
+    if outcome.is_err() {
         let _ = fs::remove_dir_all(&unfinished);
-    })
+    }
+    outcome
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! `wingbeat serve`: runs the chat or the standalone server until a signal stops it. Options add metrics, the
 //! inspector, other nodes, the HTTP API and a server for Supabase's clients.
+//!
+//! `Serve::checked` validates the options, and `serve` starts the result. Each step of the check appends lines to
+//! `rules`, the summary of the settings that the command prints.
 
 use std::net::SocketAddr;
 
@@ -106,14 +109,22 @@ impl Serve {
         let config = self.listen.apply(Config::from_env()?, &mut rules)?;
         let metrics = self.metrics_address()?;
         let has_port = config.transport.listeners.iter().any(|listener| listener.unix_path().is_none());
-        if let Some(address) = metrics.filter(|_| has_port) {
+        if let Some(address) = metrics
+            && has_port
+        {
             metrics::check_port(address, &[config.transport.listen])?;
         }
-        rules.extend(metrics.map(|address| format!("metrics: {address}")));
+        if let Some(address) = metrics {
+            rules.push(format!("metrics: {address}"));
+        }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             if self.check {
-                return Ok(rules::lines(&self.checked(config, rules)?.rules).try_for_each(output::print)?);
+                let checked = self.checked(config, rules)?;
+                for line in rules::lines(&checked.rules) {
+                    output::print(line)?;
+                }
+                return Ok(());
             }
             // The exporter comes first, because the parts of the server register their metrics when they are created.
             let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
@@ -123,9 +134,13 @@ impl Serve {
 
     fn checked(&self, config: Config, mut rules: Vec<String>) -> Result<CheckedServer<'_>, BoxError> {
         let realtime = self.supabase.realtime()?;
-        rules.extend(realtime.as_ref().map(|_| "clients of Supabase: served".into()));
+        if realtime.is_some() {
+            rules.push("clients of Supabase: served".into());
+        }
         let inspect = self.inspector_access(&mut rules)?;
-        config.secret_key_base.clone().map(Tokens::new).transpose().map_err(|why| format!("WINGBEAT_SECRET: {why}"))?;
+        if let Some(secret) = &config.secret_key_base {
+            Tokens::new(secret.clone()).map_err(|why| format!("WINGBEAT_SECRET: {why}"))?;
+        }
         let api_keys = self.api_keys(&mut rules).map_err(|why| format!("--api-key or WINGBEAT_API_KEY: {why}"))?;
         rules.extend(rules::limits(&config));
         let is_standalone = self.standalone.are_given();
@@ -148,11 +163,13 @@ impl Serve {
         Ok(CheckedServer { endpoint, transport, application, api_keys, has_api_listener, realtime, inspect, rules })
     }
 
-    /// The variable can be a switch, for the flag without a value. But `0` and `1` are ports.
+    /// Reads `--metrics`. Its variable may also be a switch such as `true`, which stands for the flag without a value.
+    /// An address takes precedence, so `0` and `1` are ports.
     fn metrics_address(&self) -> Result<Option<SocketAddr>, String> {
         let Some(text) = &self.metrics else { return Ok(None) };
         match (metrics::parse(text.trim()), setting::switch(text)) {
-            (Err(_), Some(is_on)) => is_on.then(|| metrics::parse(metrics::DEFAULT)).transpose(),
+            (Err(_), Some(true)) => metrics::parse(metrics::DEFAULT).map(Some),
+            (Err(_), Some(false)) => Ok(None),
             (address, _) => address.map(Some),
         }
     }
@@ -190,7 +207,8 @@ impl Serve {
     }
 }
 
-/// The output of a service goes into logs, so the address shows only a token of the command line.
+/// The address of the inspector's page. It shows the token only if no variable has set it, because the output of a
+/// service goes into logs.
 fn inspector_address(place: &str, access: &Access) -> String {
     let address = inspect::address(place, access);
     let has_variable =
@@ -225,27 +243,35 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         }
         ServedApplication::None => wingbeat_chat::hooks::start_without_page(endpoint, &api_keys)?,
     };
+
     let mut places = listen::places(&running, &transport);
-    let api_place = places.pop_if(|_| has_api_listener);
+    let api_place = if has_api_listener { places.pop() } else { None };
     let mut lines = Vec::from_iter(places.iter().map(|place| format!("listening on {place}")));
-    lines.extend(api_place.map(|place| format!("API at {place}/api")));
+    if let Some(place) = api_place {
+        lines.push(format!("API at {place}/api"));
+    }
     if let Some(example) = client_example {
         lines.extend(places.iter().filter(|place| place.starts_with("http")).flat_map(|place| example.lines(place)));
     }
     if let Some(access) = &inspect {
         lines.extend(places.iter().map(|place| format!("inspecting at {}", inspector_address(place, access))));
     }
-    lines.extend(exporter.as_ref().map(|exporter| format!("metrics at http://{}/metrics", exporter.address())));
+    if let Some(exporter) = &exporter {
+        lines.push(format!("metrics at http://{}/metrics", exporter.address()));
+    }
     let exporting = exporter.map(|exporter| exporter.serve(readiness, running.local_addrs())).transpose()?;
     lines.extend(rules::lines(&rules));
     announce(lines);
+
     loop {
         tokio::select! {
             () = stop_signals.recv() => break,
             _ = reload.recv() => reload_files(&running, &transport, jwks.as_ref()),
         }
     }
-    if let Some(exporting) = exporting.filter(|_| transport.shared_port) {
+    if transport.shared_port
+        && let Some(exporting) = exporting
+    {
         // With a shared port, the replacement server also listens on the metrics address. Stop answering there before
         // the drain, or a probe that reaches this process would report the node as not ready.
         exporting.abort();
@@ -258,18 +284,24 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
 /// Prints the lines on another thread, so that probes and signals still work if standard output blocks. That can happen
 /// when the log goes to the same pipe and has filled it.
 fn announce(lines: Vec<String>) {
-    std::thread::spawn(move || lines.iter().try_for_each(output::print).map_err(|error| tracing::warn!("{error}")));
+    std::thread::spawn(move || {
+        if let Err(error) = lines.iter().try_for_each(output::print) {
+            tracing::warn!("{error}");
+        }
+    });
 }
 
 /// Reloads the TLS certificates and Supabase's JWKS file. An error in one of them does not stop the other from being
 /// reloaded.
 fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Config, jwks: Option<&JwksFile>) {
     let has_tls = config.listeners.iter().any(wingbeat::transport::Listener::has_tls);
-    match has_tls.then(|| running.reload_tls()) {
-        Some(Ok(())) => tracing::info!("reloaded the TLS certificates"),
-        Some(Err(error)) => tracing::error!(%error, "cannot reload the TLS certificates; the old ones stay"),
-        None if jwks.is_none() => tracing::info!("ignoring SIGHUP: this server has no files to read again"),
-        None => {}
+    if has_tls {
+        match running.reload_tls() {
+            Ok(()) => tracing::info!("reloaded the TLS certificates"),
+            Err(error) => tracing::error!(%error, "cannot reload the TLS certificates; the old ones stay"),
+        }
+    } else if jwks.is_none() {
+        tracing::info!("ignoring SIGHUP: this server has no files to read again");
     }
     if let Some(jwks) = jwks {
         jwks.reload();

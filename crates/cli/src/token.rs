@@ -221,14 +221,15 @@ fn open(
     options: VerifyOptions,
 ) -> Result<Dated<Value>, VerifyFailure> {
     let is_encrypted = token.is_some_and(|token| ENCRYPTED.iter().any(|prefix| token.starts_with(prefix)));
-    let (opened, any) = if is_encrypted {
+    // The token is opened twice: as JSON, and as any data. If only the first fails, the token is valid but no JSON.
+    let (as_json, as_any) = if is_encrypted {
         (tokens.decrypt_dated(salt, token, options), tokens.decrypt_with::<IgnoredAny>(salt, token, options))
     } else {
         (tokens.verify_dated(salt, token, options), tokens.verify_with::<IgnoredAny>(salt, token, options))
     };
-    match (opened, any) {
+    match (as_json, as_any) {
         (Err(TokenError::Invalid), Ok(_)) => Err(VerifyFailure::NotJson),
-        (opened, _) => opened.map_err(VerifyFailure::Token),
+        (as_json, _) => as_json.map_err(VerifyFailure::Token),
     }
 }
 

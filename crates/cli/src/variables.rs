@@ -36,8 +36,8 @@ pub(crate) fn value(name: &str) -> Option<String> {
     env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
 }
 
-/// Refuses a variable that holds further lines of its env file. Their settings are lost, and an error or the rules
-/// would show their secrets.
+/// Refuses a variable that holds further lines of its env file. Their settings are lost, and an error or the summary
+/// of the settings would show their secrets.
 pub(crate) fn check_lines() -> Result<(), String> {
     let is_setting = |text: &str| ["WINGBEAT_", "SUPABASE_", "PGPASSWORD"].iter().any(|start| text.starts_with(start));
     let has_lines = |text: String| text.lines().skip(1).any(|line| is_setting(line) && line.contains('='));
@@ -76,7 +76,9 @@ fn prepare_command(command: Command) -> Command {
 fn prepare_option(option: Arg) -> Arg {
     let Some(name) = option.get_env().map(|name| name.to_string_lossy().into_owned()) else { return option };
     let file_variable = FILE_VARIABLES.into_iter().find(|file| file.strip_suffix("_FILE") == Some(&name));
-    if let Some((variable, path)) = file_variable.zip(file_variable.and_then(value)) {
+    if let Some(variable) = file_variable
+        && let Some(path) = value(variable)
+    {
         // clap takes the path as the option's value, unless there is a flag. So its checks for conflicts still apply.
         return option.env(variable).value_parser(move |text: &str| {
             let read =
@@ -90,7 +92,8 @@ fn prepare_option(option: Arg) -> Arg {
     // Kubernetes sets WINGBEAT_SHARED_PORT for a service with the name `wingbeat-shared`.
     let is_service_link = name.ends_with("_PORT") && text.contains("://");
     // A switch that is off must not conflict with another option, or require one.
-    if text.is_empty() || is_service_link || is_switch && setting::switch(&text) == Some(false) {
+    let is_off = is_switch && setting::switch(&text) == Some(false);
+    if text.is_empty() || is_service_link || is_off {
         option.env(None)
     } else if is_switch {
         let expected = format!("expected {name}=true or {name}=false");

@@ -50,7 +50,9 @@ impl Measurements {
 
     pub(super) fn note_answered(&mut self, latency: Duration, is_good: bool) {
         self.answered += 1;
-        self.refused += u64::from(!is_good);
+        if !is_good {
+            self.refused += 1;
+        }
         self.latency.saturating_record(nanos(latency));
     }
 

@@ -176,8 +176,11 @@ impl Bench {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    timeout_seconds(text)
-        .and_then(|time| if time.is_zero() { Err("expected more than 0".to_owned()) } else { Ok(time) })
+    let time = timeout_seconds(text)?;
+    if time.is_zero() {
+        return Err("expected more than 0".to_owned());
+    }
+    Ok(time)
 }
 
 fn size(text: &str) -> Result<usize, &'static str> {

@@ -101,7 +101,10 @@ impl BenchProtocol {
 
 fn echoed(text: &str, answer: &str, latest: u64) -> Option<ReceivedKind> {
     let (digits, padding) = answer.split_at_checked(DIGITS)?;
-    let number: u64 = digits.parse().ok().filter(|_| padding == &text[DIGITS..])?;
+    let number: u64 = digits.parse().ok()?;
+    if padding != &text[DIGITS..] {
+        return None;
+    }
     // The number of messages that were sent after the message that this answer echoes.
     let age = (latest % NUMBERS + NUMBERS - number) % NUMBERS;
     latest.checked_sub(age).map(ReceivedKind::Answer)

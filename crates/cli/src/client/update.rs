@@ -22,8 +22,12 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
         if present.is_some() && !own.contains(path) {
             return Err(io::Error::other(format!("{path} is not a file of the package: please move it")));
         }
-        outdated.extend(present.map(|_| path));
-        missing.extend(text.map(|text| (path, text)));
+        if present.is_some() {
+            outdated.push(path);
+        }
+        if let Some(text) = text {
+            missing.push((path, text));
+        }
     }
 
     let staging = folder.join(format!(".unfinished-{}", std::process::id()));
@@ -43,7 +47,11 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
         }
         Ok(())
     });
-    outcome.inspect_err(|_| journal.undo())?;
+    if let Err(error) = outcome {
+        journal.undo();
+        return Err(error);
+    }
+
     for above in outdated.iter().flat_map(|path| folders_of(path)) {
         // Remove folders that have become empty. The call fails for a folder that still has files, which is intended.
         let _ = fs::remove_dir(folder.join(above));
@@ -81,7 +89,9 @@ enum FileChange {
 impl UndoJournal {
     /// Creates a folder and those above it, unless they exist.
     fn create_folder(&mut self, folder: &Path) -> io::Result<()> {
-        if let Some(above) = folder.parent().filter(|_| !folder.is_dir()) {
+        if let Some(above) = folder.parent()
+            && !folder.is_dir()
+        {
             self.create_folder(above)?;
             // Use `create_dir` and not `create_dir_all`, so that a path such as `missing/..` fails. That path looked
             // like a new folder to the caller, but leads to an existing folder with files of the user.
@@ -98,7 +108,9 @@ impl UndoJournal {
     }
 
     fn rename(&mut self, from: PathBuf, to: PathBuf) -> io::Result<()> {
-        to.parent().map_or(Ok(()), |above| self.create_folder(above))?;
+        if let Some(above) = to.parent() {
+            self.create_folder(above)?;
+        }
         fs::rename(&from, &to)?;
         self.0.push(FileChange::Rename { from, to });
         Ok(())

@@ -25,7 +25,9 @@ impl HandshakeLog {
         match event {
             ConnectEvent::Step(step) => self.remarks.say(&format!("* {step}")),
             ConnectEvent::Request(request) => {
-                redact::request_lines(request).iter().for_each(|line| self.remarks.say(&format!("> {line}")));
+                for line in &redact::request_lines(request) {
+                    self.remarks.say(&format!("> {line}"));
+                }
             }
             _ => {}
         }

@@ -109,10 +109,10 @@ impl Connect {
             }
             attempt = Backoff::next_attempt(attempt, lasted);
             let delay = retry_after + Backoff::DEFAULT.delay(attempt, random_fraction());
-            let why = outcome
-                .as_ref()
-                .err()
-                .map_or_else(|| "the server closed the connection".to_owned(), Failure::to_string);
+            let why = match &outcome {
+                Ok(()) => "the server closed the connection".to_owned(),
+                Err(failure) => failure.to_string(),
+            };
             session.remark(&format!("{why}; trying again in {:.1} s", delay.as_secs_f64()));
             if session.wait_while_disconnected(tokio::time::sleep(delay)).await?.is_none() {
                 let is_interrupted = session.phase == SessionPhase::Interrupted;
@@ -165,10 +165,12 @@ impl Connect {
     }
 
     fn session(&self) -> Result<ConnectSession, Failure> {
-        let framing = match (self.null, self.binary) {
-            (true, _) => MessageDelimiter::Zeros,
-            (false, true) => MessageDelimiter::Bytes,
-            (false, false) => MessageDelimiter::Lines,
+        let framing = if self.null {
+            MessageDelimiter::Zeros
+        } else if self.binary {
+            MessageDelimiter::Bytes
+        } else {
+            MessageDelimiter::Lines
         };
         let console = Console::open(framing)?;
         let form = OutputFormat::choose(self.json, &console);

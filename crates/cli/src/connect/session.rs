@@ -46,16 +46,16 @@ pub(super) struct ConnectSession {
     pub(super) phase: SessionPhase,
     /// Payload and time of the latest Ping that the user has sent.
     last_ping: Option<(Vec<u8>, Instant)>,
-    /// Number of messages read from the pipe. The next field, `unsent`, keeps the last of them until it is written to
-    /// the server.
+    /// Number of messages read from the pipe.
     messages: u64,
+    /// The last message from the pipe, until it is written to the server.
     unsent: Option<Vec<u8>>,
     /// Whether the message in `unsent` is already in the output of the current connection. If not, the message waits
     /// for space in the output, or for the next connection.
     is_accepted: bool,
-    /// The close code that this program sent on the current connection. The next field, `is_closed`, is whether the
-    /// server has sent a Close.
+    /// The close code that this program sent on the current connection.
     sent_code: Option<CloseCode>,
+    /// Whether the server has sent a Close on the current connection.
     is_closed: bool,
 }
 
@@ -108,8 +108,8 @@ impl ConnectSession {
 
     /// Checks that the connection ended normally and, in a pipe, that all input was sent.
     pub(super) async fn check_end(&mut self, closed: &WebSocketEnd) -> Result<(), Failure> {
-        if closed.is_clean {
-            self.unsent.take_if(|_| self.is_accepted);
+        if closed.is_clean && self.is_accepted {
+            self.unsent = None;
         }
         // If this program closed the connection, skip the remaining checks at a terminal, or when the reader of
         // standard output has exited. In both cases, nobody waits for the answers to unsent input.
@@ -149,12 +149,13 @@ impl ConnectSession {
             }
             if !self.is_closed
                 && socket.waiting_bytes() == 0
-                && let Some(message) = self.unsent.take_if(|_| !self.is_accepted)
+                && !self.is_accepted
+                && let Some(message) = self.unsent.take()
             {
                 self.handle_piped(message, socket)?;
             }
-            let is_over = self.is_closed || self.unsent.is_some() && !self.is_accepted;
-            let has_space = !is_over && socket.waiting_bytes() < max_waiting_bytes;
+            let has_waiting_message = self.unsent.is_some() && !self.is_accepted;
+            let has_space = !self.is_closed && !has_waiting_message && socket.waiting_bytes() < max_waiting_bytes;
             tokio::select! {
                 progress = socket.progress() => match progress {
                     Progress::Closed => return Ok(()),
@@ -244,8 +245,8 @@ impl ConnectSession {
                 let number = self.messages;
                 Failure::input(format!("line {number} is not UTF-8, as text must be; --binary sends any bytes"))
             })?;
-            let line = text.strip_suffix('\r').filter(|_| framing == MessageDelimiter::Lines);
-            let text = self.text_of(line.unwrap_or(text));
+            let line = if framing == MessageDelimiter::Lines { text.strip_suffix('\r').unwrap_or(text) } else { text };
+            let text = self.text_of(line);
             let text = text.map_err(|error| Failure::input(format!("line {}: {error}", self.messages)))?;
             self.send(socket, Message::Text(&text))?
         };

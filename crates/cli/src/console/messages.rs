@@ -37,7 +37,7 @@ pub(super) type InputBatch = io::Result<Vec<Vec<u8>>>;
 /// Sends messages to `batches` until the input ends or the receiver is dropped.
 pub(super) fn read_stdin(framing: MessageDelimiter, batches: &mpsc::Sender<InputBatch>) {
     let stdin = io::stdin().lock();
-    let cut_bytes = TERMINAL_LINE_BYTES.filter(|_| stdin.is_terminal());
+    let cut_bytes = if stdin.is_terminal() { TERMINAL_LINE_BYTES } else { None };
     match framing {
         MessageDelimiter::Lines => StdinReader::new(TextReader::new(stdin), framing, cut_bytes).send_all(batches),
         MessageDelimiter::Bytes => StdinReader::new(stdin, framing, cut_bytes).send_all(batches),
@@ -69,7 +69,11 @@ impl<R: Read> StdinReader<R> {
             match has_more {
                 Ok(true) => {}
                 Ok(false) => return,
-                Err(error) => return drop(batches.blocking_send(Err(error))),
+                Err(error) => {
+                    // If the receiver is gone, nobody needs the error.
+                    let _ = batches.blocking_send(Err(error));
+                    return;
+                }
             }
         }
     }

@@ -175,7 +175,7 @@ impl Inspect {
         let recorder = Recorder::new(unlimited());
         recorder.load(entries);
         let inspector = || Inspector::of_recording(recorder.clone()).with_title(&self.what);
-        let _page = self.show.wants_page().then(|| page::serve(inspector, self.show.page)).transpose()?;
+        let _page = if self.show.wants_page() { Some(page::serve(inspector, self.show.page)?) } else { None };
         if self.show.tui {
             tui::run(recorder, &self.what).await?;
         } else {

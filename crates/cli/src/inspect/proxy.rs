@@ -28,7 +28,11 @@ impl Inspect {
         // connections shows refused handshakes instead.
         if !self.show.tui {
             let remarks = RefusalRemarks::default();
-            options = options.on_refused(move |refused| remarks.remark(refused).into_iter().for_each(output::remark));
+            options = options.on_refused(move |refused| {
+                if let Some(remark) = remarks.remark(refused) {
+                    output::remark(remark);
+                }
+            });
         }
         let recorder = Recorder::new(RecorderOptions::default());
         let mut follower = recorder.follow();
@@ -36,8 +40,10 @@ impl Inspect {
         let proxy = proxy.map_err(|error| Failure::input(format!("cannot listen at {}: {error}", self.listen)))?;
         output::remark(format_args!("http://{0} and ws://{0} lead to {target:?}", proxy.local_addr()));
         let inspector = || Inspector::of_proxy(recorder.clone(), faults.clone()).with_title(&self.what);
-        let _page = self.show.wants_page().then(|| page::serve(inspector, self.show.page)).transpose()?;
-        let serve = proxy.serve_until(async { drop(tokio::signal::ctrl_c().await) });
+        let _page = if self.show.wants_page() { Some(page::serve(inspector, self.show.page)?) } else { None };
+        let serve = proxy.serve_until(async {
+            let _ = tokio::signal::ctrl_c().await;
+        });
         if self.show.tui {
             // The terminal is in raw mode, so Ctrl-C is a key and not a signal.
             tokio::select! {

@@ -23,7 +23,11 @@ impl RefusalRemarks {
     pub(super) fn remark(&self, refused: Refused<'_>) -> Option<String> {
         let remark = remark(refused)?;
         let mut known = self.0.lock();
-        (known.len() < MAX_REMARKS && known.insert(remark.clone())).then_some(remark)
+        if known.len() >= MAX_REMARKS {
+            return None;
+        }
+        let is_new = known.insert(remark.clone());
+        is_new.then_some(remark)
     }
 }
 

@@ -31,8 +31,11 @@ pub(super) struct FlowControl {
     answered: u64,
     /// When the wait for the next reply began.
     since: Instant,
+    /// Whether the wait for a reply has timed out, so that input continues without one.
     is_silent: bool,
+    /// The pushed bytes that the server has not confirmed reading.
     unread_bytes: usize,
+    /// Whether a heartbeat is under way, whose reply will confirm `unread_bytes`.
     is_asked: bool,
 }
 
@@ -50,7 +53,8 @@ impl FlowControl {
         if self.behind() == MAX_BEHIND {
             self.since = Instant::now();
         }
-        (self.pushed, if waiting < MAX_LONG_TIMEOUTS { LONG_TIMEOUT.max(self.timeout) } else { self.timeout })
+        let timeout = if waiting < MAX_LONG_TIMEOUTS { LONG_TIMEOUT.max(self.timeout) } else { self.timeout };
+        (self.pushed, timeout)
     }
 
     /// Records the reply to the event with this number.

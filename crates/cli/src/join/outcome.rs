@@ -21,9 +21,16 @@ pub(super) struct SessionFailures {
 impl SessionFailures {
     pub(super) fn handle_status(&mut self, status: &StatusChange) {
         match status {
-            StatusChange::Joined => (self.refusal, self.outage) = (None, None),
-            StatusChange::Crashed => _ = self.outage.get_or_insert_with(|| Failure::lost("the channel crashed")),
-            StatusChange::Lost(failure) => _ = self.outage.get_or_insert_with(|| failure.clone()),
+            StatusChange::Joined => {
+                self.refusal = None;
+                self.outage = None;
+            }
+            StatusChange::Crashed => {
+                self.outage.get_or_insert_with(|| Failure::lost("the channel crashed"));
+            }
+            StatusChange::Lost(failure) => {
+                self.outage.get_or_insert_with(|| failure.clone());
+            }
             StatusChange::ErrorClose(failure) => {
                 self.error_close.get_or_insert_with(|| failure.clone());
                 self.refusal = Some(failure.clone());

@@ -33,16 +33,17 @@ pub(super) struct JoinSession {
     linger: Duration,
     /// Timeout for a reply.
     timeout: Duration,
-    /// The value of `--rejoin-timeout`. `rejoin_deadline` is when the current wait for a rejoin ends.
+    /// The value of `--rejoin-timeout`.
     rejoin_timeout: Option<Duration>,
+    /// When the current wait for a rejoin ends.
     rejoin_deadline: Option<Instant>,
     is_long_poll: bool,
     is_verbose: bool,
     /// Whether `--last` or `--since` asks for the topic's history.
     has_history: bool,
-    /// Number of messages that the server has said it will send from the topic's history. The next field, `shown`,
-    /// counts the events that were printed.
+    /// Number of messages that the server has said it will send from the topic's history.
     missed: Arc<AtomicU64>,
+    /// Number of events that were printed.
     shown: u64,
     /// The presences that were printed last.
     present: Arc<Presences>,
@@ -109,7 +110,9 @@ impl JoinSession {
         let mut events = channel.events::<RawEvent>();
         let mut status = subscribe(socket, channel, self.is_long_poll);
         let missed = self.missed.clone();
-        channel.on_history(move |state| _ = missed.fetch_add(state.missed(), Ordering::Relaxed));
+        channel.on_history(move |state| {
+            missed.fetch_add(state.missed(), Ordering::Relaxed);
+        });
         if !self.join(channel, &mut status).await? {
             return Ok(());
         }
@@ -138,7 +141,7 @@ impl JoinSession {
             let is_joined = channel.state() == ChannelState::Joined;
             // Read no input while the channel is not joined, because the pushes could time out before the rejoin.
             let has_space = self.flow.has_space(self.pending.len()) && is_joined;
-            if self.wants_to_leave && has_space || !self.console.has_reader() {
+            if (self.wants_to_leave && has_space) || !self.console.has_reader() {
                 break;
             }
             let deadline = self.update_deadline(is_joined);
@@ -271,7 +274,8 @@ impl JoinSession {
 
     fn handle_answer(&mut self, answered: Option<RequestResult>) -> Result<NextMove, Failure> {
         let Some(RequestResult { request, result, rtt }) = answered else { return Ok(NextMove::Stay) };
-        if let (PendingKind::Push(_, number), Ok(_) | Err(PushError::Refused { .. })) = (&request, &result) {
+        let has_reply = matches!(result, Ok(_) | Err(PushError::Refused { .. }));
+        if has_reply && let PendingKind::Push(_, number) = &request {
             self.flow.handle_answer(*number);
         }
         match (request, result) {
@@ -314,10 +318,15 @@ impl JoinSession {
         let line = String::from_utf8(line)
             .map_err(|_| Failure::input(format!("line {} is not UTF-8, as events and JSON must be", self.lines)))?;
         let is_terminal = self.console.is_terminal();
-        match if is_terminal { InputLine::typed(&line) } else { InputLine::piped(&line) } {
+        let parsed = if is_terminal { InputLine::typed(&line) } else { InputLine::piped(&line) };
+        match parsed {
             Ok(InputLine::Blank) => {}
             Ok(InputLine::Push(event, payload)) => self.push(socket, channel, event, payload)?,
-            Ok(InputLine::Who) => presences::list(&self.present).iter().for_each(|line| self.remark(line)),
+            Ok(InputLine::Who) => {
+                for line in &presences::list(&self.present) {
+                    self.remark(line);
+                }
+            }
             Ok(InputLine::Ping) => self.ask(socket, PendingKind::Ping),
             Ok(InputLine::Help) => self.remark(HELP),
             Err(error) if is_terminal => self.remark(&error),

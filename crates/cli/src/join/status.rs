@@ -98,7 +98,7 @@ fn of_close(end: &ConnectionEnd, is_long_poll: bool) -> StatusChange {
     let ConnectionEnd { code, reason } = end;
     // Long polling has no Close frames, so the client library makes up a close code, even if it has only lost the
     // server. Every such code except 1009 therefore counts as a lost connection.
-    let is_lost = *code == CloseCode::ABNORMAL || is_long_poll && *code != CloseCode::TOO_BIG;
+    let is_lost = *code == CloseCode::ABNORMAL || (is_long_poll && *code != CloseCode::TOO_BIG);
     match *code {
         CloseCode::NORMAL => StatusChange::Closed,
         code if is_lost || is_good(code) => {

@@ -106,7 +106,10 @@ fn installed(program: &Path) -> Option<DependencySource> {
             Some(DependencySource::Repository { url: without_password(url), revision: Some(commit.to_owned()) })
         }
         ("path", folder) => {
-            DependencySource::checkout(Url::parse(folder).ok()?.to_file_path().ok()?.ancestors().nth(2)?).ok()
+            // The package is the folder `crates/cli` of a checkout.
+            let package_folder = Url::parse(folder).ok()?.to_file_path().ok()?;
+            let checkout = package_folder.parent()?.parent()?;
+            DependencySource::checkout(checkout).ok()
         }
         _ => None,
     }

@@ -30,7 +30,7 @@ impl FrameDetails {
         let protocol: Option<Protocol> = row.protocol.parse().ok();
         let decoded = meaning(protocol, &frame);
         let message_frames = message_frames(recorder, &frame);
-        let previous = frame.message.is_some().then(|| previous(recorder, &frame, protocol, &decoded)).flatten();
+        let previous = if frame.message.is_some() { previous(recorder, &frame, protocol, &decoded) } else { None };
         Some(Self { row: row.clone(), frame, decoded, message_frames, previous })
     }
 }

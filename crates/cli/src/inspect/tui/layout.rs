@@ -9,6 +9,8 @@ const MIN_WIDE: u16 = HEADER_WIDTH + 73;
 /// Up to this screen width, the list often cuts the preview of a frame's payload. The preview of the selected frame is
 /// then also shown in a line of its own.
 const MAX_NARROW: u16 = 109;
+/// Below this height, a narrow screen has no line to spare for that preview.
+const MIN_HEIGHT_FOR_PREVIEW: u16 = 16;
 /// From this height on, the list stays visible above the details.
 const MIN_TALL: u16 = 34;
 
@@ -48,21 +50,27 @@ impl Layout {
         let filter = rows(1, 1);
         if open == OpenDetails::Nothing {
             let list = rows(2, u16::MAX);
-            let is_cut = area.width <= MAX_NARROW && area.height >= 16;
+            let is_cut = area.width <= MAX_NARROW && area.height >= MIN_HEIGHT_FOR_PREVIEW;
             let (rest, list) = if is_cut { split_last(list) } else { (Rect::default(), list) };
             return Self { title, filter, list, rest, keys, ..Self::default() };
         }
-        let (title, filter, list, top) = match area.height >= MIN_TALL {
-            true => (title, filter, rows(2, area.height * 2 / 5 - 2), area.height * 2 / 5),
-            false => (Rect::default(), Rect::default(), Rect::default(), 0),
-        };
+        // The details begin in the row `top`. On a short screen, they take all rows.
+        let mut layout = Self { keys, ..Self::default() };
+        let mut top = 0;
+        if area.height >= MIN_TALL {
+            // The title, the filter and the list keep two fifths of the screen.
+            top = area.height * 2 / 5;
+            layout.title = title;
+            layout.filter = filter;
+            layout.list = rows(2, top - 2);
+        }
         let heading = rows(top, 2);
         let pane = rows(top + 2, u16::MAX);
         let is_wide = open == OpenDetails::Frame && area.width >= MIN_WIDE;
         let header = is_wide.then_some(Rect { width: HEADER_WIDTH - 2, ..pane });
         let beside = if is_wide { HEADER_WIDTH } else { 0 };
         let pane = Rect { x: pane.x + beside, width: pane.width - beside, ..pane };
-        Self { title, filter, list, rest: Rect::default(), heading, header, pane, keys }
+        Self { heading, header, pane, ..layout }
     }
 }
 

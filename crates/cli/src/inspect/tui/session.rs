@@ -97,10 +97,10 @@ impl TuiSession {
     /// Copies the payload: text unchanged, bytes as `hex:..`, which `wingbeat connect` accepts.
     fn copy(&mut self, row: &Row) -> Option<TerminalCommand> {
         let frame = row.number.and_then(|number| self.recorder.frame(row.connection, number));
-        let text = frame
-            .as_ref()
-            .and_then(Frame::content)
-            .map(|said| std::str::from_utf8(said).map_or_else(|_| Notation::Hex.write(said), str::to_owned));
+        let text = frame.as_ref().and_then(Frame::content).map(|content| match std::str::from_utf8(content) {
+            Ok(text) => text.to_owned(),
+            Err(_) => Notation::Hex.write(content),
+        });
         let (command, remark) = match text {
             None => (None, "there is nothing to copy".to_owned()),
             Some(text) if text.len() > MAX_COPIED_BYTES => {
@@ -155,15 +155,15 @@ impl TuiSession {
     /// Reads new entries for at most [`MAX_READ_TIME`]. Returns whether the screen must be drawn again.
     pub(super) fn read(&mut self) -> bool {
         let began = Instant::now();
-        let mut is_new = false;
+        let mut needs_redraw = false;
         if self.connections_at.is_some_and(|at| at <= began) {
             self.app.update_connections(self.recorder.connections());
             self.connections_at = None;
             self.last_connections = Some(began);
-            is_new = true;
+            needs_redraw = true;
         }
         if self.app.is_paused && !self.is_behind {
-            return is_new;
+            return needs_redraw;
         }
         let mut has_more = self.watcher.ready().now_or_never().is_some();
         if has_more && self.connections_at.is_none() {
@@ -172,7 +172,7 @@ impl TuiSession {
         }
         while has_more {
             let rows = self.watcher.take(ENTRIES_AT_ONCE);
-            is_new |= !rows.is_empty();
+            needs_redraw |= !rows.is_empty();
             self.app.rows.extend(rows);
             has_more = self.watcher.ready().now_or_never().is_some();
             // Check the time after reading, so that each call reads at least one batch, even if this thread was
@@ -183,9 +183,12 @@ impl TuiSession {
         }
         self.is_behind &= has_more;
         let missed = self.watcher.missed().saturating_sub(self.cleared);
-        is_new |= std::mem::replace(&mut self.app.missed, missed) != missed;
+        if self.app.missed != missed {
+            self.app.missed = missed;
+            needs_redraw = true;
+        }
         self.read_at = if has_more { began } else { began + REDRAW_INTERVAL };
-        is_new
+        needs_redraw
     }
 }
 

@@ -52,7 +52,10 @@ impl Theme {
             TextRole::Bad => (Some(Color::Red), Modifier::BOLD),
         };
         let style = Style::new().add_modifier(modifier);
-        colour.filter(|_| self.is_colourful).map_or(style, |colour| style.fg(colour))
+        match colour {
+            Some(colour) if self.is_colourful => style.fg(colour),
+            _ => style,
+        }
     }
 
     /// The selected line has reversed colours, the same for all its text.

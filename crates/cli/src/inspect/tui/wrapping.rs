@@ -47,7 +47,7 @@ pub(super) fn wrap(line: Line<'static>, width: usize, wrap: Wrap) -> Vec<Line<'s
             wrapping.end_line(matches!(wrap, Wrap::Words(_)));
         }
         wrapping.used += columns;
-        wrapping.line.push((grapheme.symbol.to_owned(), grapheme.style, columns));
+        wrapping.line.push(Character { symbol: grapheme.symbol.to_owned(), style: grapheme.style, columns });
     }
     wrapping.end_line(false);
     wrapping.lines
@@ -55,29 +55,44 @@ pub(super) fn wrap(line: Line<'static>, width: usize, wrap: Wrap) -> Vec<Line<'s
 
 struct Wrapping {
     lines: Vec<Line<'static>>,
-    /// The current line: each character with its style and width.
-    line: Vec<(String, Style, usize)>,
+    /// The current line.
+    line: Vec<Character>,
+    /// The width of the current line, in columns.
     used: usize,
     indent: usize,
+}
+
+/// One character as the user sees it (a grapheme), with its width.
+struct Character {
+    symbol: String,
+    style: Style,
+    columns: usize,
 }
 
 impl Wrapping {
     /// Ends the current line. If `keeps_words`, its last word moves to the next line.
     fn end_line(&mut self, keeps_words: bool) {
-        let blank = self.line.iter().rposition(|(symbol, ..)| symbol == " ");
+        let blank = self.line.iter().rposition(|character| character.symbol == " ");
         // A word that fills the whole line is cut.
-        let end = blank.filter(|blank| keeps_words && *blank > self.indent).map_or(self.line.len(), |blank| blank + 1);
-        let rest = self.line.split_off(end);
+        let end = match blank {
+            Some(blank) if keeps_words && blank > self.indent => blank + 1,
+            _ => self.line.len(),
+        };
+        let moved_word = self.line.split_off(end);
+
         let mut spans: Vec<Span<'static>> = Vec::new();
-        for (symbol, style, _) in self.line.drain(..) {
+        for Character { symbol, style, .. } in self.line.drain(..) {
             match spans.last_mut() {
                 Some(last) if last.style == style => last.content.to_mut().push_str(&symbol),
                 _ => spans.push(Span::styled(symbol, style)),
             }
         }
         self.lines.push(spans.into());
-        self.line = (0..self.indent).map(|_| (" ".to_owned(), Style::new(), 1)).chain(rest).collect();
-        self.used = self.line.iter().map(|(.., columns)| columns).sum();
+
+        let indentation =
+            (0..self.indent).map(|_| Character { symbol: " ".to_owned(), style: Style::new(), columns: 1 });
+        self.line = indentation.chain(moved_word).collect();
+        self.used = self.line.iter().map(|character| character.columns).sum();
     }
 }
 

@@ -35,7 +35,9 @@ impl JoinSession {
                 tokio::select! {
                     biased;
                     event = events.recv() => match event {
-                        Some(event) => _ = self.handle_event(event, events, presence)?,
+                        Some(event) => {
+                            self.handle_event(event, events, presence)?;
+                        }
                         None => return Ok(()),
                     },
                     answer = &mut pending => match answer {

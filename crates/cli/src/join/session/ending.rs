@@ -25,9 +25,10 @@ impl JoinSession {
         let is_waiting = self.wants_to_leave || self.console.has_waiting_input();
         if is_joined {
             self.rejoin_deadline = None;
-            return self.flow.read_deadline().filter(|_| is_waiting);
+            return if is_waiting { self.flow.read_deadline() } else { None };
         }
-        let is_stuck = is_waiting || self.outcome.is_refused() && !self.console.is_terminal();
+        let is_refused_in_pipe = self.outcome.is_refused() && !self.console.is_terminal();
+        let is_stuck = is_waiting || is_refused_in_pipe;
         let limit = self.rejoin_timeout.or(is_stuck.then_some(self.timeout));
         self.rejoin_deadline =
             limit.map(|limit| self.rejoin_deadline.unwrap_or_else(|| deadline_after(Instant::now(), limit)));
@@ -141,6 +142,9 @@ impl JoinSession {
         if self.console.has_reader() && self.console.has_more().await {
             return Err(Failure::lost("the server has ended the channel before all of the input was sent"));
         }
-        self.outcome.take_error_reply().map_or(Ok(()), Err)
+        match self.outcome.take_error_reply() {
+            Some(failure) => Err(failure),
+            None => Ok(()),
+        }
     }
 }

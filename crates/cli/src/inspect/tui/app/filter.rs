@@ -27,8 +27,12 @@ pub(in super::super) struct FilterEditor {
 struct Completion {
     start: usize,
     suggestions: Vec<Suggestion>,
+    /// `NONE_TAKEN` before the first suggestion is inserted.
     taken: usize,
 }
+
+/// The index before the first suggestion: adding 1 wraps it to 0.
+const NONE_TAKEN: usize = usize::MAX;
 
 impl FilterEditor {
     pub(in super::super) fn edit(&mut self) {
@@ -71,19 +75,23 @@ impl FilterEditor {
         self.completion = None;
         self.editor.handle_key(key);
         let (start, suggestions) = suggestions(self.editor.before());
-        let is_half = start < self.editor.before().len() && suggestions.iter().any(|it| it.text.ends_with(':'));
-        !is_half && self.read()
+        let is_in_word = start < self.editor.before().len();
+        let may_become_key = suggestions.iter().any(|suggestion| suggestion.text.ends_with(':'));
+        if is_in_word && may_become_key {
+            return false;
+        }
+        self.read()
     }
 
     /// Completes the word at the cursor. A repeated call takes the next suggestion.
     pub(in super::super) fn complete(&mut self, motion: Motion) -> bool {
         let mut completion = self.completion.take().unwrap_or_else(|| {
             let (start, suggestions) = suggestions(self.editor.before());
-            Completion { start, suggestions, taken: usize::MAX }
+            Completion { start, suggestions, taken: NONE_TAKEN }
         });
         let count = completion.suggestions.len();
         let taken = match (motion, completion.taken) {
-            (Motion::Up, usize::MAX | 0) => count.saturating_sub(1),
+            (Motion::Up, NONE_TAKEN | 0) => count.saturating_sub(1),
             (Motion::Up, taken) => taken - 1,
             (_, taken) => taken.wrapping_add(1) % count.max(1),
         };
@@ -92,18 +100,20 @@ impl FilterEditor {
         completion.taken = taken;
         // Keep the completion only if there are several suggestions to cycle through. Otherwise the next call starts a
         // new completion, such as that of the value after `topic:`.
-        self.completion = Some(completion).filter(|_| count > 1);
+        if count > 1 {
+            self.completion = Some(completion);
+        }
         self.read()
     }
 
     /// Ends the editing, if the filter is valid.
     pub(in super::super) fn accept(&mut self) -> bool {
-        let is_other = self.read();
+        let has_changed = self.read();
         if self.error.is_none() {
             self.before = None;
             self.completion = None;
         }
-        is_other
+        has_changed
     }
 
     /// Ends the editing and restores the previous filter.
@@ -116,9 +126,9 @@ impl FilterEditor {
         match Query::parse(self.editor.text()) {
             Ok(query) => {
                 self.error = None;
-                let is_other = query != self.query;
+                let has_changed = query != self.query;
                 self.query = query;
-                is_other
+                has_changed
             }
             Err(error) => {
                 self.error = Some(error);

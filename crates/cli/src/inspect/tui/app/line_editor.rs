@@ -48,7 +48,7 @@ impl LineEditor {
             (KeyCode::Char('e'), true) | (KeyCode::End, _) => self.at = self.text.len(),
             (KeyCode::Char(letter), false) => self.replace(self.at, letter.encode_utf8(&mut [0; 4])),
             (KeyCode::Backspace, _) => self.replace(left, ""),
-            (KeyCode::Delete, _) => drop(self.text.drain(self.at..right)),
+            (KeyCode::Delete, _) => self.text.replace_range(self.at..right, ""),
             (KeyCode::Left, _) => self.at = left,
             (KeyCode::Right, _) => self.at = right,
             _ => {}

@@ -51,13 +51,17 @@ impl DetailsPane {
     pub(in super::super) fn fit(&mut self, view: DetailsView, layout: &Layout, theme: Theme) {
         let width = layout.pane.width;
         let header_width = layout.header.map(|header| header.width);
-        if self.written.replace((view, width, header_width)) != Some((view, width, header_width)) {
+        let format = Some((view, width, header_width));
+        if self.written != format {
+            self.written = format;
             let lines = match &self.subject {
                 DetailsSubject::Frame(details) => view.lines(details, width.into(), theme),
                 DetailsSubject::Connection(known) => connection(known, width.into(), theme),
             };
             self.pane.replace(lines);
-            if let (Some(width), DetailsSubject::Frame(details)) = (header_width, &self.subject) {
+            if let Some(width) = header_width
+                && let DetailsSubject::Frame(details) = &self.subject
+            {
                 self.header.replace(DetailsView::Header.lines(details, width.into(), theme));
             }
         }

@@ -47,7 +47,8 @@ impl Rows {
         }
         let Some(first) = new.first() else { return };
         let place = self.rows.partition_point(|row| row.at <= first.at);
-        let chosen = self.chosen().filter(|_| self.cursor.at >= place).map(identity);
+        // The selected line can move only if it comes after the first new line.
+        let chosen = if self.cursor.at >= place { self.chosen().map(identity) } else { None };
         let mut later: Vec<Row> = self.rows.split_off(place).into();
         if !later.is_empty() {
             later.append(&mut new);
@@ -71,7 +72,8 @@ impl Rows {
 
     fn wants(&self, row: &Row) -> bool {
         let is_piece = matches!(row.kind, "text" | "binary" | "continuation") && row.fragments == 0 && !row.is_error;
-        !(self.hides_heartbeats && row.is_heartbeat || self.joins_messages && is_piece)
+        let is_hidden = (self.hides_heartbeats && row.is_heartbeat) || (self.joins_messages && is_piece);
+        !is_hidden
     }
 
     pub(in super::super) fn step(&mut self, motion: Motion) {

@@ -14,7 +14,7 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
     let Some((previous, before)) = details.previous.as_ref().and_then(|frame| Some((frame, frame.content()?))) else {
         return vec![remark("there is no recent message of the same kind", theme)];
     };
-    let after = details.frame.content().map(|said| &said[..]).unwrap_or_default();
+    let after = details.frame.content().map(|content| &content[..]).unwrap_or_default();
     let changes = changes(before, after);
     let number = previous.number;
     let ago = took(details.frame.at.since(previous.at).as_secs_f64());

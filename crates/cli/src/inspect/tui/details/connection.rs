@@ -17,8 +17,12 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
     let opened_at = connection.opened_at;
     let text = |name: &str, value: &str| named(name, value, TextRole::Plain, theme);
     lines.push(text("opened", &format!("{} {} UTC", date(opened_at), time_of_day(opened_at.seconds()))));
-    lines.extend(client.map(|client| text("client", &client.to_string())));
-    lines.extend(socket_id.as_ref().map(|id| text("socket id", id)));
+    if let Some(client) = client {
+        lines.push(text("client", &client.to_string()));
+    }
+    if let Some(id) = socket_id {
+        lines.push(text("socket id", id));
+    }
     lines.push(text("subprotocol", handshake.subprotocol().unwrap_or("none")));
     lines.push(text("extensions", handshake.response_header("sec-websocket-extensions").unwrap_or("none")));
     if !topics.is_empty() {
@@ -36,7 +40,9 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
     if connection.forgotten_frames > 0 {
         lines.push(text("not kept", &counted(connection.forgotten_frames, "frame")));
     }
-    lines.extend(end.as_ref().map(|end| ending(end, handshake.refusal(), theme)));
+    if let Some(end) = end {
+        lines.push(ending(end, handshake.refusal(), theme));
+    }
     lines.push(Line::default());
     lines.extend(heads(handshake, theme));
     wrapped(lines, width, Wrap::Words(2), theme)

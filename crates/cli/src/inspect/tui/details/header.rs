@@ -34,10 +34,16 @@ pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
 fn drawn(row: usize, line: &str, theme: Theme) -> Line<'static> {
     // The drawing begins with two lines of bit numbers and a border. Then groups of three lines follow: the bits, the
     // names of their fields, and a border.
-    let role = |sign: char| match (row, row % 3, sign) {
-        (..2, ..) | (_, 2, _) | (.., '|') => TextRole::Faint,
-        (_, 0, '1') => TextRole::Strong,
-        _ => TextRole::Plain,
+    let is_ruler_or_border = row < 2 || row % 3 == 2;
+    let shows_bits = row.is_multiple_of(3);
+    let role = |sign: char| {
+        if is_ruler_or_border || sign == '|' {
+            TextRole::Faint
+        } else if shows_bits && sign == '1' {
+            TextRole::Strong
+        } else {
+            TextRole::Plain
+        }
     };
     let mut spans: Vec<(TextRole, String)> = Vec::new();
     for sign in line.chars() {

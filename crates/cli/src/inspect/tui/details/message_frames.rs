@@ -31,21 +31,21 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
     lines
 }
 
-fn line(frame: &Frame, is_seen: bool, theme: Theme) -> Line<'static> {
+fn line(frame: &Frame, is_selected: bool, theme: Theme) -> Line<'static> {
     let first_byte = u8::from(frame.fin) << 7 | frame.reserved << 4 | frame.opcode;
-    let said = match (frame.is_control(), &frame.payload) {
+    let preview = match (frame.is_control(), &frame.payload) {
         (true, _) => meaning(None, frame).summary,
         (false, Some(payload)) => String::from_utf8_lossy(payload).chars().take(MAX_PREVIEW).collect(),
         (false, None) => "withheld".to_owned(),
     };
     let role = if frame.from == Side::Client { TextRole::Client } else { TextRole::Server };
     vec![
-        Span::raw(if is_seen { "▸" } else { " " }),
+        Span::raw(if is_selected { "▸" } else { " " }),
         Span::styled(format!("{:>6} ", frame.number), theme.style(TextRole::Faint)),
         Span::styled(format!("{} {:6} ", arrow(Some(frame.from.name())), kind_of(frame)), theme.style(role)),
         Span::raw(format!("{} ", flags(first_byte, frame.mask.is_some()))),
         Span::raw(format!("{:>4} ", size(frame.wire_bytes()))),
-        Span::raw(one_line(&said).into_owned()),
+        Span::raw(one_line(&preview).into_owned()),
     ]
     .into()
 }

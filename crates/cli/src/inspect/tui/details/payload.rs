@@ -11,8 +11,8 @@ use super::{MAX_LINES, remark, tree};
 
 pub(super) fn text(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let mut lines = remarks(details, theme);
-    let Some(said) = details.frame.content() else { return lines };
-    let text = View::new(said).text();
+    let Some(content) = details.frame.content() else { return lines };
+    let text = View::new(content).text();
     if let Some(at) = text.broken_at {
         lines.push(remark(format!("not UTF-8 from byte {} on", count(at as u64)), theme));
     }
@@ -22,8 +22,8 @@ pub(super) fn text(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
 
 pub(super) fn tree(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let mut lines = remarks(details, theme);
-    let Some(said) = details.frame.content() else { return lines };
-    match View::new(said).tree() {
+    let Some(content) = details.frame.content() else { return lines };
+    match View::new(content).tree() {
         Some((encoding, value)) => {
             lines.push(remark(encoding.name(), theme));
             lines.extend(tree::lines(&value, 0, theme));
@@ -35,9 +35,11 @@ pub(super) fn tree(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
 
 pub(super) fn hex(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let mut lines = remarks(details, theme);
-    let said = details.frame.content();
-    lines.extend(said.into_iter().flat_map(|said| dump(said, theme)));
-    if let Some(payload) = details.frame.payload.as_ref().filter(|payload| Some(*payload) != said) {
+    let content = details.frame.content();
+    if let Some(content) = content {
+        lines.extend(dump(content, theme));
+    }
+    if let Some(payload) = details.frame.payload.as_ref().filter(|payload| Some(*payload) != content) {
         lines.push(Line::default());
         lines.push(remark("this frame alone, as it was on the wire but for its mask:", theme));
         lines.extend(dump(payload, theme));
@@ -59,17 +61,16 @@ fn dump(bytes: &[u8], theme: Theme) -> impl Iterator<Item = Line<'static>> {
 /// Explains why the payload is missing, empty or cut.
 fn remarks(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
     let frame = &details.frame;
-    let Some(said) = frame.content() else {
+    let Some(content) = frame.content() else {
         return vec![remark("hidden: the message may contain a secret", theme)];
     };
     let whole = frame.message.as_ref().map_or(frame.payload_bytes, |message| message.message_bytes);
     if whole == 0 {
         return vec![remark("the payload is empty", theme)];
     }
-    let kept = said.len() as u64;
-    let is_cut = kept < whole;
-    is_cut
-        .then(|| remark(format!("the first {} of {}", count(kept), counted(whole, "byte")), theme))
-        .into_iter()
-        .collect()
+    let kept = content.len() as u64;
+    if kept < whole {
+        return vec![remark(format!("the first {} of {}", count(kept), counted(whole, "byte")), theme)];
+    }
+    Vec::new()
 }

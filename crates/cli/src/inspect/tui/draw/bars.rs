@@ -34,7 +34,7 @@ pub(super) fn title(app: &App, buffer: &mut Buffer) {
     }
     let theme = app.theme;
     let title = Span::styled(one_line(&app.title), theme.style(TextRole::Strong));
-    apart(buffer, app.layout.title, &title.into(), counts.join(" · ").into());
+    put_left_and_right(buffer, app.layout.title, &title.into(), counts.join(" · ").into());
 }
 
 /// Draws the filter and the other settings that hide frames. Returns the position of the cursor while the user edits
@@ -68,7 +68,7 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
         let tail = Span::raw(FILTER.chars().chain(text.chars()).skip(hidden).collect::<String>());
         put(buffer, area, 0, &tail.into());
     } else {
-        apart(buffer, area, &spans.into(), state(app));
+        put_left_and_right(buffer, area, &spans.into(), state(app));
     }
     let x = area.x + (column - hidden) as u16;
     (is_edited && area.height > 0).then_some(Position { x, y: area.y })
@@ -79,18 +79,21 @@ fn state(app: &App) -> Line<'static> {
     let rows = &app.rows;
     let theme = app.theme;
     let mut words = Vec::new();
-    let mut say = |is_so: bool, role: TextRole, word: String| {
-        if is_so {
-            words.push(Span::styled(format!("{word} "), theme.style(role)));
-        }
-    };
+    let mut add = |role: TextRole, word: &str| words.push(Span::styled(format!("{word} "), theme.style(role)));
     if let Some(only) = app.connections.only {
-        say(true, TextRole::Strong, format!("#{only} only"));
+        add(TextRole::Strong, &format!("#{only} only"));
     }
-    say(rows.hides_heartbeats, TextRole::Plain, "no heartbeats".to_owned());
-    say(rows.joins_messages, TextRole::Plain, "whole messages".to_owned());
-    say(app.is_paused, TextRole::Bad, "PAUSED".to_owned());
-    say(!app.is_paused && rows.is_following, TextRole::Server, "following".to_owned());
+    if rows.hides_heartbeats {
+        add(TextRole::Plain, "no heartbeats");
+    }
+    if rows.joins_messages {
+        add(TextRole::Plain, "whole messages");
+    }
+    if app.is_paused {
+        add(TextRole::Bad, "PAUSED");
+    } else if rows.is_following {
+        add(TextRole::Server, "following");
+    }
     words.into()
 }
 
@@ -110,19 +113,20 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     // If the key hints do not fit into the line, remove some from the end. Keep the last two, "show all keys" and
     // "quit", except while the user edits the filter.
     while width(&words) > usize::from(area.width) && words.len() > 2 {
-        words.remove(words.len() - if focus == Focus::Filter { 1 } else { 3 });
+        let kept_at_end = if focus == Focus::Filter { 0 } else { 2 };
+        words.remove(words.len() - kept_at_end - 1);
     }
     let words = words.into_iter().flat_map(|binding| {
         [Span::styled(binding.keys, theme.style(TextRole::Strong)), Span::raw(format!(" {}  ", binding.word))]
     });
     let legend = if focus == Focus::Frames && area.width >= MIN_WIDE { LEGEND } else { "" };
     let legend = Span::styled(legend, theme.style(TextRole::Faint));
-    apart(buffer, area, &words.collect::<Vec<_>>().into(), legend.into());
+    put_left_and_right(buffer, area, &words.collect::<Vec<_>>().into(), legend.into());
 }
 
 /// Draws one text at the left, and another at the right if there is space. The left one may be cut, but keeps at least
 /// half of the line.
-fn apart(buffer: &mut Buffer, area: Rect, left: &Line<'_>, right: Line<'_>) {
+fn put_left_and_right(buffer: &mut Buffer, area: Rect, left: &Line<'_>, right: Line<'_>) {
     let width = usize::from(area.width);
     let taken = (right.width() + 1).min(width);
     let has_space = left.width() + taken <= width || taken <= width / 2;

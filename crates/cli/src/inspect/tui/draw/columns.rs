@@ -14,6 +14,9 @@ use super::{put, row_of};
 /// From this width on, the list has all columns, and times with microseconds.
 pub(super) const MIN_WIDE: u16 = 110;
 
+/// The bits of a frame's first byte that hold its opcode (RFC 6455 §5.2).
+const OPCODE_BITS: u8 = 0x0f;
+
 /// A column. The preview takes the remaining width.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Column {
@@ -144,7 +147,7 @@ impl Columns {
     }
 
     fn line(self, row: &Row, theme: Theme) -> Line<'static> {
-        let said = match row.from {
+        let sender_role = match row.from {
             _ if row.is_heartbeat => TextRole::Faint,
             Some("client") => TextRole::Client,
             Some(_) => TextRole::Server,
@@ -154,7 +157,7 @@ impl Columns {
             .shown()
             .map(|column| {
                 let role = match column {
-                    Column::Arrow | Column::Kind => said,
+                    Column::Arrow | Column::Kind => sender_role,
                     Column::Time | Column::Connection | Column::Number | Column::Key => TextRole::Faint,
                     Column::Flags | Column::Wire | Column::Size | Column::Ratio | Column::Took => TextRole::Plain,
                 };
@@ -171,7 +174,7 @@ impl Columns {
         let digits = if self.is_wide { 6 } else { 3 };
         match column {
             Column::Time => match self.times {
-                TimeFormat::OfDay => time_of_day(row.at)[..9 + digits].to_owned(),
+                TimeFormat::OfDay => time_of_day(row.at)[.."hh:mm:ss.".len() + digits].to_owned(),
                 TimeFormat::SinceOpen => format!("{:.digits$}", row.since_open),
                 TimeFormat::SincePrevious => format!("{:.digits$}", row.since_previous),
             },
@@ -181,7 +184,7 @@ impl Columns {
             // The line stands for a whole fragmented message. Show "joined" as its kind, because the row has the opcode
             // of the last frame (continuation), which does not say whether the message is text or binary.
             Column::Kind if self.joins_messages && row.fragments > 1 => "joined".to_owned(),
-            Column::Kind => kind(row.kind, row.first_byte & 15),
+            Column::Kind => kind(row.kind, row.first_byte & OPCODE_BITS),
             Column::Flags => if_frame(flags(row.first_byte, row.mask.is_some())),
             Column::Key => row.mask.clone().unwrap_or_default(),
             Column::Wire => if_frame(size(row.wire_bytes)),

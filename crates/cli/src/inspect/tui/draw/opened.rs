@@ -52,15 +52,20 @@ fn of_frame(details: &FrameDetails, theme: Theme) -> Line<'static> {
         arrow(row.from),
         time_of_day(row.at),
     );
-    let violation = frame.violation.as_ref().map(|_| Span::styled(" ! breaks a rule", theme.style(TextRole::Bad)));
-    [Span::raw(text)].into_iter().chain(violation).collect::<Vec<_>>().into()
+    let mut spans = vec![Span::raw(text)];
+    if frame.violation.is_some() {
+        spans.push(Span::styled(" ! breaks a rule", theme.style(TextRole::Bad)));
+    }
+    spans.into()
 }
 
 fn of_connection(connection: &Connection) -> Line<'static> {
-    let state = match (&connection.end, connection.handshake.is_accepted()) {
-        (_, false) => "refused",
-        (None, true) => "open",
-        (Some(_), true) => "closed",
+    let state = if !connection.handshake.is_accepted() {
+        "refused"
+    } else if connection.end.is_none() {
+        "open"
+    } else {
+        "closed"
     };
     format!(" #{} {state}  {}", connection.id, one_line(&connection.handshake.url)).into()
 }

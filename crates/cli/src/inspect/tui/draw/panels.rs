@@ -42,7 +42,9 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
     let bar = app.layout.filter;
     let below = Rect { y: bar.bottom(), height: app.layout.list.height, ..bar };
     let (suggestions, taken) = filter.suggestions();
-    if let Some(error) = filter.error().filter(|_| suggestions.is_empty()) {
+    if let Some(error) = filter.error()
+        && suggestions.is_empty()
+    {
         let text = Line::raw(format!(" expected {}", error.expected));
         let found =
             if error.found.is_empty() { " and nothing came".to_owned() } else { format!(" found `{}`", error.found) };
