@@ -201,9 +201,10 @@ impl Config {
     }
 
     pub(crate) fn memory(&self) -> ServerMemory {
-        match self.has_stated_memory() {
-            true => ServerMemory::new(self.memory_bytes),
-            false => ServerMemory::on_machine(self.memory_bytes, machine_memory().unwrap_or(usize::MAX)),
+        if self.has_stated_memory() {
+            ServerMemory::new(self.memory_bytes)
+        } else {
+            ServerMemory::on_machine(self.memory_bytes, machine_memory().unwrap_or(usize::MAX))
         }
     }
 
@@ -228,10 +229,13 @@ impl Config {
         } else {
             tracing::info!("{text}");
         }
-        if ![DEFAULT_MAX_CONNECTIONS, usize::MAX].contains(&self.max_connections) {
+
+        let has_own_max_connections = ![DEFAULT_MAX_CONNECTIONS, usize::MAX].contains(&self.max_connections);
+        if has_own_max_connections {
             let bytes = self.max_connections.saturating_mul(CONNECTION_BYTES);
             ServerMemory::warn_unless_fits("max_connections", bytes, max_client_bytes);
         }
+
         let limit = if self.output_budget_bytes.is_some() { "output_budget_bytes" } else { "threads" };
         let bytes = self.output_budget(memory).max_bytes().saturating_mul(self.threads);
         ServerMemory::warn_unless_fits(limit, bytes, memory.max_client_bytes(Newcomer::Connection));

@@ -1,6 +1,8 @@
 //! What a callback can do with its connection. Small messages that a handler sends to its own connection first wait in
 //! the turn's `AnswerBuffer`. So a method that sends in another way must first call `prepare` or `settle`, to keep the
 //! order in which the application sends.
+//!
+//! The "cork" is the worker's shared write buffer, in which the output of a turn collects until it is written.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What an application implements: one [`Handler`] per connection.
+//! The trait with the application's callbacks. Each connection has one [`Handler`].
 
 use std::any::Any;
 use std::collections::BTreeSet;

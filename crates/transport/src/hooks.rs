@@ -32,7 +32,9 @@ impl Context<'_> {
         }
         let (notifier, space) = tokio::sync::oneshot::channel();
         self.connection().wait_instead_of_cancelled(notifier);
-        Some(async { _ = space.await })
+        Some(async {
+            let _ = space.await;
+        })
     }
 
     /// Whether [`pause`](Self::pause) has an effect.

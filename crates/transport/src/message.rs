@@ -34,6 +34,12 @@ const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - MIN_WINDOW_BITS) as usi
 /// In the first byte of a frame: its message is compressed (RFC 7692 §6).
 const RSV1: u8 = 0x40;
 
+/// In the first byte of a frame: the bits of the opcode.
+const OPCODE_BITS: u8 = 0x0F;
+
+/// The longest header of a server's frame, which has no mask (RFC 6455 §5.2).
+const MAX_HEADER_BYTES: usize = 10;
+
 /// The initial capacity for a message whose length is not known in advance.
 const INITIAL_FRAME_BYTES: usize = 128;
 
@@ -59,7 +65,7 @@ impl EncodedMessage {
     #[must_use]
     pub fn new(message: Message<'_>) -> Self {
         let payload = message.as_bytes();
-        let mut frame = Vec::with_capacity(payload.len() + 10);
+        let mut frame = Vec::with_capacity(payload.len() + MAX_HEADER_BYTES);
         encode_server_frame(message.kind().into(), payload, &mut frame);
         Self::from_frame(frame, payload.len())
     }
@@ -100,9 +106,11 @@ impl EncodedMessage {
         let deflated = windows.get(usize::from(bits.checked_sub(MIN_WINDOW_BITS)?))?;
         let deflate = || {
             let (header, payload) = self.frames.plain.split_at(self.frames.header_bytes);
-            let kind = if header[0] & 0x0F == Opcode::Text as u8 { MessageKind::Text } else { MessageKind::Binary };
+            let is_text = header[0] & OPCODE_BITS == Opcode::Text as u8;
+            let kind = if is_text { MessageKind::Text } else { MessageKind::Binary };
             let mut frame = Vec::new();
-            pool.encode_server_frame(kind, payload, bits, &mut frame).then(|| frame.into())
+            let is_compressed = pool.encode_server_frame(kind, payload, bits, &mut frame);
+            is_compressed.then(|| frame.into())
         };
         deflated.get_or_init(deflate).as_ref()
     }
@@ -112,11 +120,13 @@ impl EncodedMessage {
 /// frame in two parts. The second part shares the memory of `frame`.
 pub(crate) fn with_prefix(prefix: &[u8], frame: &Bytes) -> (Vec<u8>, Bytes) {
     // RFC 6455 §5.2: the second byte says how long the header is.
-    let payload = frame.slice(match frame[1] {
-        126 => 4..,
-        127 => 10..,
-        _ => 2..,
-    });
+    let header_bytes = match frame[1] {
+        126 => 4,
+        127 => MAX_HEADER_BYTES,
+        _ => 2,
+    };
+    let payload = frame.slice(header_bytes..);
+
     let mut blocks = Vec::new();
     let prefix = if frame[0] & RSV1 == 0 {
         prefix
@@ -131,7 +141,8 @@ pub(crate) fn with_prefix(prefix: &[u8], frame: &Bytes) -> (Vec<u8>, Bytes) {
         }
         &blocks
     };
-    let mut start = Vec::with_capacity(prefix.len() + 10);
+
+    let mut start = Vec::with_capacity(prefix.len() + MAX_HEADER_BYTES);
     encode_server_header(Opcode::Binary, prefix.len() + payload.len(), &mut start);
     // The flags and the opcode stay those of `frame`.
     start[0] = frame[0];

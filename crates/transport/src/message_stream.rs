@@ -40,6 +40,7 @@ impl ConnectionHandle {
 #[derive(Debug)]
 pub struct MessageStream {
     handle: ConnectionHandle,
+    /// Tells the fragments of this message from those of other senders.
     by: FragmentSenderId,
     kind: MessageKind,
     has_begun: bool,
@@ -70,7 +71,9 @@ impl MessageStream {
     /// As [`send`](Self::send).
     pub async fn finish(mut self, fragment: impl Into<Bytes>) -> Result<(), SendError> {
         let sent = self.send_part(fragment.into(), true).await;
-        self.has_begun &= sent.is_err();
+        if sent.is_ok() {
+            self.has_begun = false;
+        }
         sent
     }
 
@@ -80,7 +83,8 @@ impl MessageStream {
         let by = self.by;
         let kind = self.kind;
         let job = move |turn: &mut Turn| {
-            let Some(mut connection) = turn.find(id) else { return drop(written) };
+            // Without a connection, `written` is dropped, which the sender reports as `Closed`.
+            let Some(mut connection) = turn.find(id) else { return };
             let fragment = match kind {
                 MessageKind::Binary => Ok(Message::Binary(&bytes)),
                 MessageKind::Text => std::str::from_utf8(&bytes).map(Message::Text),

@@ -10,6 +10,10 @@ use super::{Config, ConfigError, MIN_SHARED_LOG_BYTES};
 use crate::api::{ApiOptions, KEY_VARIABLE};
 use crate::limits::{Rate, RateError, RateLimits};
 
+const MIN_MEMORY_BYTES: usize = 16 << 20;
+const MIN_SEND_BUFFER_BYTES: usize = 4 << 10;
+const MAX_SEND_BUFFER_BYTES: usize = 1 << 30;
+
 impl Config {
     /// Reads the configuration from environment variables. A variable that is unset or empty leaves the default.
     ///
@@ -45,8 +49,11 @@ impl Config {
     /// `wingbeat-redis`, the settings of `wingbeat serve`, such as `WINGBEAT_NATS`, and a few that a backend would use,
     /// such as `WINGBEAT_URL`.
     pub fn from_env() -> Result<Self, ConfigError> {
-        let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
-        variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
+        for (name, value) in std::env::vars_os() {
+            if let Some(name) = name.to_str() {
+                check_name(name, &value.to_string_lossy())?;
+            }
+        }
         let broker_variable = broker_names().find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
         Ok(Self { broker_variable, ..Self::from_variables(std::env::var_os)? })
     }
@@ -64,13 +71,15 @@ impl Config {
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
             config.transport.threads = threads.get();
         }
-        if let Some(MemorySize::<{ 16 << 20 }>(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
+        if let Some(MemorySize::<MIN_MEMORY_BYTES>(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
             config.transport = config.transport.with_memory_bytes(bytes);
         }
         if let Some(MemorySize::<MIN_SHARED_LOG_BYTES>(bytes)) = read(&variable, "WINGBEAT_SHARED_LOG_SIZE")? {
             config = config.with_shared_log_bytes(bytes);
         }
-        if let Some(MemorySize::<{ 4 << 10 }, { 1 << 30 }>(bytes)) = read(&variable, "WINGBEAT_SEND_BUFFER_SIZE")? {
+        if let Some(MemorySize::<MIN_SEND_BUFFER_BYTES, MAX_SEND_BUFFER_BYTES>(bytes)) =
+            read(&variable, "WINGBEAT_SEND_BUFFER_SIZE")?
+        {
             config.transport.send_buffer_bytes = Some(bytes);
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
@@ -167,6 +176,7 @@ impl FromStr for RateOrOff {
     }
 }
 
+/// The text of the variable `name`; `None` if it is unset or empty.
 fn text(
     variable: impl Fn(&'static str) -> Option<OsString>,
     name: &'static str,
@@ -175,6 +185,7 @@ fn text(
     value.transpose().map_err(|_| ConfigError::NotUnicode { name })
 }
 
+/// Parses the variable `name`; `None` if it is unset or empty.
 fn read<T: FromStr>(
     variable: impl Fn(&'static str) -> Option<OsString>,
     name: &'static str,

@@ -124,7 +124,7 @@ fn settings() -> impl Iterator<Item = &'static str> {
     NAMES.into_iter().chain([LIBRARY_NAMES, PROGRAM_NAMES, PROGRAM_FILE_NAMES].concat())
 }
 
-/// The setting that differs from `name` only by a slip or a filler. For the name of a file, this is a setting that
+/// The setting that differs from `name` only by a few wrong letters or one of the `FILLERS`. For the name of a file, this is a setting that
 /// takes a file: otherwise the advice would turn a path into a key.
 fn meant(name: &str) -> Option<&'static str> {
     match name {
@@ -134,8 +134,12 @@ fn meant(name: &str) -> Option<&'static str> {
     }
     let stem = name.strip_suffix("_FILE").or_else(|| name.strip_suffix("_PATH"));
     let takes_file = |setting: &str| setting.ends_with("_FILE") || PROGRAM_FILE_NAMES.contains(&setting);
+    // Counts the wrong letters: first if a filler may be left out, then in the whole name. `None` if they are too many.
     let slips = |setting: &str| {
-        let (name, setting) = stem.map_or((name, setting), |stem| (stem, setting.trim_end_matches("_FILE")));
+        let (name, setting) = match stem {
+            Some(stem) => (stem, setting.trim_end_matches("_FILE")),
+            None => (name, setting),
+        };
         let without_fillers = FILLERS.iter().map(|filler| distance(&name.replacen(filler, "", 1), setting));
         let whole = distance(name, setting);
         let fewest = without_fillers.fold(whole, usize::min);
@@ -148,13 +152,15 @@ fn meant(name: &str) -> Option<&'static str> {
         (fewest <= allowed).then_some((fewest, whole))
     };
     let fitting = settings().filter(|setting| stem.is_none() || takes_file(setting));
-    fitting.filter_map(|setting| Some((slips(setting)?, setting))).min().map(|(_, setting)| setting)
+    let (_, nearest) = fitting.filter_map(|setting| Some((slips(setting)?, setting))).min()?;
+    Some(nearest)
 }
 
 /// Whether this is a variable that Kubernetes or Docker's `--link` sets for a service called `wingbeat` or
 /// `wingbeat-*`. `rest` is the variable's name without `WINGBEAT_`.
 fn is_service_link(rest: &str, value: &str) -> bool {
     let words: Vec<_> = rest.split('_').collect();
+    // The words before `start` belong to the name of the service.
     (0..words.len()).any(|start| match words[start..] {
         ["SERVICE" | "PORT", _, ..] if start == 0 => true,
         ["SERVICE", "HOST"] | ["SERVICE", "PORT", ..] | ["PORT", _, "TCP" | "UDP" | "SCTP", ..] | ["ENV", _, ..] => {

@@ -52,10 +52,12 @@ pub const MODULES: &[(&str, &str)] = &[
 const BUNDLE: &str = include_str!("../../js/generated/wingbeat.js");
 
 /// Mounts the bundle and the modules.
-pub(crate) fn mount(server: Server) -> Server {
-    MODULES.iter().fold(server, |server, &(path, text)| {
-        server.mount(path, Module::new(if path == "/wingbeat.js" { BUNDLE } else { text }))
-    })
+pub(crate) fn mount(mut server: Server) -> Server {
+    for &(path, source) in MODULES {
+        let text = if path == "/wingbeat.js" { BUNDLE } else { source };
+        server = server.mount(path, Module::new(text));
+    }
+    server
 }
 
 struct Module {

@@ -96,8 +96,12 @@ impl Endpoint {
                  set WINGBEAT_SECRET, which Config::from_env reads"
             );
         }
-        let (tokens, secret) = tokens(config.secret_key_base);
-        let faults = secret.map_err(Error::from).err().into_iter().collect();
+        let (tokens, secret_check) = tokens(config.secret_key_base);
+        let mut faults = Vec::new();
+        if let Err(error) = secret_check {
+            faults.push(error.into());
+        }
+
         let telemetry = Telemetry::new(config.transport.redaction.clone());
         let server = assets::mount(Server::new(config.transport));
         let shared = Arc::new(EndpointState {
@@ -105,8 +109,6 @@ impl Endpoint {
             handle: EndpointHandle::new(tokens, telemetry, server.memory().clone()),
             rate_limits: config.rate_limits,
         });
-        let histories = Vec::new();
-        let intercepting = Vec::new();
         Self {
             server,
             shared,
@@ -114,9 +116,9 @@ impl Endpoint {
             faults,
             observers: Vec::new(),
             sockets: Vec::new(),
-            histories,
+            histories: Vec::new(),
             shared_log_bytes: config.shared_log_bytes,
-            intercepting,
+            intercepting: Vec::new(),
             extension: None,
             has_secret,
             broker_variable: config.broker_variable,
@@ -212,6 +214,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
                 return self;
             }
         };
+
         self.intercepting.extend(mount.intercepting().cloned());
         if let Some(segment) = websocket {
             self.sockets.push((TypeId::of::<S>(), format!("{path}{segment}")));
@@ -333,7 +336,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         }
         match api::mounts(options, self.shared.handle.clone(), &self.shared.rate_limits) {
             Ok(mounts) => {
-                self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it));
+                for (path, mount) in mounts {
+                    self.server = self.server.http(&path, mount);
+                }
             }
             Err(why) => self.faults.push(Error::ApiKey(why)),
         }
@@ -500,6 +505,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
                 return Err(Error::InterceptedHistory { history: history.to_string(), route: route.to_string() });
             }
         }
+
         let pubsub = self.shared.handle.pubsub();
         let histories = std::mem::take(&mut self.histories);
         let has_histories = !histories.is_empty();
@@ -507,10 +513,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if has_histories {
             pubsub.serializers().add_positions()?;
         }
-        if self.extension.as_ref().is_some_and(|rooms| !pubsub.set_extension(rooms)) {
+
+        if let Some(rooms) = &self.extension
+            && !pubsub.set_extension(rooms)
+        {
             return Err(Error::RoomsWithoutLeases);
         }
-        if self.shared.handle.online().zip(pubsub.cluster()).is_some_and(|(online, cluster)| !online.connect(cluster)) {
+        if let Some(online) = self.shared.handle.online()
+            && let Some(cluster) = pubsub.cluster()
+            && !online.connect(cluster)
+        {
             return Err(Error::OnlineWithoutLeases);
         }
         if pubsub.cluster().is_some() {
@@ -518,7 +530,12 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         } else if let Some(name) = self.broker_variable {
             tracing::warn!("{name} is set, but this server runs without other nodes: call Endpoint::with_adapter");
         }
-        Ok((self.has_secret && pubsub.cluster().is_some()).then(|| self.shared.handle.tokens().fingerprint()))
+
+        if self.has_secret && pubsub.cluster().is_some() {
+            Ok(Some(self.shared.handle.tokens().fingerprint()))
+        } else {
+            Ok(None)
+        }
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and

@@ -77,7 +77,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[must_use]
     pub fn with_presence_replication(mut self, options: ReplicationOptions) -> Self {
         match options.check() {
-            Ok(()) => drop(self.presences().replication.set(options)),
+            Ok(()) => {
+                // This fails at a second call, because the first call counts.
+                let _ = self.presences().replication.set(options);
+            }
             Err(error) => self.faults.push(error.into()),
         }
         self

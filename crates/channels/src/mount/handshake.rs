@@ -25,11 +25,8 @@ fn lacks(headers: &HeaderMap, name: &HeaderName, token: &str) -> Option<String> 
 }
 
 fn differs(headers: &HeaderMap, name: &HeaderName, expected: &str) -> Option<String> {
-    headers
-        .get_all(name)
-        .iter()
-        .ne([&expected])
-        .then(|| format!("'{name}' header must equal '{expected}', got {:?}", values(headers, name)))
+    let is_only_value = headers.get_all(name).iter().eq([&expected]);
+    (!is_only_value).then(|| format!("'{name}' header must equal '{expected}', got {:?}", values(headers, name)))
 }
 
 /// The values of a field. A value that is not text becomes empty.

@@ -58,7 +58,8 @@ impl<S: Socket> SocketMount<S> {
         let handle = endpoint.handle.clone();
         let routes = Routes::<S>::declared();
         handle.listing().add::<S>(list::<S>);
-        Ok(Self(MountState::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?, PhantomData))
+        let state = MountState::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?;
+        Ok(Self(state, PhantomData))
     }
 }
 
@@ -76,13 +77,17 @@ impl MountState {
         let socket_name = routes.socket_name();
         let drainer = options.drainer.to_transport(socket_name, options.log, endpoint.telemetry());
         let socket_options = Arc::new(options.to_transport().with_drainer(drainer));
-        let polled = options.longpoll.as_ref().map(|longpoll| Arc::new(longpoll.socket_options(&socket_options)));
-        let polled_options = polled.unwrap_or_else(|| socket_options.clone());
+        let polled_options = match &options.longpoll {
+            Some(longpoll) => Arc::new(longpoll.socket_options(&socket_options)),
+            None => socket_options.clone(),
+        };
+
         let serializers = endpoint.pubsub().serializers().clone();
         let version = |(serializer, requirement): &(Arc<dyn Serializer>, String)| {
             Ok((requirement.parse()?, serializers.intern(serializer)?))
         };
         let versions = options.serializers.iter().map(version).collect::<Result<_, Error>>()?;
+
         let telemetry = endpoint.telemetry().clone();
         let rates = options.rate_limits.clone().unwrap_or_else(|| rate_limits.clone());
         let limits = MountLimits::new(rates, options.max_connections_per_id);
@@ -135,6 +140,7 @@ impl<S: Socket> Mount for SocketMount<S> {
                 None => respond(StatusCode::INTERNAL_SERVER_ERROR, ""),
             }
         });
+        // A `connect` that does not wait needs no task.
         match poll_once(&mut answer) {
             Poll::Ready(answer) => answer,
             Poll::Pending => Answer::Later(answer),
@@ -195,12 +201,14 @@ impl MountState {
     /// Checks the rate limit for connections, before the application's `connect` runs.
     fn admit(&self, request: &Request) -> Result<(), Refusal> {
         let Err(retry_after) = self.limits.take_connect(request, self.started_at) else { return Ok(()) };
-        if self.note_limit(Limit::Connects, None) { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
+        let is_dry = self.note_limit(Limit::Connects, None);
+        if is_dry { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
     }
 
     /// Counts the connection for its socket id, if the connections per id are limited.
     fn count_connection(&self, id: Option<&str>) -> Result<Option<CountedConnection>, Refusal> {
-        let (Some(ids), Some(id)) = (&self.limits.ids, id) else { return Ok(None) };
+        let Some(ids) = &self.limits.ids else { return Ok(None) };
+        let Some(id) = id else { return Ok(None) };
         if let Some(counted) = ids.take(id) {
             return Ok(Some(counted));
         }
@@ -266,8 +274,14 @@ impl MountState {
                 return None;
             }
         };
-        let version =
-            version.inspect_err(|error| tracing::warn!(%error, "refused a client: its vsn is invalid")).ok()?;
+        let version = match version {
+            Ok(version) => version,
+            Err(error) => {
+                tracing::warn!(%error, "refused a client: its vsn is invalid");
+                return None;
+            }
+        };
+
         let found = self.versions.iter().find(|(requirement, _)| requirement.matches(version));
         if found.is_none() {
             let expected: Vec<_> = self.versions.iter().map(|(requirement, _)| requirement.to_string()).collect();
@@ -276,6 +290,7 @@ impl MountState {
         found.map(|(_, serializer)| *serializer)
     }
 
+    /// Answers a refused client with an HTTP response, or with a WebSocket that closes at once; see `refused.rs`.
     fn refuse(&self, refusal: &Refusal, head: &Parts, subprotocol: Option<&str>) -> Answer {
         if self.options.tells_refusals {
             return accept(head, subprotocol, Box::new(RefusalHandler::new(refusal)), self.socket_options.clone());

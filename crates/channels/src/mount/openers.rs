@@ -49,7 +49,11 @@ impl<S: Socket> SocketMount<S> {
         mounted.admit(&request)?;
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options).or(other_token);
         let info = mounted.connect_info(request, params, auth_token);
-        Ok(Box::new(mounted.connect::<S>(Transport::LongPoll, params, serializer, &info).await.ok_or(None)??))
+        match mounted.connect::<S>(Transport::LongPoll, params, serializer, &info).await {
+            Some(Ok(multiplexer)) => Ok(Box::new(multiplexer)),
+            Some(Err(refusal)) => Err(Some(refusal)),
+            None => Err(None),
+        }
     }
 }
 
@@ -68,11 +72,12 @@ impl<S: Socket> Opener for SocketMount<S> {
             let serializer = self.0.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
             let accepted = self.accept(request.clone(), &params, serializer, None).await;
             let handler = accepted.map_err(|refusal| response_to(refusal.as_ref()))?;
-            let send_positions = Multiplexer::<S>::send_positions;
-            let has_ended = Multiplexer::<S>::has_ended;
             let options = self.0.polled_options.clone();
             let serializer = self.0.serializers.get(serializer).clone();
-            let hooks = Some(SocketHooks { send_positions, has_ended });
+            let hooks = Some(SocketHooks {
+                send_positions: Multiplexer::<S>::send_positions,
+                has_ended: Multiplexer::<S>::has_ended,
+            });
             Ok(AcceptedHandler { handler, options, hooks, serializer: Some(serializer) })
         })
     }
@@ -99,7 +104,7 @@ impl<S: Socket> Opener for SseOpener<S> {
         Box::pin(async move {
             let mut request = request.clone();
             request.head.extensions.insert(IsSse);
-            let token = bearer_token(&request.head.headers).filter(|_| self.mount.0.options.auth_token);
+            let token = if self.mount.0.options.auth_token { bearer_token(&request.head.headers) } else { None };
             match self.mount.accept(request, &params, self.serializer, token).await {
                 Ok(handler) => {
                     Ok(AcceptedHandler { handler, options: self.options.clone(), hooks: None, serializer: None })
@@ -116,7 +121,10 @@ impl<S: Socket> Opener for SseOpener<S> {
 /// The response to a refused client; `None` stands for a panic in `connect`. The mount's error handler is not called:
 /// as in Phoenix, it is only for WebSockets.
 fn response_to(refusal: Option<&Refusal>) -> Response<Bytes> {
-    refusal.map_or_else(|| empty(StatusCode::INTERNAL_SERVER_ERROR), plain_response)
+    match refusal {
+        Some(refusal) => plain_response(refusal),
+        None => empty(StatusCode::INTERNAL_SERVER_ERROR),
+    }
 }
 
 /// The token in `Authorization: Bearer TOKEN` (RFC 6750 §2.1).

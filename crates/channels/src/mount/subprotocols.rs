@@ -47,11 +47,13 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<S
     if !options.auth_token && options.subprotocols.is_none() {
         return Ok(agreed);
     }
-    let ours = options.auth_token.then_some(PHOENIX).into_iter();
-    let mut ours = ours.chain(options.subprotocols.iter().flatten().map(String::as_str));
     if !headers.contains_key(SEC_WEBSOCKET_PROTOCOL) {
         return Ok(agreed);
     }
+
+    let for_tokens = options.auth_token.then_some(PHOENIX);
+    let configured = options.subprotocols.as_deref().unwrap_or_default();
+    let mut ours = for_tokens.into_iter().chain(configured.iter().map(String::as_str));
     let chosen = ours.find(|ours| offers(headers).any(|offered| offered == *ours));
     match chosen {
         Some(chosen) => agreed.subprotocol = Some(chosen.to_owned()),
@@ -73,10 +75,10 @@ fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
         warn_throttled!("ignoring an auth token: expected one among the subprotocols, got {}", tokens.len());
     }
     let [token] = tokens[..] else { return Ok(None) };
-    let token = decode(&token[TOKEN_PREFIX.len()..]).ok_or_else(|| {
+    let Some(token) = decode(&token[TOKEN_PREFIX.len()..]) else {
         tracing::warn!("a client's token is not text in base64");
-        StatusCode::BAD_REQUEST
-    })?;
+        return Err(StatusCode::BAD_REQUEST);
+    };
     forget_tokens(headers);
     Ok(Some(token))
 }
@@ -97,10 +99,13 @@ pub(crate) fn forget_tokens(headers: &mut HeaderMap) {
     if !offers(headers).any(is_token) {
         return;
     }
-    let rest: Vec<_> = offers(headers).filter(|offered| !is_token(offered)).collect();
-    match HeaderValue::from_str(&rest.join(", ")) {
-        Ok(rest) if !rest.is_empty() => drop(headers.insert(SEC_WEBSOCKET_PROTOCOL, rest)),
-        _ => drop(headers.remove(SEC_WEBSOCKET_PROTOCOL)),
+    let others: Vec<_> = offers(headers).filter(|offered| !is_token(offered)).collect();
+    if let Ok(value) = HeaderValue::from_str(&others.join(", "))
+        && !value.is_empty()
+    {
+        headers.insert(SEC_WEBSOCKET_PROTOCOL, value);
+    } else {
+        headers.remove(SEC_WEBSOCKET_PROTOCOL);
     }
 }
 
@@ -120,8 +125,11 @@ pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions)
         warn_throttled!(transport = "longpoll", "{OPTION_IS_OFF}");
         return None;
     }
-    let token = token.to_str().map(str::to_owned);
-    token.inspect_err(|_| warn_throttled!("ignoring an auth token: expected only ASCII in {TOKEN_HEADER}")).ok()
+    let Ok(token) = token.to_str() else {
+        warn_throttled!("ignoring an auth token: expected only ASCII in {TOKEN_HEADER}");
+        return None;
+    };
+    Some(token.to_owned())
 }
 
 /// All offered subprotocols, even those that break the `token` syntax of RFC 9110. An auth token from `btoa` can

@@ -64,7 +64,10 @@ impl Service<Request> for AttachedRoute {
         let routed = RoutedUpgrade::begin(&mut request, &mounted.server, &source, mounted.is_stopped());
         let finish = move |response: Response| {
             let refusal = routed.and_then(|routed| routed.finish(&response, |address| mounted.place(address)));
-            refusal.map_or(response, |refusal| refusal.map(Body::new))
+            match refusal {
+                Some(refusal) => refusal.map(Body::new),
+                None => response,
+            }
         };
         Either::Right(self.route.call(request).map_ok(finish).boxed())
     }

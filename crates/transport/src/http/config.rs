@@ -107,7 +107,7 @@ impl Http2Config {
     }
 }
 
-/// What the intake of a connection needs to know of the options.
+/// The options that the intake of a connection needs; see `intake/mod.rs`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct IntakeLimits {
     /// The window with which a stream begins.

@@ -78,7 +78,10 @@ impl<B> MaybeEndless<B> {
     fn poll_cut(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(closed) = &mut self.closed else { return Poll::Pending };
         ready!(closed.as_mut().poll(cx));
-        self.written.as_mut().map_or(Poll::Ready(()), |written| Pin::new(written).poll(cx).map(drop))
+        match &mut self.written {
+            Some(written) => Pin::new(written).poll(cx).map(drop),
+            None => Poll::Ready(()),
+        }
     }
 }
 

@@ -43,7 +43,9 @@ pub(crate) struct StreamWriter(Arc<StreamTask>);
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, task: F) {
         let (writer, task) = match REQUEST.try_with(|request| request.writer.clone()) {
+            // The task of a request starts the task of its WebSocket.
             Ok(writer) => (writer, tokio::spawn(task)),
+            // The task of the connection starts the task of a request.
             Err(_) => {
                 let writer = Arc::<StreamTask>::default();
                 let scope = RequestScope { writer: writer.clone(), entry: OnceCell::new() };

@@ -154,6 +154,7 @@ impl WebSocketUpgrade {
     fn extract(head: &Parts, variables: Option<&RawPathParams>) -> Result<Self, http::Response<Bytes>> {
         let handshake = Handshake::parse(head).map_err(|error| error.response());
         let Some(routed) = head.extensions.get::<Weak<RoutedUpgrade>>() else {
+            // Report the missing setup only for a valid handshake.
             handshake?;
             let why = if head.extensions.get::<OnUpgrade>().is_some() { NOT_ATTACHED } else { NOT_UPGRADABLE };
             warn_throttled!("{why}");
@@ -161,6 +162,7 @@ impl WebSocketUpgrade {
         };
         let routed =
             routed.upgrade().ok_or_else(|| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request has ended"))?;
+
         let RoutedUpgrade { server, source, .. } = &*routed;
         let params = variables.map(|variables| segments_of(variables, head.uri.path())).unwrap_or_default();
         let request = upgrade::mount_request(server, head.clone(), params, source);
@@ -174,7 +176,11 @@ impl WebSocketUpgrade {
                 Err(upgrade::count_as_turned_away(server, source, &request))
             }
         });
-        let handshake = admitted.inspect_err(|refusal| *routed.decision.lock() = Some(Err(refusal.clone())))?;
+        if let Err(refusal) = &admitted {
+            *routed.decision.lock() = Some(Err(refusal.clone()));
+        }
+        let handshake = admitted?;
+
         let options = server.default_options.clone();
         let offered = request.subprotocols().flat_map(HeaderValue::from_str).collect();
         Ok(Self { routed, request, handshake, options, offered, subprotocol: None })

@@ -29,6 +29,9 @@ const MAX_STALL: Duration = Duration::from_secs(5);
 /// that has lost its network is disconnected after 60 s, as with a WebSocket.
 const MAX_UNACKNOWLEDGED: Duration = Duration::from_secs(45);
 
+/// The longest line that begins a chunk: a size of 16 hexadecimal digits, and CR LF.
+const MAX_SIZE_LINE_BYTES: usize = 18;
+
 /// A streamed response, such as server-sent events, that the server has yet to write: its encoded head, and the source
 /// of its body.
 pub(super) struct FedResponse {
@@ -106,7 +109,7 @@ impl FeedWriter {
             let bytes = piece.as_deref().unwrap_or_default();
             if is_chunked {
                 // An empty chunk ends the body (RFC 9112 §7.1).
-                let mut size = Cursor::new([0; 18]);
+                let mut size = Cursor::new([0; MAX_SIZE_LINE_BYTES]);
                 write!(size, "{:x}\r\n", bytes.len())?;
                 let size = &size.get_ref()[..size.position() as usize];
                 self.write(&mut [size, bytes, b"\r\n"].map(IoSlice::new)).await?;

@@ -6,7 +6,7 @@ use std::future::{pending, poll_fn};
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Poll, ready};
 
 use http::header::{CONNECTION, HeaderValue};
 use http_body_util::Either;
@@ -78,10 +78,13 @@ impl Http1Connection {
                 }
                 // Avoid needless polls of `stopping`, because each takes a lock that all workers share.
                 let may_stop = std::mem::take(&mut is_first_poll) || self.context.stop.has_changed().unwrap_or(true);
-                match stopping.as_mut().as_pin_mut().filter(|_| may_stop).map(|stopping| stopping.poll(cx)) {
-                    Some(Poll::Ready(())) => stopping.set(None),
-                    _ => return Poll::Pending,
+                if !may_stop {
+                    return Poll::Pending;
                 }
+                // `stopping` is `None` once the graceful shutdown has begun.
+                let Some(stop_signal) = stopping.as_mut().as_pin_mut() else { return Poll::Pending };
+                ready!(stop_signal.poll(cx));
+                stopping.set(None);
                 Pin::new(&mut connection).graceful_shutdown();
             }
         });
@@ -136,6 +139,7 @@ impl Http1Connection {
                     *self.fed.lock() = Some(Box::new(fed));
                 }
             }
+            // hyper gets no response: `serve` sees `fed`, and takes the connection out of hyper.
             pending().await
         }
     }

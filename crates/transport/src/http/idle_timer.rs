@@ -48,7 +48,10 @@ impl Future for HeadWait {
             ready!(alarm.as_mut().poll(cx));
             let now = clock::now();
             if let Some(late) = now.checked_duration_since(*deadline) {
-                let Some(respite) = clock::respite(late).filter(|_| !*is_extended) else { return Poll::Ready(()) };
+                if *is_extended {
+                    return Poll::Ready(());
+                }
+                let Some(respite) = clock::respite(late) else { return Poll::Ready(()) };
                 *deadline = now + respite;
                 *is_extended = true;
             }

@@ -2,6 +2,12 @@
 //! read.
 //!
 //! A later request on such a connection may still open a WebSocket. The connection then goes back to a worker.
+//!
+//! - `http1.rs`, `http2.rs`: serve one connection of the server's own listeners.
+//! - `mounted.rs`, `attached.rs`: serve the requests that another server has read.
+//! - `upgrade.rs`: passes a request to its mount, and an accepted WebSocket to a worker.
+//! - `extractor.rs`, `routed.rs`: the same for a WebSocket that an axum handler accepts.
+//! - `application.rs`: the application's own service, which gets all other requests.
 
 pub(crate) mod application;
 #[cfg(feature = "axum")]
@@ -85,7 +91,7 @@ impl<S, B> HttpService<B> for S where
 {
 }
 
-/// What hyper needs to serve a connection.
+/// The values that hyper needs to serve a connection.
 #[derive(Clone)]
 pub(crate) struct HttpContext {
     pub(crate) application: ErasedService,
@@ -95,7 +101,8 @@ pub(crate) struct HttpContext {
 }
 
 impl HttpContext {
-    /// Serves `stream` in a new task, until it ends, is upgraded, or the server stops.
+    /// Serves `stream` in a new task, until it ends, is upgraded, or the server stops. `early` has the bytes that the
+    /// worker has already read.
     pub(crate) fn spawn(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
         let is_http2 = early.starts_with(PREFACE);
         if is_http2 {

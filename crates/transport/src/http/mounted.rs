@@ -83,7 +83,8 @@ impl Server {
         let source =
             RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, reserve_cause: None, worker: None };
         let server = running.server.clone();
-        running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(ServiceHold(Arc::downgrade(&server))))));
+        let hold = ServiceHold(Arc::downgrade(&server));
+        running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(hold))));
         let workers = running.workers.clone();
         Ok((Mounted { server, workers, paths, next: Arc::default(), stopped, source }, running))
     }
@@ -124,8 +125,11 @@ impl Mounted {
     /// The router's layers see the request and its response, but no WebSocket messages.
     #[cfg(feature = "axum")]
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
-        let route = |router: axum::Router<S>, path: &str| router.route_service(&axum_path(path), self.clone());
-        self.paths().fold(axum::Router::new(), route)
+        let mut router = axum::Router::new();
+        for path in self.paths() {
+            router = router.route_service(&axum_path(path), self.clone());
+        }
+        router
     }
 
     /// Chooses the workers in turn, so that they get about the same number of connections.
@@ -135,6 +139,7 @@ impl Mounted {
         self.server.workers.ids().nth(at).expect("there is at least one worker")
     }
 
+    /// Chooses a worker for a new WebSocket, and counts the connection towards the limits.
     pub(super) fn place(&self, counted_for: Option<IpAddr>) -> Result<Placement, QuotaExceeded> {
         let permit = self.server.quota.take_for(counted_for)?;
         let worker = self.next_worker();

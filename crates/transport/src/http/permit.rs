@@ -35,7 +35,8 @@ impl HttpPermit {
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
         inbox.http().add();
         let permit = Self { permit: None, buffers: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox };
-        permit.wake_worker().map(|()| permit)
+        permit.wake_worker()?;
+        Ok(permit)
     }
 
     /// Causes a turn, after which the worker publishes its statistics.
@@ -65,7 +66,9 @@ impl HttpPermit {
         quota: &ConnectionQuota,
     ) -> Result<ConnectionPermit, QuotaExceeded> {
         let permit = self.permit.as_mut().ok_or(QuotaExceeded::Server)?;
-        if counted_for.is_some_and(|address| !quota.assign(permit, address)) {
+        if let Some(address) = counted_for
+            && !quota.assign(permit, address)
+        {
             return Err(QuotaExceeded::Address);
         }
         self.permit.take().ok_or(QuotaExceeded::Server)

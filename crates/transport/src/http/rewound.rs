@@ -34,8 +34,12 @@ impl RewoundStream {
     }
 
     fn note_write(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if std::mem::replace(&mut self.is_blocked, written.is_pending()) && written.is_ready() {
-            self.progress.iter().for_each(WriteProgress::note);
+        let was_blocked = std::mem::replace(&mut self.is_blocked, written.is_pending());
+        if was_blocked
+            && written.is_ready()
+            && let Some(progress) = &self.progress
+        {
+            progress.note();
         }
         written
     }

@@ -31,7 +31,7 @@ impl HyperTimer {
     }
 
     fn progress(&self) -> u64 {
-        self.0.0.load(Ordering::Relaxed)
+        self.0.count()
     }
 
     async fn wait(self, duration: Duration) {
@@ -46,6 +46,10 @@ impl HyperTimer {
 }
 
 impl WriteProgress {
+    fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn note(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }

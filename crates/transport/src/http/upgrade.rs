@@ -121,6 +121,7 @@ where
     B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     P: FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
 {
+    // Each arm has another type of future. `left_future` and `right_future` wrap them in one nested `Either`.
     match route {
         AnyMount::Http(mount) if source.reserve_cause.is_none() || mount.serves_backend() => {
             let (head, body) = request.into_parts();
@@ -200,7 +201,7 @@ async fn answer_socket(
     }
 }
 
-/// What the server keeps of a request for a WebSocket while the application decides.
+/// The parts of a request for a WebSocket that the server keeps while the application decides.
 pub(super) struct PendingHandshake {
     peer_addr: Option<SocketAddr>,
     counted_for: Option<IpAddr>,
@@ -277,6 +278,7 @@ async fn pass_to_worker(
 ) {
     let Ok(upgraded) = upgrading.await else { return };
     let Placement { worker, permit, served, guard: mut http2 } = placement;
+    // A response other than 101 means HTTP/2. Without a guard, the stream belongs to another server.
     if http2.is_none() && upgrade.response.status() != StatusCode::SWITCHING_PROTOCOLS {
         http2 = Some(Box::new(ForeignInput::default()));
     }
@@ -298,7 +300,7 @@ fn take_out(
         }
         Err(upgraded) => upgraded,
     };
-    let upgraded = match raw::<TcpStream>(upgraded) {
+    let upgraded = match take_socket::<TcpStream>(upgraded) {
         Ok((stream, early)) => {
             // With Nagle's algorithm, a small message would wait until the client acknowledges the one before. The call
             // may fail if the client has left, but its last messages must still be read.
@@ -307,7 +309,7 @@ fn take_out(
         }
         Err(upgraded) => upgraded,
     };
-    let upgraded = match raw::<LocalStream>(upgraded) {
+    let upgraded = match take_socket::<LocalStream>(upgraded) {
         Ok((stream, early)) => return Ok((Stream::Plain(Socket::local(stream)?), early)),
         Err(upgraded) => upgraded,
     };
@@ -316,7 +318,9 @@ fn take_out(
 
 /// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is copied,
 /// because converting its `Bytes` to a `Vec` would keep hyper's whole buffer until the client sends something.
-fn raw<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(upgraded: Upgraded) -> Result<(T, Vec<u8>), Upgraded> {
+fn take_socket<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    upgraded: Upgraded,
+) -> Result<(T, Vec<u8>), Upgraded> {
     match upgraded.downcast::<TokioIo<T>>() {
         Ok(parts) => Ok((parts.io.into_inner(), parts.read_buf.to_vec())),
         Err(upgraded) => {

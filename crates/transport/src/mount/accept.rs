@@ -114,7 +114,7 @@ impl fmt::Debug for Accept {
     }
 }
 
-/// What the application decided: accepted, or refused with an HTTP response.
+/// The application's decision: it accepts the request, or refuses it with an HTTP response.
 pub(crate) type AcceptDecision = Result<Accept, http::Response<Bytes>>;
 
 /// The application's answer to a request, now or later.

@@ -13,6 +13,7 @@ use crate::observer::limits::note_limit;
 pub(super) struct CountedBody {
     bytes: Vec<u8>,
     budget: Arc<InputBudget>,
+    /// How many copies of the body the budget must have space for.
     copies: usize,
     announced_bytes: Option<usize>,
     max_bytes: usize,
@@ -79,7 +80,9 @@ impl CountedBody {
 
     /// The complete body, which counts in the budget until it is dropped.
     pub(super) fn into_bytes(mut self) -> Bytes {
-        self.message.iter_mut().for_each(|message| _ = message.complete(self.bytes.len(), false));
+        if let Some(message) = &mut self.message {
+            message.complete(self.bytes.len(), false);
+        }
         Bytes::from_owner(self)
     }
 

@@ -91,7 +91,7 @@ impl TrustedProxies {
         }
         // If every proxy appends a scheme and a host, take the entries of the proxy that has appended the client's
         // address. If a list is too short for that, take its first entry.
-        let nth_last = |name| {
+        let nth_last = |name: &HeaderName| {
             let entries = items(headers, name, split_plainly);
             entries.get(entries.len().saturating_sub(hops.max(1))).cloned()
         };
@@ -102,22 +102,15 @@ impl TrustedProxies {
 
     fn walk_forwarded(&self, headers: &HeaderMap) -> ForwardedClient {
         let mut forwarded = ForwardedClient::default();
-        for element in
-            items(headers, &FORWARDED, |text| split_outside_quotes(text, ',')).into_iter().rev().take(MAX_HOPS)
-        {
-            let parameter = |wanted: &str| {
-                let pairs = split_outside_quotes(&element, ';').into_iter();
-                let mut found = pairs
-                    .filter_map(|pair| pair.split_once('='))
-                    .filter(|(name, _)| name.trim_ascii().eq_ignore_ascii_case(wanted));
-                // A parameter must not occur twice (RFC 7239 §4).
-                let (value, None) = (found.next()?.1.trim_ascii(), found.next()) else { return None };
-                let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
-                Some(quoted.unwrap_or(value)).filter(|value| !value.contains(['"', '\\']))
-            };
-            let client = parameter("for").and_then(parse_node);
-            forwarded.proto = parameter("proto").map(str::to_owned).or(forwarded.proto);
-            forwarded.host = parameter("host").map(str::to_owned).or(forwarded.host);
+        let elements = items(headers, &FORWARDED, |text| split_outside_quotes(text, ','));
+        for element in elements.into_iter().rev().take(MAX_HOPS) {
+            let client = parameter(&element, "for").and_then(parse_node);
+            if let Some(proto) = parameter(&element, "proto") {
+                forwarded.proto = Some(proto.to_owned());
+            }
+            if let Some(host) = parameter(&element, "host") {
+                forwarded.host = Some(host.to_owned());
+            }
             let Some(client) = client else { break };
             forwarded.client = Some(client);
             if !any_contains(&self.networks, client.ip()) {
@@ -126,6 +119,23 @@ impl TrustedProxies {
         }
         forwarded
     }
+}
+
+/// The value of the parameter `wanted` in one element of `Forwarded`, such as `for=192.0.2.7;proto=https`.
+fn parameter<'e>(element: &'e str, wanted: &str) -> Option<&'e str> {
+    let mut found = split_outside_quotes(element, ';')
+        .into_iter()
+        .filter_map(|pair| pair.split_once('='))
+        .filter(|(name, _)| name.trim_ascii().eq_ignore_ascii_case(wanted));
+    let (_, value) = found.next()?;
+    // A parameter must not occur twice (RFC 7239 §4).
+    if found.next().is_some() {
+        return None;
+    }
+
+    let value = value.trim_ascii();
+    let unquoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
+    if unquoted.contains(['"', '\\']) { None } else { Some(unquoted) }
 }
 
 /// Sets the `Host` field, and the host in the request target if there is one, as over HTTP/2.

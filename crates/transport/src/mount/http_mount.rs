@@ -116,7 +116,10 @@ pub enum BodyError {
 impl BodyError {
     /// Over HTTP/2, a read fails with [`Busy`](Self::Busy) if the budget has refused the input that waited.
     fn of_read(error: BoxError) -> Self {
-        error.downcast().map_or_else(Self::Broken, |error| *error)
+        match error.downcast::<Self>() {
+            Ok(error) => *error,
+            Err(error) => Self::Broken(error),
+        }
     }
 }
 
@@ -172,7 +175,11 @@ impl RequestBody {
             },
             None => Box::pin(self.gather(Bytes::new(), max_bytes, within)).await,
         };
-        self.is_arriving &= matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow | BodyError::Busy));
+
+        // A complete or broken body leaves nothing to discard.
+        if matches!(read, Ok(_) | Err(BodyError::Broken(_))) {
+            self.is_arriving = false;
+        }
         if let Err(BodyError::Busy) = read {
             note_limit("input_budget", None);
         }

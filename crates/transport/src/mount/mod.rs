@@ -230,8 +230,10 @@ impl MountTable {
             );
         }
         if !tail.split('/').any(|segment| segment.starts_with(':')) {
-            let twin = self.exact.insert(path.to_owned(), mount);
-            return if twin.is_some() { Err(fail("it is mounted already")) } else { Ok(()) };
+            if self.exact.insert(path.to_owned(), mount).is_some() {
+                return Err(fail("it is mounted already"));
+            }
+            return Ok(());
         }
         if tail.split('/').any(|segment| segment == ":") {
             return Err(fail("a variable has no name"));
@@ -261,6 +263,7 @@ fn are_same(one: &str, other: &str) -> bool {
     one.split('/').map(unnamed).eq(other.split('/').map(unnamed))
 }
 
+/// The values of the variables, if `pattern` matches `tail`. Both lack the leading `/`.
 fn matched(pattern: &str, tail: &str) -> Option<PathParams> {
     let mut values = Vec::new();
     let mut given = tail.split('/');

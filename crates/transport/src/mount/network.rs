@@ -56,9 +56,12 @@ impl FromStr for Network {
             None => (text, None),
         };
         let address: IpAddr = address.parse().map_err(|_| fail())?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let prefix = prefix.map_or(Ok(most), |prefix| prefix.parse().map_err(|_| fail()))?;
-        if prefix > most {
+        let address_bits = if address.is_ipv4() { 32 } else { 128 };
+        let prefix = match prefix {
+            Some(prefix) => prefix.parse().map_err(|_| fail())?,
+            None => address_bits,
+        };
+        if prefix > address_bits {
             return Err(fail());
         }
         Ok(Self { address, prefix })

@@ -85,22 +85,26 @@ fn client_of<A: FromStr + Into<IpAddr>>(mut words: std::str::Split<'_, char>) ->
     let mut next = || words.next().ok_or(ProxyError::BadLine);
     let address = |word: &str| word.parse::<A>().map_err(|_| ProxyError::BadLine);
     let source = address(next()?)?;
-    let _ = address(next()?)?;
-    let port = port(next()?)?;
-    let _ = port(next()?)?;
+    let _destination = address(next()?)?;
+    let source_port = port(next()?)?;
+    let _destination_port = port(next()?)?;
     if words.next().is_some() {
         return Err(ProxyError::BadLine);
     }
-    Ok(SocketAddr::new(source.into(), port))
+    Ok(SocketAddr::new(source.into(), source_port))
 }
 
 /// Parses a port: 0 to 65535, without a sign or leading zeros.
 fn port(word: &str) -> Result<u16, ProxyError> {
     let is_canonical = word == "0" || word.starts_with(|first: char| ('1'..='9').contains(&first));
-    word.parse().ok().filter(|_| is_canonical).ok_or(ProxyError::BadLine)
+    if !is_canonical {
+        return Err(ProxyError::BadLine);
+    }
+    word.parse().map_err(|_| ProxyError::BadLine)
 }
 
-/// Parses version 2 (§2.2).
+/// Parses version 2 (§2.2). After the 12 bytes of the signature come one byte with version and command, one with address
+/// family and transport, two with the length of the rest, and then the addresses.
 fn parse_binary(input: &[u8]) -> Result<Option<ProxyHeader>, ProxyError> {
     let is_local = match input.get(12) {
         None => return Ok(None),
@@ -121,26 +125,36 @@ fn parse_binary(input: &[u8]) -> Result<Option<ProxyHeader>, ProxyError> {
 
 /// Reads the client's address. Type-length-value entries may follow the addresses; they are ignored.
 fn client_in(family: u8, addresses: &[u8]) -> Result<Option<SocketAddr>, ProxyError> {
-    // The low bits are the transport: unspecified, stream or datagram. Other values must be rejected, and so must
-    // unknown address families.
-    if family & 0xF > 2 {
+    const AF_INET: u8 = 1;
+    const AF_INET6: u8 = 2;
+    const AF_UNIX: u8 = 3;
+    const UNSPECIFIED: u8 = 0;
+    const DATAGRAM: u8 = 2;
+
+    // Unknown address families and transports must be rejected.
+    let address_family = family >> 4;
+    let transport = family & 0xF;
+    if address_family > AF_UNIX || transport > DATAGRAM {
         return Err(ProxyError::Family(family));
     }
-    match family >> 4 {
-        _ if family & 0xF == 0 && family >> 4 <= 3 => Ok(None),
-        1 => {
+    if transport == UNSPECIFIED {
+        return Ok(None);
+    }
+
+    // The block has the source address, the destination address, the source port and the destination port.
+    match address_family {
+        AF_INET => {
             let block = addresses.first_chunk::<12>().ok_or(ProxyError::ShortAddresses)?;
             let [a, b, c, d, _, _, _, _, high, low, _, _] = *block;
             Ok(Some(SocketAddr::from(([a, b, c, d], u16::from_be_bytes([high, low])))))
         }
-        2 => {
+        AF_INET6 => {
             let block = addresses.first_chunk::<36>().ok_or(ProxyError::ShortAddresses)?;
             let (source, rest) = block.split_first_chunk::<16>().ok_or(ProxyError::ShortAddresses)?;
             Ok(Some(SocketAddr::from((*source, u16::from_be_bytes([rest[16], rest[17]])))))
         }
         // AF_UNSPEC and AF_UNIX have no IP address.
-        0 | 3 => Ok(None),
-        _ => Err(ProxyError::Family(family)),
+        _ => Ok(None),
     }
 }
 

@@ -39,7 +39,10 @@ where
 }
 
 fn answer(decision: AcceptDecision, handshake: Handshake, options: Arc<SocketOptions>) -> Answer {
-    decision.and_then(|accept| upgrade(accept, handshake, options)).map_or_else(Answer::Respond, Answer::Upgrade)
+    match decision.and_then(|accept| upgrade(accept, handshake, options)) {
+        Ok(upgrade) => Answer::Upgrade(upgrade),
+        Err(refusal) => Answer::Respond(refusal),
+    }
 }
 
 pub(crate) fn check_origin(request: &Request, options: &SocketOptions) -> Result<(), http::Response<Bytes>> {

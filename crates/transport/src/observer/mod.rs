@@ -33,7 +33,7 @@ pub use wingbeat_websocket::Direction;
 /// sent frame is reported when the socket has accepted all of it. Frames that were queued, and then dropped or lost
 /// with their connection, are not reported.
 ///
-/// Secrets in the heads of requests and responses are masked, see [`Redaction`](crate::Redaction). Payloads are not.
+/// Secrets in the heads of requests and responses are masked, see [`Redaction`]. Payloads are not.
 ///
 /// The server copies each frame for an observer, so leave it out of benchmarks.
 ///
@@ -166,7 +166,8 @@ impl<'a> Frame<'a> {
     /// Whether the frame begins a compressed message (RFC 7692 §6). This is valid only if compression was agreed on.
     #[must_use]
     pub fn is_compressed(&self) -> bool {
-        self.reserved & 4 != 0
+        const RSV1: u8 = 4;
+        self.reserved & RSV1 != 0
     }
 
     /// The size of the frame on the wire, including its header.

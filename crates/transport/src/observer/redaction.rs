@@ -118,8 +118,8 @@ impl Redaction {
         let Some(query) = query else { return };
         target.push('?');
         for piece in query.split_inclusive(['&', ';']) {
-            let end = piece.len() - usize::from(piece.ends_with(['&', ';']));
-            let (variable, delimiter) = piece.split_at(end);
+            let variable = piece.strip_suffix(['&', ';']).unwrap_or(piece);
+            let delimiter = &piece[variable.len()..];
             match variable.split_once('=') {
                 Some((name, value)) if self.is_secret(&decoded(name)) || has_url_credentials(&decoded(value)) => {
                     target.push_str(name);
@@ -162,8 +162,8 @@ impl Redaction {
     }
 
     fn subprotocol<'a>(&self, offer: &'a [u8], agreed: Option<&HeaderValue>) -> &'a [u8] {
-        let is = |name: &&str| name.as_bytes() == offer;
-        let is_known = SUBPROTOCOLS.iter().any(is) || self.subprotocols.iter().any(|name| is(&name.as_str()));
+        let is_known = SUBPROTOCOLS.iter().any(|name| name.as_bytes() == offer)
+            || self.subprotocols.iter().any(|name| name.as_bytes() == offer);
         // The server may have agreed on a token as the subprotocol. Mask that, too.
         let is_agreed = agreed.is_some_and(|agreed| agreed.as_bytes() == offer)
             && self.agreed(&String::from_utf8_lossy(offer)) != MASK;
@@ -172,8 +172,8 @@ impl Redaction {
 
     fn url(&self, value: &HeaderValue) -> Option<HeaderValue> {
         let text = value.to_str().ok()?;
-        let (rest, fragment) = text.split_once('#').map_or((text, None), |(rest, fragment)| (rest, Some(fragment)));
-        let (place, query) = rest.split_once('?').map_or((rest, None), |(place, query)| (place, Some(query)));
+        let (before_fragment, fragment) = split_at_first(text, '#');
+        let (place, query) = split_at_first(before_fragment, '?');
         // Mask the whole URL if it has an `@`, because a password may come before that.
         if place.contains('@') {
             return None;
@@ -208,6 +208,14 @@ pub fn has_url_credentials(text: &str) -> bool {
         let after_colon = authority.split_once(':').map(|(_, after)| after);
         !authority.starts_with('[') && after_colon.is_some_and(|port| port.parse::<u16>().is_err())
     })
+}
+
+/// The text before the first `delimiter`, and the text after it if there is a delimiter.
+fn split_at_first(text: &str, delimiter: char) -> (&str, Option<&str>) {
+    match text.split_once(delimiter) {
+        Some((before, after)) => (before, Some(after)),
+        None => (text, None),
+    }
 }
 
 /// Decodes a percent-encoded name or value from a query.

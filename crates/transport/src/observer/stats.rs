@@ -121,7 +121,8 @@ fn cause_label(cause: Cause) -> &'static str {
 fn code_label(code: CloseCode) -> u16 {
     match code.value() {
         code @ 1000..=1015 => code,
-        code @ 3000..=4999 => code / 1000 * 1000,
+        3000..=3999 => 3000,
+        4000..=4999 => 4000,
         _ => 0,
     }
 }

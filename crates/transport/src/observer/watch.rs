@@ -54,13 +54,11 @@ impl ReporterState {
 impl FrameReporter {
     pub(crate) fn new(observer: Option<Arc<dyn Observer>>) -> Self {
         Self(observer.map(|observer| {
-            let came_at = Instant::now();
-            let is_taken = true;
             Box::new(ReporterState {
                 observer,
                 open: Vec::new(),
-                came_at,
-                is_taken,
+                came_at: Instant::now(),
+                is_taken: true,
                 unmasked: Vec::new(),
                 offered: Vec::new(),
             })
@@ -77,6 +75,7 @@ impl FrameReporter {
         self.with(|watch| what(&*watch.observer));
     }
 
+    /// Calls `act` if there is an observer. A panic in `act` removes the observer.
     fn with(&mut self, act: impl FnOnce(&mut ReporterState)) {
         let Some(mut watch) = self.0.take() else { return };
         if catch_unwind(AssertUnwindSafe(|| act(&mut watch))).is_ok() {
@@ -89,13 +88,17 @@ impl FrameReporter {
     /// A connection opens. The first `head_bytes` of its output are the handshake response.
     pub(crate) fn open(&mut self, id: ConnectionId, head_bytes: usize, exchange: &Exchange<'_>) {
         self.with(|watch| {
-            let received = FrameFinder::default();
-            let sent = FrameFinder::default();
             let index = id.index as usize;
             if watch.open.len() <= index {
                 watch.open.resize_with(index + 1, || None);
             }
-            watch.open[index] = Some(Box::new(WatchedConnection { id, received, untaken: None, sent, head_bytes }));
+            watch.open[index] = Some(Box::new(WatchedConnection {
+                id,
+                received: FrameFinder::default(),
+                untaken: None,
+                sent: FrameFinder::default(),
+                head_bytes,
+            }));
             watch.observer.handle_open(exchange);
         });
     }
@@ -126,12 +129,14 @@ impl FrameReporter {
             let tell = |frame: RawFrame<'_>| {
                 observer.handle_frame(*id, &Frame::new(Direction::Received, *came_at, frame));
             };
+            // All connections share one buffer, which the finder borrows for this frame.
             received.exchange_buffer(unmasked);
             let found = untaken.take().or_else(|| received.find_in_place(input, tell));
             received.exchange_buffer(unmasked);
             if unmasked.capacity() > MAX_KEPT_BYTES {
                 *unmasked = Vec::new();
             }
+
             *is_taken = found.is_none_or(|found| found == input.len());
             end = found.unwrap_or(end);
             *untaken = found;
@@ -164,7 +169,9 @@ impl FrameReporter {
     /// Keeps the `buffer` for the next write.
     pub(crate) fn keep_buffer(&mut self, mut buffer: Vec<u8>) {
         buffer.clear();
-        if let Some(watch) = self.0.as_mut().filter(|_| buffer.capacity() <= MAX_KEPT_BYTES) {
+        if let Some(watch) = &mut self.0
+            && buffer.capacity() <= MAX_KEPT_BYTES
+        {
             watch.offered = buffer;
         }
     }

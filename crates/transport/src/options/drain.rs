@@ -48,11 +48,15 @@ impl Drain {
         /// The factor by which a batch may grow to meet `USUAL_TIME`. With the default batches, it gives the pace of
         /// Phoenix: 5,000 connections a second.
         const USUAL_GROWTH: usize = 5;
-        let to_end_in = |time: Duration| total.div_ceil((time.div_duration_f64(self.interval) as usize).max(1));
-        let usual = to_end_in(USUAL_TIME).clamp(self.batch, self.batch.saturating_mul(USUAL_GROWTH));
+
+        let batch_to_end_in = |time: Duration| {
+            let rounds = time.div_duration_f64(self.interval) as usize;
+            total.div_ceil(rounds.max(1))
+        };
+        let usual = batch_to_end_in(USUAL_TIME).clamp(self.batch, self.batch.saturating_mul(USUAL_GROWTH));
         // The batches must in any case be done after half of the drain's time, because a worker then closes all
         // remaining connections at once.
-        usual.max(to_end_in(self.within / 2))
+        usual.max(batch_to_end_in(self.within / 2))
     }
 
     setters! {

@@ -104,7 +104,7 @@ pub struct SocketOptions {
     /// Default: 64 KiB.
     pub congested_bytes: usize,
     /// How messages are compressed if the client offers permessage-deflate (RFC 7692). Default: `None`, no compression.
-    /// Read [`Compression::Never`](crate::Compression::Never) before you send secrets in compressed messages.
+    /// Read [`Compression::Never`] before you send secrets in compressed messages.
     pub deflate: Option<DeflateConfig>,
     /// The memory for context takeover, for all connections together. If none is left, new connections do not use
     /// context takeover. Default: one budget for the whole process, with a 16th of its memory, but from 16 to 256 MiB.
@@ -186,8 +186,10 @@ impl SocketOptions {
     /// How many bytes a burst may add to a full output queue. Limits that an application has set are strict, unless it
     /// has also set this size.
     pub(crate) fn burst_bytes(&self) -> usize {
+        if self.when_full != WhenFull::Close {
+            return 0;
+        }
         match self.max_burst_bytes {
-            _ if self.when_full != WhenFull::Close => 0,
             Some(bytes) => bytes,
             None if self.output_limits() == DEFAULT_OUTPUT => DEFAULT_BURST_BYTES,
             None => 0,

@@ -40,21 +40,25 @@ impl CheckOrigin {
     /// Whether a request with these `headers` may open a connection. `scheme` and `host` are those of the request.
     pub(crate) fn allows_headers(&self, headers: &HeaderMap, scheme: &str, host: &str) -> bool {
         let mut fields = headers.get_all(ORIGIN).iter();
-        let (Some(field), None) = (fields.next(), fields.next()) else {
-            return matches!(self, Self::Any) || !headers.contains_key(ORIGIN);
-        };
+        let Some(field) = fields.next() else { return true };
+        if fields.next().is_some() {
+            return matches!(self, Self::Any);
+        }
         let Ok(text) = field.to_str() else { return matches!(self, Self::Any) };
+
         // An origin is parsed like a pattern, but must have a scheme.
-        let is = |matches: &dyn Fn(&OriginPattern) -> bool| {
-            text.parse().is_ok_and(|origin: OriginPattern| origin.scheme.is_some() && matches(&origin))
-        };
+        let parsed = || text.parse::<OriginPattern>().ok().filter(|origin| origin.scheme.is_some());
         match self {
             Self::Any => true,
             Self::Custom(check) => check(text),
-            Self::Host(host) => is(&|origin| origin.host.eq_ignore_ascii_case(host)),
-            Self::List(patterns) => is(&|origin| patterns.iter().any(|pattern| pattern.matches(origin))),
-            Self::SameHost => is(&|origin| origin.is_at(host)),
-            Self::SameOrigin => is(&|origin| origin.scheme.as_deref() == Some(scheme) && origin.is_at(host)),
+            Self::Host(host) => parsed().is_some_and(|origin| origin.host.eq_ignore_ascii_case(host)),
+            Self::List(patterns) => {
+                parsed().is_some_and(|origin| patterns.iter().any(|pattern| pattern.matches(&origin)))
+            }
+            Self::SameHost => parsed().is_some_and(|origin| origin.is_at(host)),
+            Self::SameOrigin => {
+                parsed().is_some_and(|origin| origin.scheme.as_deref() == Some(scheme) && origin.is_at(host))
+            }
         }
     }
 }
@@ -85,14 +89,15 @@ pub struct OriginPattern {
 
 impl OriginPattern {
     fn matches(&self, origin: &Self) -> bool {
-        let host = match self.host.strip_prefix("*.") {
+        let host_matches = match self.host.strip_prefix("*.") {
             Some(parent) => {
                 origin.host == parent || origin.host.strip_suffix(parent).is_some_and(|sub| sub.ends_with('.'))
             }
             None => origin.host == self.host,
         };
-        host && (self.scheme.is_none() || self.scheme == origin.scheme)
-            && (self.port.is_none() || self.port == origin.port)
+        let scheme_matches = self.scheme.is_none() || self.scheme == origin.scheme;
+        let port_matches = self.port.is_none() || self.port == origin.port;
+        host_matches && scheme_matches && port_matches
     }
 
     /// Whether `authority`, a `Host` field, names the host and port of this origin.
@@ -129,7 +134,10 @@ fn split_authority(text: &str) -> Option<(String, Option<u16>)> {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port.parse().ok()?)),
         _ => (authority, None),
     };
-    (!host.is_empty() && !host.contains('@')).then(|| (host.to_ascii_lowercase(), port))
+    if host.is_empty() || host.contains('@') {
+        return None;
+    }
+    Some((host.to_ascii_lowercase(), port))
 }
 
 fn default_port(scheme: &str) -> Option<u16> {

@@ -113,7 +113,7 @@ impl AxumSocket {
         self.socket.wait_for(sent.map(PendingSend::Message))
     }
 
-    /// Returns what follows the last message.
+    /// Returns the item after the last message: the client's Close or an error, and from then on `None`.
     #[cold]
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<ws::Message, Error>>> {
         let item = match self.input {

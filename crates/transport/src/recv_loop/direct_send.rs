@@ -1,6 +1,9 @@
 //! Lets the task of a [`WebSocket`](crate::WebSocket) send without a command. A task on a worker's thread runs between
 //! two turns, when nothing else uses the worker's connections. So it can add a message to the output as a callback
 //! does.
+//!
+//! The worker shares itself with these tasks through the thread-local `WORKER`. On any other thread, a send falls back to
+//! a command in the worker's inbox.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -36,11 +39,12 @@ pub(crate) type Sent = Result<Option<SendOutcome>, SendError>;
 /// Receives the result of a send, once the output queue has space for another message.
 pub(crate) type SendOutcome = oneshot::Receiver<Result<(), SendError>>;
 
-/// Who writes what the running task sends.
+/// The code that writes the messages of the running task to the socket.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writer {
+    /// The worker writes them in its next turn.
     Worker,
-    /// [`write_after`] does. It has the index of the connection, once the task has sent something.
+    /// [`write_after`] writes them. The value is the index of the connection, once the task has sent something.
     Task(Option<u32>),
 }
 
@@ -54,6 +58,7 @@ pub(crate) fn share_with_tasks(worker: &Rc<RefCell<impl RestingWorker + 'static>
     WORKER.set(Some(Rc::downgrade(worker) as _));
 }
 
+/// Calls `act` with the worker of this thread. Returns `None` if there is no such worker, or it is in a turn.
 fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
     let worker = WORKER.try_with(|worker| worker.borrow().as_ref()?.upgrade()).ok()??;
     act(&mut *worker.try_borrow_mut().ok()?)
@@ -79,6 +84,7 @@ pub(crate) fn write_after<T>(poll: impl FnOnce() -> T) -> T {
     poll()
 }
 
+/// Writes the output of a loop when it is dropped.
 struct PendingWrite;
 
 impl Drop for PendingWrite {
@@ -135,9 +141,10 @@ impl ConnectionHandle {
                 let _ = notifier.send(sent);
             }
         });
-        match bytes {
-            0 => self.inbox.post_even_if_full(Command::Run(job))?,
-            _ => self.inbox.post_in_order(job, bytes, false)?,
+        if bytes == 0 {
+            self.inbox.post_even_if_full(Command::Run(job))?;
+        } else {
+            self.inbox.post_in_order(job, bytes, false)?;
         }
         Ok(outcome)
     }
@@ -161,6 +168,7 @@ impl ConnectionHandle {
         with_worker(|worker| Some(worker.turn().inbox.belongs_to(&self.inbox))).unwrap_or(false)
     }
 
+    /// Sends between two turns of `worker`. Returns `None` if the message needs a command instead.
     fn send_on(&self, worker: &mut dyn RestingWorker, message: Message<'_>, must_yield: bool) -> Option<Sent> {
         let turn = worker.turn();
         if !turn.inbox.belongs_to(&self.inbox) {
@@ -199,6 +207,7 @@ fn write(connection: &mut ConnectionMut<'_>) -> Result<(), SendError> {
     if was_open { connection.check_open() } else { Ok(()) }
 }
 
+/// Adds `message` to the output, and decides whether its sender must wait before it sends the next one.
 fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: bool) -> Sent {
     if connection.is_streaming || connection.pool.is_some() {
         connection.send_encoded(&EncodedMessage::new(message), SenderKind::Waiting, &mut CorkedFrames::default())?;
@@ -206,14 +215,16 @@ fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: boo
         connection.send(message, SenderKind::Waiting)?;
     }
     connection.check_open()?;
+
     let is_full = connection.is_streaming || !connection.has_space();
     let bytes = connection.output.len().max(message.as_bytes().len());
-    let is_enough = bytes > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes)
-        || connection.output.messages() >= MAX_BATCH;
-    let needs_turn = !connection.output.is_blocked && (is_enough || must_yield);
+    let max_batch_bytes = PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes);
+    let is_batch_complete = bytes > max_batch_bytes || connection.output.messages() >= MAX_BATCH;
+    let needs_turn = !connection.output.is_blocked && (is_batch_complete || must_yield);
     if !is_full && !needs_turn {
         return Ok(None);
     }
+
     let (notifier, space) = oneshot::channel();
     if is_full {
         connection.tell_when_written(notifier, Ok(()));

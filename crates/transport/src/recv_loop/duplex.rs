@@ -70,14 +70,14 @@ impl Sink<OwnedMessage> for WebSocket {
 #[derive(Debug, Default)]
 pub(crate) struct SinkState {
     pending: PendingSend,
-    /// What the sink has sent since it last waited or the socket last received. Each flush empties the output, so the
-    /// output does not show when a sender has had its share of the thread.
+    /// The "streak": the bytes that the sink has sent since it last waited or the socket last received. After a long
+    /// streak, the sender must let the worker run. The size of the output cannot tell that, because each flush empties it.
     streak_bytes: u32,
     /// Whether the next flush may leave the write to a later answer.
     has_more_to_answer: bool,
 }
 
-/// What the sink waits for before it takes the next message.
+/// The send for which the sink waits before it takes the next message.
 #[derive(Debug, Default)]
 pub(crate) enum PendingSend {
     #[default]
@@ -146,7 +146,8 @@ impl WebSocket {
 
     /// Closing a connection that is closed already is no error.
     pub(crate) fn poll_close_with(&mut self, code: CloseCode, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        if !matches!(self.stage, WebSocketState::Open(SinkState { pending: PendingSend::Close(_), .. })) {
+        let is_closing = matches!(self.stage, WebSocketState::Open(SinkState { pending: PendingSend::Close(_), .. }));
+        if !is_closing {
             ready!(self.poll_sent(cx))?;
             let _ = self.start_close(code, "");
         }

@@ -1,4 +1,7 @@
 //! The queue between the handler of a connection and the task of its [`WebSocket`](crate::WebSocket).
+//!
+//! Both share a [`LoopQueue`] behind a lock. The handler fills it through its [`Feeder`], which also pauses reading while
+//! the queue is full. [`Supply`] says when the task must call the handler back. `mod.rs` has a diagram.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -61,6 +64,7 @@ impl Incoming {
 /// Whether more messages will enter the queue, and what the handler needs to learn from the task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Supply {
+    /// More messages may come, and the handler waits for nothing.
     #[default]
     Flowing,
     /// The handler waits until the queue is empty, to resume reading or to free memory in the input budget.
@@ -106,7 +110,8 @@ impl LoopQueue {
 
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<Incoming> {
-        if let Some(count @ 1..) = &mut self.control_frames
+        if let Some(count) = &mut self.control_frames
+            && *count > 0
             && self.messages.front().is_some_and(Incoming::is_control)
         {
             *count -= 1;
@@ -136,13 +141,19 @@ impl LoopQueue {
     /// Call this after the task has tried to take a message. Returns whether the handler must look at the queue.
     pub(crate) fn note_attempt(&mut self, has_taken: bool) -> bool {
         self.has_taken |= has_taken;
-        self.supply = match self.supply {
-            Supply::AwaitsEmpty if self.waiting() == 0 => Supply::Flowing,
-            Supply::HoldsEnd if has_taken => Supply::HoldsEnd,
-            Supply::HoldsEnd => Supply::ReachedEnd,
-            _ => return false,
-        };
-        true
+        match self.supply {
+            Supply::AwaitsEmpty if self.waiting() == 0 => {
+                self.supply = Supply::Flowing;
+                true
+            }
+            Supply::HoldsEnd => {
+                if !has_taken {
+                    self.supply = Supply::ReachedEnd;
+                }
+                true
+            }
+            _ => false,
+        }
     }
 
     pub(crate) fn wait(&mut self, waker: &Waker) {
@@ -171,6 +182,7 @@ pub(crate) struct Feeder {
 }
 
 impl Feeder {
+    /// Queues `incoming` and wakes the task. Pauses reading if the queue is then full.
     pub(crate) fn hand_over(&mut self, incoming: Incoming, cx: &mut Context<'_>) {
         let bytes = incoming.payload_bytes();
         let mut queue = self.queue.lock();
@@ -215,7 +227,8 @@ impl Feeder {
         LoopQueue::wake(queue);
     }
 
-    /// Brings the connection and the queue into line, after a change of either.
+    /// Compares the connection with the queue after a change of either: resumes reading, or tells each side how far the
+    /// other has come with the peer's end.
     pub(crate) fn check_queue(&mut self, cx: &mut Context<'_>) {
         let mut connection = cx.connection();
         let mut queue = self.queue.lock();

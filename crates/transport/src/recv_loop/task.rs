@@ -1,4 +1,7 @@
 //! The task that runs the callback of a [`WebSocket`](crate::WebSocket), and the rule for when a shutdown waits for it.
+//!
+//! The "callback" is the application's async function with the loop. A shutdown waits for it, so that it can clean up,
+//! unless it seems never to notice that its connection has ended. [`SocketUse`] records the evidence.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -143,6 +146,7 @@ impl Future for LoopTask {
     }
 }
 
+/// Runs when a poll of the callback ends, and records a failed send or a panic.
 struct PollEnd<'q>(&'q Mutex<LoopQueue>);
 
 impl Drop for PollEnd<'_> {
@@ -162,6 +166,7 @@ impl Drop for PollEnd<'_> {
     }
 }
 
+/// Records that the callback has ended, when its task is dropped.
 struct CallbackEnd(Arc<Mutex<LoopQueue>>);
 
 impl Drop for CallbackEnd {

@@ -1,4 +1,4 @@
-//! A connection as a loop in a task: `while let Some(message) = socket.recv().await`.
+//! The [`WebSocket`] on which the application's loop receives and sends.
 //!
 //! An internal [`Handler`] passes the messages to the task through a queue of limited size. While the queue is full,
 //! the server does not read from the peer, so a slow loop slows down only its own peer.
@@ -111,15 +111,18 @@ impl WebSocket {
         let mut queue = self.queue.lock();
         let incoming = queue.pop();
         let bytes = incoming.as_ref().map_or(0, Incoming::payload_bytes);
-        if let previous @ large_buffers::MIN_BYTES.. = std::mem::replace(&mut queue.taken_bytes, bytes) {
-            replace_buffer(previous);
+        let previous_bytes = std::mem::replace(&mut queue.taken_bytes, bytes);
+        if previous_bytes >= large_buffers::MIN_BYTES {
+            replace_buffer(previous_bytes);
         }
+
         if queue.note_attempt(incoming.is_some()) {
             self.call_handler();
         }
         if let WebSocketState::Open(sink) = &mut self.stage {
             sink.note_receive(!queue.messages.is_empty());
         }
+
         let is_at_end = incoming.is_none() && queue.supply == Supply::Ended;
         queue.note_use(if is_at_end { SocketUse::Aware } else { SocketUse::receiving(&self.queue) });
         if incoming.is_none() && !is_at_end {
@@ -198,7 +201,8 @@ impl WebSocket {
         move |connection| {
             let was_open = connection.check_open();
             let has_panicked = queue.lock().callback == CallbackState::Panicked;
-            connection.close(Cause::Local, if has_panicked { CloseCode::INTERNAL_ERROR } else { code }, &reason);
+            let code = if has_panicked { CloseCode::INTERNAL_ERROR } else { code };
+            connection.close(Cause::Local, code, &reason);
             was_open
         }
     }
@@ -244,7 +248,8 @@ impl WebSocket {
     /// Reading may be paused because the queue was full. It must continue, because the peer's Close comes after the
     /// unread messages.
     fn stop_receiving(&self) {
-        if std::mem::replace(&mut self.queue.lock().supply, Supply::Ended) != Supply::Ended {
+        let previous = std::mem::replace(&mut self.queue.lock().supply, Supply::Ended);
+        if previous != Supply::Ended {
             self.call_handler();
         }
     }

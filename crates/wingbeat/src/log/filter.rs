@@ -29,7 +29,7 @@ pub(super) fn parse(text: &str) -> (EnvFilter, Vec<String>) {
         }
         directives.push("warn");
     }
-    if level < Some(LevelFilter::DEBUG) {
+    if level.is_none_or(|level| level < LevelFilter::DEBUG) {
         // Put these directives first, so that a directive in `RUST_LOG` for the same target replaces them.
         directives.splice(..0, QUIET_LIBRARIES);
     }

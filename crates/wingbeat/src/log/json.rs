@@ -91,7 +91,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
         fields.set("message", "");
         for span in cx.event_scope(event).into_iter().flat_map(Scope::from_root) {
             let extensions = span.extensions();
-            for (name, value) in extensions.get::<JsonFields>().into_iter().flat_map(|fields| &fields.0) {
+            let Some(JsonFields(of_span)) = extensions.get() else { continue };
+            for (name, value) in of_span {
                 fields.set(name, value.clone());
             }
         }

@@ -81,7 +81,8 @@ pub fn init() {
         LogFormat::Json => tracing_subscriber::registry().with(JsonLines).with(filter).try_init(),
     };
     let is_ours = |dispatch: &tracing::Dispatch| dispatch.is::<LineWriterFactory>() || dispatch.is::<JsonLines>();
-    if (installed.is_ok() || tracing::dispatcher::get_default(is_ours)) && FORMAT.set(format).is_ok() {
+    let is_installed = installed.is_ok() || tracing::dispatcher::get_default(is_ours);
+    if is_installed && FORMAT.set(format).is_ok() {
         start(&mistakes);
     }
 }

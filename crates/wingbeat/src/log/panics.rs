@@ -18,7 +18,8 @@ pub(super) fn send_to(queue: &'static LogQueue) {
     let current = panic::take_hook();
     let default = panic::take_hook();
     if !ptr::eq(&*current, &*default) {
-        return panic::set_hook(current);
+        panic::set_hook(current);
+        return;
     }
     panic::set_hook(Box::new(|panic| {
         // The standard library puts a line break between the location and the message. Replace it with a space.

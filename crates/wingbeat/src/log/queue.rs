@@ -139,6 +139,7 @@ impl<W: Write> Write for BlockingWriter<W> {
 fn write(output: &mut impl Write, mut lines: &[u8], mut lost: u64) -> u64 {
     let is_end = |byte: &u8| *byte == b'\n';
     while !lines.is_empty() {
+        // Write as many whole lines as fit into `WRITE_BYTES`, and at least one.
         let end = lines[..lines.len().min(WRITE_BYTES)].iter().rposition(is_end);
         let end = end.or_else(|| lines.iter().position(is_end));
         let (part, rest) = lines.split_at(end.map_or(lines.len(), |end| end + 1));
@@ -149,8 +150,11 @@ fn write(output: &mut impl Write, mut lines: &[u8], mut lost: u64) -> u64 {
         }
         lines = rest;
     }
-    let report = || warning("log lines were dropped: standard error was too slow or failed", Some(lost));
-    if lost > 0 && output.write_all(report().as_bytes()).is_err() { lost } else { 0 }
+    if lost == 0 {
+        return 0;
+    }
+    let report = warning("log lines were dropped: standard error was too slow or failed", Some(lost));
+    if output.write_all(report.as_bytes()).is_ok() { 0 } else { lost }
 }
 
 #[cfg_attr(not(feature = "metrics"), expect(unused_variables))]

@@ -57,7 +57,9 @@ impl BodySlot {
         if let Some(body) = &mut *self.0.lock() {
             let mut cx = Context::from_waker(&body.task);
             while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
-                body.ahead.extend(frame.into_data().ok());
+                if let Ok(data) = frame.into_data() {
+                    body.ahead.push_back(data);
+                }
             }
         }
         Poll::Ready(())

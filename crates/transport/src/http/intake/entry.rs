@@ -66,16 +66,18 @@ pub(super) enum ReaderState {
     New,
     /// The reader has taken all that `h2` has got, and wants more.
     Waiting,
+    /// `h2` has got data since the reader last waited.
     Busy,
     /// The application reads from hyper itself, and reports nothing. `h2` gets everything, and the entry is removed.
     Untracked,
     /// The budget has no memory for the stream, so its input is dropped.
     Refused,
-    /// Input is dropped. `h2` must not see the end of the stream either: it would find the body shorter than its
+    /// The reader was dropped, and so is its input. `h2` must not see the end of the stream either: it would find the body shorter than its
     /// `Content-Length`, and reset the stream in the middle of the response.
     Gone,
 }
 
+/// How far the client has come with sending on a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SenderState {
     Open,
@@ -132,7 +134,8 @@ impl StreamEntry {
             ReaderState::Untracked => {
                 // If the client has exceeded its window, `h2` must find that out.
                 self.h2_window_bytes = i32::MAX;
-                return self.lend(usize::MAX, for_h2);
+                self.lend(usize::MAX, for_h2);
+                return;
             }
             ReaderState::New => self.lend(Claim::UNCOUNTED_BYTES, for_h2),
             _ => self.lend(BATCH_BYTES, for_h2),
@@ -171,7 +174,8 @@ impl StreamEntry {
             left_bytes -= piece.len();
             self.h2_window_bytes -= (piece.len() as u32).cast_signed();
             self.lent_bytes += piece.len() as u32;
-            for_h2.push_back(encode(DATA, if is_last { END_STREAM } else { 0 }, self.id, &piece).into());
+            let flags = if is_last { END_STREAM } else { 0 };
+            for_h2.push_back(encode(DATA, flags, self.id, &piece).into());
         }
     }
 }

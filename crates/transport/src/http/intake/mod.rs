@@ -9,6 +9,9 @@
 //!                   └─ DATA ─► backlog ─► when the reader waits ──┘
 //! ```
 //!
+//! The "reader" of a stream is the WebSocket or the request body that takes its data from hyper. The "backlog" is the
+//! data that waits for that reader.
+//!
 //! To `h2`, the backlog looks like data that is still in the network, so its flow control works as usual. The intake
 //! sends WINDOW_UPDATE itself only for bytes that `h2` never gets, and to let the window of an upload grow.
 //!
@@ -45,7 +48,8 @@ use crate::http::config::IntakeLimits;
 /// The size of a read from the socket, which is that of a TLS record.
 const READ_BYTES: usize = 16 << 10;
 
-/// After this much input, the readers get their turn. So little has to wait for a reader that keeps up.
+/// After this much input, the task yields so that the readers can run. The backlog of a reader that keeps up then stays
+/// small.
 const YIELD_BYTES: u32 = 64 << 10;
 
 /// A burst of input ends when the socket is empty, or after this many bytes.
@@ -137,6 +141,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
         ready!(read)?;
         let input = input.filled();
         transit.unsorted.extend_from_slice(input);
+
+        // Yield each time that the burst passes a multiple of `YIELD_BYTES`.
         let must_yield = self.burst_bytes % YIELD_BYTES + input.len() as u32 >= YIELD_BYTES;
         self.burst_bytes += input.len() as u32;
         if must_yield { interrupt(cx) } else { Poll::Ready(Ok(input.len())) }
@@ -156,7 +162,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
     /// Turns a failed write into `success` while the socket may have more input. The client may have sent and left, and
     /// `h2` reads nothing after an error.
     fn hide_in_burst<R>(&self, result: io::Result<R>, success: R) -> io::Result<R> {
-        if self.burst_bytes > 0 { result.or(Ok(success)) } else { result }
+        let is_in_burst = self.burst_bytes > 0;
+        if is_in_burst && result.is_err() { Ok(success) } else { result }
     }
 
     fn note_written(&mut self, output: &[u8]) {
@@ -185,7 +192,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Intake<T> {
                 transit.for_h2.pop_front();
             }
         }
-        if sorted.is_ready() || !transit.unsorted.is_empty() || !transit.for_h2.is_empty() {
+
+        // An idle connection frees its buffers.
+        let is_idle = sorted.is_pending() && transit.unsorted.is_empty() && transit.for_h2.is_empty();
+        if !is_idle {
             self.transit = Some(transit);
         }
         sorted

@@ -40,7 +40,7 @@ enum InputPosition {
     AfterFields,
 }
 
-/// What must happen before the next call of [`FrameSorter::sort`].
+/// The step that must happen before the next call of [`FrameSorter::sort`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextStep {
     /// `h2` must read [`Transit::for_h2`].
@@ -88,7 +88,9 @@ impl FrameSorter {
             if head.payload_bytes > MAX_PAYLOAD_BYTES {
                 return Err(Reason::FRAME_SIZE_ERROR);
             }
-            if (self.position == InputPosition::InFields) != (head.kind == CONTINUATION) {
+            let expects_continuation = self.position == InputPosition::InFields;
+            let is_continuation = head.kind == CONTINUATION;
+            if is_continuation != expects_continuation {
                 return Err(Reason::PROTOCOL_ERROR);
             }
             let frame_bytes = HEAD_BYTES + head.payload_bytes;
@@ -96,19 +98,28 @@ impl FrameSorter {
             match head.kind {
                 // `h2` keeps nothing of an empty frame, and limits their number.
                 DATA if payload.is_empty() && !head.has(END_STREAM) => {}
-                DATA if streams.handle_data(head, payload)? => {
-                    transit.unsorted.advance(frame_bytes);
-                    continue;
+                DATA => {
+                    let is_taken = streams.handle_data(head, payload)?;
+                    if is_taken {
+                        transit.unsorted.advance(frame_bytes);
+                        continue;
+                    }
                 }
                 HEADERS if head.stream > self.last_stream => {
                     self.last_stream = head.stream;
                     streams.arriving = Some(head.stream);
                 }
-                HEADERS if !streams.handle_trailers(head.stream, &mut transit.for_h2)? => {
-                    return Ok(NextStep::ReadAhead(head.stream));
+                // HEADERS on an earlier stream are trailers.
+                HEADERS => {
+                    let has_all_data = streams.handle_trailers(head.stream, &mut transit.for_h2)?;
+                    if !has_all_data {
+                        return Ok(NextStep::ReadAhead(head.stream));
+                    }
                 }
                 RST_STREAM => {
-                    self.early_resets += u16::from(head.stream > self.settled_stream);
+                    if head.stream > self.settled_stream {
+                        self.early_resets += 1;
+                    }
                     if self.early_resets > streams.limits.max_early_resets {
                         return Err(Reason::ENHANCE_YOUR_CALM);
                     }
@@ -117,6 +128,7 @@ impl FrameSorter {
                 SETTINGS if head.has(ACK) => streams.handle_settings_ack(&mut transit.for_h2),
                 _ => {}
             }
+
             transit.pass_on(frame_bytes);
             if matches!(head.kind, HEADERS | CONTINUATION) {
                 if head.has(END_HEADERS) {

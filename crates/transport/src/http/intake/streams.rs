@@ -13,7 +13,8 @@ use super::entry::{ReaderLink, ReaderState, SenderState, StreamEntry};
 use super::frame::{CONNECTION, END_STREAM, FrameHead, window_update};
 use crate::http::config::{FIRST_WINDOW_BYTES, IntakeLimits, MAX_WINDOW_BYTES};
 
-/// For how many past streams credits may wait. They pile up only if a client opens streams and reads nothing.
+/// How many past streams may have a [`Credit`] that is not sent yet. Such credits pile up only if a client opens streams
+/// and reads nothing.
 const MAX_STALE_CREDITS: usize = 1024;
 
 /// How many [abandoned](StreamTable::abandoned) streams a connection remembers.
@@ -36,10 +37,16 @@ pub(super) struct StreamTable {
     pub(super) arriving: Option<u32>,
     /// At least one entry may be [due](StreamEntry::is_due).
     is_due: bool,
-    /// The window that the client must get beside the updates of `h2`, as streams and increments.
-    credits: Vec<(u32, u32)>,
+    credits: Vec<Credit>,
     /// Wakes the connection's task.
     pub(super) task: Waker,
+}
+
+/// A WINDOW_UPDATE that the intake must send, beside those of `h2`.
+#[derive(Debug)]
+struct Credit {
+    stream: u32,
+    bytes: u32,
 }
 
 /// Methods for the connection's task.
@@ -90,6 +97,7 @@ impl StreamTable {
         if head.has(END_STREAM) {
             entry.sender = SenderState::Ending;
         }
+
         let growth_bytes = if entry.has_grown { limits.growth_bytes } else { 0 };
         let max_bytes = limits.window_bytes.max(FIRST_WINDOW_BYTES) + growth_bytes;
         if entry.backlog_bytes() + entry.dropped_bytes as usize + data.len() > max_bytes as usize {
@@ -102,9 +110,11 @@ impl StreamTable {
         }
         self.is_due |= entry.is_due();
         self.count(head.stream);
+
         // Padding uses up both windows (RFC 9113 §6.9.1).
-        self.credit(CONNECTION, payload.len() - data.len());
-        self.credit(head.stream, payload.len() - data.len());
+        let padding_bytes = payload.len() - data.len();
+        self.credit(CONNECTION, padding_bytes);
+        self.credit(head.stream, padding_bytes);
         if self.credits.len() > self.entries.len() + MAX_STALE_CREDITS {
             return Err(Reason::ENHANCE_YOUR_CALM);
         }
@@ -176,7 +186,8 @@ impl StreamTable {
 
     /// The WINDOW_UPDATE frames that the intake must send.
     pub(super) fn take_updates(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.credits).into_iter().flat_map(|(id, bytes)| window_update(id, bytes)).collect()
+        let credits = std::mem::take(&mut self.credits);
+        credits.into_iter().flat_map(|credit| window_update(credit.stream, credit.bytes)).collect()
     }
 }
 
@@ -206,7 +217,9 @@ impl StreamTable {
             let table = self.this.clone();
             let runtime = Handle::current();
             // The budget may decide while this table or another one is locked, so a task carries the decision out.
-            budget.add_holder(move || drop(runtime.spawn(refuse(table.clone(), id))))
+            budget.add_holder(move || {
+                runtime.spawn(refuse(table.clone(), id));
+            })
         });
     }
 
@@ -219,7 +232,8 @@ impl StreamTable {
         }
         let Some(entry) = self.entry(id) else { return };
         let is_starved = entry.sender == SenderState::Open && entry.backlog_bytes() == 0;
-        if entry.has_grown || entry.taken_bytes < window_bytes / 2 || !is_starved {
+        let has_taken_much = entry.taken_bytes >= window_bytes / 2;
+        if entry.has_grown || !has_taken_much || !is_starved {
             return;
         }
         if entry.budget.as_ref().is_some_and(|budget| !budget.is_short()) {
@@ -268,9 +282,9 @@ impl StreamTable {
         if bytes == 0 {
             return;
         }
-        match self.credits.iter_mut().find(|(stream, _)| *stream == id) {
-            Some((_, sum)) => *sum = sum.saturating_add(bytes as u32).min(MAX_WINDOW_BYTES),
-            None => self.credits.push((id, bytes as u32)),
+        match self.credits.iter_mut().find(|credit| credit.stream == id) {
+            Some(credit) => credit.bytes = credit.bytes.saturating_add(bytes as u32).min(MAX_WINDOW_BYTES),
+            None => self.credits.push(Credit { stream: id, bytes: bytes as u32 }),
         }
         self.task.wake_by_ref();
     }
