@@ -128,7 +128,9 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
     }
 
     fn shutdown(&self) {
-        self.existing_link().into_iter().for_each(Link::close);
+        if let Some(link) = self.existing_link() {
+            link.close();
+        }
     }
 
     fn max_envelope_bytes(&self) -> usize {

@@ -67,7 +67,9 @@ impl TopicInterest {
         if let Some(topic) = self.topics.get_mut(&key)
             && topic.round.take().is_some()
         {
-            self.lost += usize::from(topic.users > 0);
+            if topic.users > 0 {
+                self.lost += 1;
+            }
             self.update(key);
         }
     }
@@ -161,7 +163,8 @@ impl TopicInterest {
     /// The number of the round of subscription changes after which the broker has all changes so far. `None` if there
     /// is nothing to wait for.
     pub(crate) fn last_round(&self) -> Option<u64> {
-        self.if_awaited(self.begun + u64::from(self.has_changes()))
+        let round = if self.has_changes() { self.begun + 1 } else { self.begun };
+        self.if_awaited(round)
     }
 
     pub(crate) fn has_changes(&self) -> bool {
@@ -173,6 +176,7 @@ impl TopicInterest {
         mem::take(&mut self.lost)
     }
 
+    /// Returns `round` if a caller must wait for it: the round has not ended, and the broker is connected.
     fn if_awaited(&self, round: u64) -> Option<u64> {
         (self.is_connected && round > self.ended).then_some(round)
     }

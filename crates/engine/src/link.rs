@@ -99,8 +99,11 @@ impl<E: Engine> Link<E> {
     /// The link was started or closed before, or the thread cannot be created.
     pub fn start(&self, inbound: Inbound, patience: Duration) -> Result<(), AdapterError> {
         let receiver = self.receiver.lock().take();
-        let receiver =
-            receiver.filter(|_| self.shared.outbox.state() != OutboxState::Closed).ok_or(AdapterError::Closed)?;
+        let Some(receiver) = receiver else { return Err(AdapterError::Closed) };
+        if self.shared.outbox.state() == OutboxState::Closed {
+            return Err(AdapterError::Closed);
+        }
+
         self.shared.outbox.count_in(inbound.memory());
         let driver = LinkDriver { shared: self.shared.clone(), receiver, inbound, outage: LinkOutage::default() };
         let (attempted, first) = mpsc::sync_channel(1);
@@ -176,7 +179,9 @@ impl<E: Engine> Link<E> {
             let mut current = shared.current.subscribe();
             let flushed = async {
                 match shared.outbox.flush() {
-                    Some(flushed) => drop(flushed.await),
+                    Some(flushed) => {
+                        let _ = flushed.await;
+                    }
                     None => std::future::pending().await,
                 }
             };

@@ -73,7 +73,9 @@ impl QueueUsage {
     fn release(&self, messages: usize, bytes: usize) {
         self.messages.fetch_sub(messages, Ordering::Relaxed);
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.account.get().inspect(|account| account.remove(bytes + messages * MESSAGE_BYTES));
+        if let Some(account) = self.account.get() {
+            account.remove(bytes + messages * MESSAGE_BYTES);
+        }
     }
 }
 
@@ -153,7 +155,9 @@ impl LinkOutbox {
         }
         let account = self.usage.account.get();
         let is_short_of_memory = account.is_some_and(QueueAccount::is_full);
-        account.inspect(|account| account.add(size + MESSAGE_BYTES));
+        if let Some(account) = account {
+            account.add(size + MESSAGE_BYTES);
+        }
         // The counters are raised before the check. Otherwise several threads could pass the check at once, and exceed
         // the limits together.
         let messages = self.usage.messages.fetch_add(1, Ordering::Relaxed);
@@ -260,8 +264,15 @@ impl OutboxReceiver {
         let mut next = if self.left_over.is_some() { self.left_over.take() } else { self.items.recv().await };
         let is_last = next.is_none();
         let usage = self.usage.clone();
-        let (messages, keys, foreign) = Default::default();
-        let mut batch = OutboxBatch { messages, keys, foreign, bytes: 0, flushed: Vec::new(), is_last, usage };
+        let mut batch = OutboxBatch {
+            messages: Vec::new(),
+            keys: Vec::new(),
+            foreign: Vec::new(),
+            bytes: 0,
+            flushed: Vec::new(),
+            is_last,
+            usage,
+        };
         while let Some(item) = next {
             if batch.bytes > 0 && batch.bytes + item.bytes() > BATCH_BYTES {
                 self.left_over = Some(item);

@@ -13,7 +13,7 @@ const STEP: Duration = Duration::from_millis(1);
 /// connection look dead.
 const STEPS: Refill = Refill::new(10 * STEP.as_nanos() as u64, 1000);
 
-/// How long one connection may still wait.
+/// A token bucket that limits how long one connection may wait for the workers. Each token allows one `STEP`.
 pub(crate) struct Patience {
     steps: SharedBucket,
     begun: Instant,
@@ -30,7 +30,9 @@ impl Patience {
             std::thread::sleep(STEP);
             // On a busy machine, a sleep takes several steps.
             let late_steps = (slept_at.elapsed().as_nanos() / STEP.as_nanos()).saturating_sub(1);
-            (0..late_steps).for_each(|_| _ = self.steps.take(STEPS, 1, nanos(self.begun.elapsed())));
+            for _ in 0..late_steps {
+                self.steps.take(STEPS, 1, nanos(self.begun.elapsed()));
+            }
         }
     }
 }

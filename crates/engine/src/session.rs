@@ -293,7 +293,8 @@ impl LinkOutage {
             Some(since) => tracing::warn!(away = ?since.elapsed(), "{} is connected again", E::NAME),
             None => tracing::info!("{} is connected", E::NAME),
         }
-        (self.unreachable, self.refusals) = Default::default();
+        self.unreachable = OutageCauses::default();
+        self.refusals = OutageCauses::default();
         self.connected_at = Some(Instant::now());
     }
 

@@ -1,5 +1,7 @@
 //! Shares the topics of a node between the workers, which join and leave, and the link's thread, which passes the
 //! changes to the broker.
+//!
+//! The changes go to the broker in numbered batches, called *rounds*. `interest.rs` decides what each round contains.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};

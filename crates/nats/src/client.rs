@@ -220,7 +220,9 @@ impl ClientEventHandler {
             }
             _ => return,
         };
-        self.end.send_modify(|first| _ = first.get_or_insert(end));
+        self.end.send_modify(|first| {
+            first.get_or_insert(end);
+        });
     }
 }
 

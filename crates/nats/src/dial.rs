@@ -37,7 +37,10 @@ pub(crate) struct ServerDirectory {
 impl NatsServer {
     /// Adds to `options` the name that this server's TLS certificate must have, if that name differs from its host.
     pub(crate) fn apply(&self, options: ConnectOptions) -> ConnectOptions {
-        self.tls_name.iter().fold(options, ConnectOptions::tls_server_name)
+        match &self.tls_name {
+            Some(name) => options.tls_server_name(name),
+            None => options,
+        }
     }
 
     /// Returns the server at `address`, which this server has listed as a part of its NATS cluster.
@@ -46,11 +49,14 @@ impl NatsServer {
     /// this server has no host name, the result is `None`, because anybody can get a certificate for an IP address of
     /// their own.
     fn peer(&self, address: ServerAddr) -> Option<Self> {
-        let is_name = |host: &&str| host.parse::<IpAddr>().is_err();
-        if !address.tls_required() || is_name(&address.host()) {
+        let is_name = |host: &str| host.parse::<IpAddr>().is_err();
+        if !address.tls_required() || is_name(address.host()) {
             return Some(Self { address, tls_name: None });
         }
-        let name = self.tls_name.as_deref().or(Some(self.address.host())).filter(is_name)?;
+        let name = self.tls_name.as_deref().unwrap_or(self.address.host());
+        if !is_name(name) {
+            return None;
+        }
         Some(Self { address, tls_name: Some(name.to_owned()) })
     }
 }
@@ -93,7 +99,9 @@ impl ServerDirectory {
         let mut is_refused = false;
         let mut repeats = self.given.iter().cycle().take(REPEATS);
         loop {
-            attempts.extend(servers.pop().map(attempt));
+            if let Some(server) = servers.pop() {
+                attempts.push(attempt(server));
+            }
             match timeout(HEAD_START, attempts.next()).await {
                 Ok(Some((Ok(client), server))) => return Ok((server, client)),
                 Ok(Some((Err(error), NatsServer { address, .. }))) => {
@@ -101,7 +109,11 @@ impl ServerDirectory {
                     reasons.push(format!("{}:{}: {error}", address.host(), address.port()));
                 }
                 Ok(None) => break,
-                Err(_) if servers.is_empty() => servers.extend(repeats.next().cloned()),
+                Err(_) if servers.is_empty() => {
+                    if let Some(server) = repeats.next() {
+                        servers.push(server.clone());
+                    }
+                }
                 Err(_) => {}
             }
         }

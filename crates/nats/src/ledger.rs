@@ -33,8 +33,8 @@ use crate::records::{LeaseStream, NatsClock, StreamRecord, is_missing_stream};
 use crate::subjects::Subjects;
 use crate::sweep::Sweeper;
 
-/// The lease number in the record of a released topic. No node begins a lease with this number, so earlier versions of
-/// Wingbeat treat it as an ended lease. Releasing a topic does not remove its record, because NATS 2.9 needs about 15
+/// The lease number in the record of a released topic. No node begins a lease with this number, so early builds of
+/// 0.1.0 treat it as an ended lease. Releasing a topic does not remove its record, because NATS 2.9 needs about 15
 /// times as long for a removal as for a write.
 pub(crate) const NOBODY: u64 = 0;
 
@@ -73,8 +73,16 @@ pub(crate) struct LocalLeaseState {
 
 impl LocalLeaseState {
     pub(crate) fn new(subjects: Subjects, duration: Duration, replicas: usize) -> Self {
-        let (sweeper, clock, own, holders, expects_record) = Default::default();
-        Self { duration, sweeper, subjects, replicas, clock, own, holders, expects_record }
+        Self {
+            duration,
+            sweeper: Sweeper::default(),
+            subjects,
+            replicas,
+            clock: NatsClock::default(),
+            own: Mutex::default(),
+            holders: Mutex::default(),
+            expects_record: AtomicBool::new(false),
+        }
     }
 
     /// Drops this node's state of a lease, so that the node treats the lease as ended even if NATS still has its
@@ -142,7 +150,10 @@ impl LeaseLedger {
         let new = random ^ SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
         loop {
             let old = self.records.read(&subject).await?;
-            let epoch = old.as_ref().map_or(Ok(new), StreamRecord::parse)?;
+            let epoch = match &old {
+                Some(record) => record.parse()?,
+                None => new,
+            };
             if self.records.replace(&subject, old.map(|old| old.sequence), &epoch).await?.is_some() {
                 return Ok(epoch);
             }
@@ -216,10 +227,13 @@ impl LeaseLedger {
         // A stream that has lost records reuses their sequence numbers, so the release could replace the record of
         // another node. A recent write of the lease proves that NATS has not lost the claim.
         let since = Instant::now().checked_sub(TRUST_WRITE).unwrap_or_else(Instant::now);
-        while own.extend(&self.records, since).await?.is_some()
-            && self.records.replace(&subject, Some(sequence), &OwnerRecord { lease: NOBODY }).await?.is_none()
-            && self.has_record(&subject, sequence, lease).await?
-        {}
+        while own.extend(&self.records, since).await?.is_some() {
+            let is_released =
+                self.records.replace(&subject, Some(sequence), &OwnerRecord { lease: NOBODY }).await?.is_some();
+            if is_released || !self.has_record(&subject, sequence, lease).await? {
+                break;
+            }
+        }
         if let Entry::Occupied(grant) = own.grants.lock().entry(key)
             && grant.get().generation == generation
         {

@@ -1,7 +1,6 @@
 //! The shared log: a JetStream stream with one subject. The offset of an entry is its sequence number in the
 //! stream.
 
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,12 +66,7 @@ impl SharedLog for BrokerLog {
             let max_bytes = stream.max_entry_bytes(&jetstream);
             let first_bytes = entries.first().map_or(0, |new| new.entry.len());
             TooLarge::check("an entry", first_bytes, max_bytes).map_err(AdapterError::from)?;
-            // NATS may store an entry after it has refused an earlier one, so only one that must keep its order is sent.
-            let mut has_private = false;
-            let together = entries.iter().take_while(|new| {
-                new.entry.len() <= max_bytes && !(new.has_private_id && mem::replace(&mut has_private, true))
-            });
-            let entries = &entries[..together.count()];
+            let entries = &entries[..count_sent_together(&entries, max_bytes)];
             match append(&jetstream, &stream, entries).await {
                 Err(error) if error.kind() == PublishErrorKind::StreamNotFound => {
                     stream.ensure(&client).await?;
@@ -144,6 +138,19 @@ impl SharedLog for BrokerLog {
     fn set_limits(&self, limits: Option<LogLimits>) {
         self.stream.set_limits(limits);
     }
+}
+
+/// How many of the first `entries` one call sends. It stops before an entry that is too large, and before the second
+/// entry with a private id. Those must keep their order, but NATS may store an entry after refusing an earlier one.
+fn count_sent_together(entries: &[NewEntry], max_bytes: usize) -> usize {
+    let mut has_private = false;
+    for (index, new) in entries.iter().enumerate() {
+        if new.entry.len() > max_bytes || (new.has_private_id && has_private) {
+            return index;
+        }
+        has_private |= new.has_private_id;
+    }
+    entries.len()
 }
 
 /// Sends all entries before it waits for the answers. Returns for each entry up to the first failure whether its id is

@@ -48,7 +48,7 @@ pub(crate) struct JetStreamReader {
     after: u64,
 }
 
-/// What NATS has last said about the entries that it has not delivered yet.
+/// The entries that NATS has not delivered yet, according to its last answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Backlog {
     Empty,
@@ -63,7 +63,7 @@ struct OpenRequest {
     limits: pull::BatchConfig,
     sent_at: Instant,
     heard_at: Instant,
-    /// What NATS has delivered so far.
+    /// The number of entries that NATS has delivered so far. `bytes` is their size.
     entries: usize,
     bytes: usize,
 }

@@ -150,8 +150,8 @@ impl LeaseStream {
     async fn grow(&self) -> Result<(), Fault> {
         let mut described: Value = self.request("INFO", &()).await?;
         let Info { config, state, .. } = Info::deserialize(&described)?;
-        if config.description.as_deref() == Some(GROWS) && state.messages > config.max_messages.cast_unsigned() / 4 * 3
-        {
+        let three_quarters = config.max_messages.cast_unsigned() / 4 * 3;
+        if config.description.as_deref() == Some(GROWS) && state.messages > three_quarters {
             described["config"]["max_msgs"] = config.max_messages.saturating_mul(2).into();
             described["config"]["max_bytes"] = config.max_bytes.saturating_mul(2).into();
             self.request::<IgnoredAny>("UPDATE", &described["config"]).await?;
@@ -286,7 +286,10 @@ impl LeaseStream {
     async fn request_json(&self, verb: &str, body: &Value) -> Result<Value, Fault> {
         let sent_at = tokio::time::Instant::now();
         let response = self.jetstream.request(format!("STREAM.{verb}.{}", self.stream), body).await;
-        match response.inspect(|_| self.round_trip.handle_answer(sent_at)) {
+        if response.is_ok() {
+            self.round_trip.handle_answer(sent_at);
+        }
+        match response {
             Ok(Response::Ok(answer)) => Ok(answer),
             Ok(Response::Err { error }) => {
                 if error.error_code() == ErrorCode::STREAM_NOT_FOUND {

@@ -134,9 +134,9 @@ impl Engine for BrokerEngine {
 
     async fn confirm(&self, BrokerConnection { client, .. }: &BrokerConnection) -> Result<(), Fault> {
         let answer = client.nats.request(self.subjects.flush_probe(), Default::default()).await;
-        match answer.map_err(|error| (error.kind(), error)) {
-            Ok(_) | Err((RequestErrorKind::NoResponders, _)) => Ok(()),
-            Err((_, error)) => Err(error.into()),
+        match answer {
+            Err(error) if error.kind() != RequestErrorKind::NoResponders => Err(error.into()),
+            _ => Ok(()),
         }
     }
 
@@ -175,8 +175,8 @@ impl BrokerEngine {
             return Err(ConnectError::Refused(error.into()));
         }
         let allowed = max_payload - OVERHEAD_BYTES;
-        if self.allowed_envelope_bytes.swap(allowed, Ordering::Relaxed) != allowed && allowed < self.max_envelope_bytes
-        {
+        let allowed_before = self.allowed_envelope_bytes.swap(allowed, Ordering::Relaxed);
+        if allowed != allowed_before && allowed < self.max_envelope_bytes {
             tracing::info!("NATS has a max_payload of {max_payload} bytes, so a broadcast can have up to {allowed}");
         }
         Ok(())
@@ -292,8 +292,13 @@ async fn deliver(mut subscriber: Subscriber, handle: impl Fn(Message), session: 
     let mut ended = pin!(session.ended());
     // `biased` handles the messages that have arrived before it checks for the end of the session, so that a lost
     // connection loses none of them.
-    while let Some(message) = tokio::select! { biased; message = subscriber.next() => message, _ = &mut ended => None }
-    {
+    loop {
+        let message = tokio::select! {
+            biased;
+            message = subscriber.next() => message,
+            _ = &mut ended => None,
+        };
+        let Some(message) = message else { break };
         handle(message);
     }
     session.end("the subscription ended");

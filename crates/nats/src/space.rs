@@ -40,11 +40,16 @@ impl Space {
         let limit = |name| tier["limits"][name].as_i64().filter(|bytes| *bytes > 0).map(|bytes| (bytes - 1) / copies);
         // NATS reports the reserved bytes without replicas. This assumes that all streams have the same number of
         // replicas, unless they would then not fit into the account.
-        let free_bytes = limit(total).zip(tier[reserved].as_i64()).map(|(total, reserved)| total - reserved);
+        let total_bytes = limit(total);
+        let free_bytes = match (total_bytes, tier[reserved].as_i64()) {
+            (Some(total), Some(reserved)) if copies > 1 && total >= reserved => Some(total - reserved),
+            _ => None,
+        };
+        let lowest_limit = [total_bytes, limit(of_stream)].into_iter().flatten().min();
         Self {
             // Half of a multiple of 10 converts to a share of the log and back without rounding.
-            max_bytes: limit(total).into_iter().chain(limit(of_stream)).min().map(|bytes| bytes / 10 * 10),
-            free_bytes: free_bytes.filter(|bytes| copies > 1 && *bytes >= 0),
+            max_bytes: lowest_limit.map(|bytes| bytes / 10 * 10),
+            free_bytes,
         }
     }
 }

@@ -53,7 +53,7 @@ pub(crate) struct LogStream {
     /// The settings that the stream had at the end of the last look.
     seen: Mutex<Option<Config>>,
     subject: async_nats::Subject,
-    /// What the last warning said, so that a node does not repeat it whenever it looks at the stream.
+    /// The problems in the last warning, so that a node does not repeat it whenever it looks at the stream.
     warned: Mutex<Vec<String>>,
     /// From when this node may create the stream. `None` while the stream exists.
     create_at: Mutex<Option<Instant>>,
@@ -193,12 +193,15 @@ impl LogStream {
             // stream when it restarts.
             Ok(()) if cluster.is_none() => {}
             Ok(()) => {
-                let added = self.add_replicas(client, &described["config"], &mut config).await;
-                problems.extend(added.err().map(|error| format!("NATS refuses more replicas: {error}")));
+                if let Err(error) = self.add_replicas(client, &described["config"], &mut config).await {
+                    problems.push(format!("NATS refuses more replicas: {error}"));
+                }
             }
         }
-        problems.extend(self.shortcomings(&config));
-        problems.extend(why_not_purge(jetstream, &config).map(|reason| format!("nodes cannot trim it, as {reason}")));
+        self.add_shortcomings(&config, &mut problems);
+        if let Some(reason) = why_not_purge(jetstream, &config) {
+            problems.push(format!("nodes cannot trim it, as {reason}"));
+        }
         self.warn(problems);
         *self.seen.lock() = Some(config);
         Ok(state)
@@ -262,7 +265,10 @@ impl LogStream {
         let mut size = kept;
         while let Err(error) = write(&client.jetstream, verb, settings, &with_size(size)).await {
             let smaller = space::smaller(size, current, self.may_overbook(client, config));
-            size = smaller.filter(|_| space::is_exceeded(&*error)).ok_or(error)?;
+            size = match smaller {
+                Some(smaller) if space::is_exceeded(&*error) => smaller,
+                _ => return Err(error),
+            };
             kept = size / 2;
         }
         *config = with_size(size);
@@ -300,8 +306,8 @@ impl LogStream {
         self.has_own_limits(config) && !self.limits.lock().is_refused
     }
 
-    /// Whether a node has set the limits in `config`, and not an operator. Earlier releases write no description, so
-    /// their limits count as set by a node if they equal the limits that this node wants.
+    /// Whether a node has set the limits in `config`, and not an operator. Early builds of 0.1.0 write no description,
+    /// so their limits count as set by a node if they equal the limits that this node wants.
     fn has_own_limits(&self, config: &Config) -> bool {
         Some(describe(config)) == config.description.clone().or(self.wanted().description)
     }
@@ -327,25 +333,30 @@ impl LogStream {
         with_limits(current.clone(), max_age, max_bytes)
     }
 
-    /// Returns a message for each setting in `config` that falls short of what the histories need.
-    fn shortcomings(&self, config: &Config) -> impl Iterator<Item = String> {
+    /// Adds a message to `problems` for each setting in `config` that falls short of what the histories need.
+    fn add_shortcomings(&self, config: &Config, problems: &mut Vec<String>) {
         let wanted = self.wanted();
         let Config { max_age, max_messages, num_replicas, duplicate_window, .. } = *config;
-        [
-            (!max_age.is_zero() && max_age < wanted.max_age)
-                .then(|| format!("expected a max_age of {:?} or more, it has {max_age:?}", wanted.max_age)),
-            (max_messages > 0).then(|| format!("expected no max_msgs, it has {max_messages}")),
-            (num_replicas < wanted.num_replicas)
-                .then(|| format!("expected {} replicas, it has {num_replicas}", wanted.num_replicas)),
-            (duplicate_window < DUPLICATE_WINDOW).then(|| {
-                format!("expected a duplicate_window of {DUPLICATE_WINDOW:?} or more, it has {duplicate_window:?}")
-            }),
-            (config.discard != DiscardPolicy::Old).then(|| "expected discard old, it has new".to_owned()),
-            (config.retention != RetentionPolicy::Limits)
-                .then(|| format!("expected retention by limits, it has {:?}", config.retention)),
-        ]
-        .into_iter()
-        .flatten()
+        if !max_age.is_zero() && max_age < wanted.max_age {
+            problems.push(format!("expected a max_age of {:?} or more, it has {max_age:?}", wanted.max_age));
+        }
+        if max_messages > 0 {
+            problems.push(format!("expected no max_msgs, it has {max_messages}"));
+        }
+        if num_replicas < wanted.num_replicas {
+            problems.push(format!("expected {} replicas, it has {num_replicas}", wanted.num_replicas));
+        }
+        if duplicate_window < DUPLICATE_WINDOW {
+            problems.push(format!(
+                "expected a duplicate_window of {DUPLICATE_WINDOW:?} or more, it has {duplicate_window:?}"
+            ));
+        }
+        if config.discard != DiscardPolicy::Old {
+            problems.push("expected discard old, it has new".to_owned());
+        }
+        if config.retention != RetentionPolicy::Limits {
+            problems.push(format!("expected retention by limits, it has {:?}", config.retention));
+        }
     }
 
     fn warn(&self, problems: Vec<String>) {
@@ -370,7 +381,7 @@ fn oversized(config: &Config, error: &Fault) -> String {
     )
 }
 
-/// What keeps a node from purging the oldest entries of a stream.
+/// Returns the reason if a node cannot purge the oldest entries of a stream.
 pub(crate) fn why_not_purge(jetstream: &Context, config: &Config) -> Option<&'static str> {
     // When an older replica restarts, it repeats a purge as one of all the entries that the stream had then.
     if config.num_replicas > 1 && !jetstream.client().is_server_compatible(2, 9, 19) {
@@ -483,7 +494,9 @@ mod tests {
                 "expected retention by limits, it has Interest",
             ),
         ] {
-            assert_eq!(node.shortcomings(&config).collect::<String>(), expected);
+            let mut problems = Vec::new();
+            node.add_shortcomings(&config, &mut problems);
+            assert_eq!(problems.concat(), expected);
         }
     }
 }

@@ -70,8 +70,8 @@ impl Sweeper {
 async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result<(), Fault> {
     let next = || {
         let mut released = local.sweeper.released.lock();
-        released.front().filter(|(since, _)| since.elapsed() >= local.duration)?;
-        released.pop_front()
+        let (released_at, _) = released.front()?;
+        if released_at.elapsed() >= local.duration { released.pop_front() } else { None }
     };
     loop {
         let count = 1 + records.round_trip().div_duration_f32(ROUND_TRIP_PER_REMOVAL) as usize;

@@ -14,6 +14,7 @@ use wingbeat_engine::Fault;
 
 use crate::connection::SqlConnection;
 
+/// The most claims, or releases, in one statement.
 const MAX_BATCH: usize = 256;
 
 /// How long nodes claim no rooms after a restart or a failover of PostgreSQL, which may have lost the newest claims. In

@@ -67,8 +67,11 @@ impl NotificationListener {
     }
 
     pub(crate) fn handle_notification(&self, notification: &Notification) {
+        let Some(own_processes) = self.own_processes.get() else { return };
+        if own_processes.contains(&notification.process_id()) {
+            return;
+        }
         match notification.payload().as_bytes() {
-            _ if self.own_processes.get().is_none_or(|own| own.contains(&notification.process_id())) => {}
             [] => self.for_all_nodes.notify_one(),
             receiver if receiver == self.node => self.for_this_node.notify_one(),
             _ => {}
@@ -103,10 +106,13 @@ impl NotificationListener {
 /// Returns the ids of the server processes behind the two connections. Returns `None` if the connections share a
 /// process or change processes, as behind a pooler.
 async fn own_processes(clients: [&Client; 2]) -> Result<Option<[i32; 2]>, Error> {
+    // 0 stands for a process that is not known yet. Each connection is asked three times, in an irregular order.
     let mut processes = [0; 2];
     for index in [0, 0, 1, 1, 0, 1] {
-        let process = clients[index].query_typed_one("SELECT pg_backend_pid()", &[]).await?.try_get(0)?;
-        if ![0, process].contains(&processes[index]) || processes[1 - index] == process {
+        let process: i32 = clients[index].query_typed_one("SELECT pg_backend_pid()", &[]).await?.try_get(0)?;
+        let has_changed = processes[index] != 0 && processes[index] != process;
+        let is_shared = processes[1 - index] == process;
+        if has_changed || is_shared {
             return Ok(None);
         }
         processes[index] = process;

@@ -82,7 +82,9 @@ impl SharedLog for BrokerLog {
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         let limits = *self.limits.borrow();
         Box::pin(self.calls.call(async move |open| {
-            if let Some(first) = entries.first().filter(|_| !open.log.connection.run.has_batches) {
+            if !open.log.connection.run.has_batches
+                && let Some(first) = entries.first()
+            {
                 let arguments = vec![first.id.into(), first.entry.to_vec().into()];
                 let answer = open.log.write("append_entry", limits, arguments).await?;
                 return Ok(vec![answer.get::<Option<i64>>("last_entry")?.is_some()]);
@@ -143,7 +145,12 @@ impl SharedLog for BrokerLog {
     }
 
     fn set_limits(&self, limits: Option<LogLimits>) {
-        self.limits.send_if_modified(|current| std::mem::replace(current, limits).is_some() != limits.is_some());
+        // A waiting read wakes only if the node starts or stops having limits.
+        self.limits.send_if_modified(|current| {
+            let had_limits = current.is_some();
+            *current = limits;
+            had_limits != limits.is_some()
+        });
     }
 }
 
@@ -165,8 +172,12 @@ impl LogSession {
     pub(crate) fn handle_poll(&self, last_entry: i64, has_messages: bool) -> bool {
         let has_grown = last_entry > self.news.borrow().last_entry;
         self.news.send_if_modified(|news| {
-            let next = LogActivity { last_entry, finds: news.finds + u64::from(has_messages) };
-            std::mem::replace(news, next) != next
+            let before = *news;
+            news.last_entry = last_entry;
+            if has_messages {
+                news.finds += 1;
+            }
+            *news != before
         });
         has_grown
     }
@@ -183,7 +194,10 @@ impl LogSession {
         let next_move = |may_move: bool| {
             let for_messages = self.mover.lock().next_move(after, self.news.borrow().finds);
             let for_report = reporter.lock().due();
-            for_messages.filter(|_| may_move).map_or(for_report, |due| due.min(for_report))
+            match for_messages {
+                Some(due) if may_move => due.min(for_report),
+                _ => for_report,
+            }
         };
         loop {
             let current = *limits.borrow_and_update();
@@ -260,7 +274,7 @@ impl LogSession {
 
 /// Returns the entry of a row, and its time.
 fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
-    let added_at: _ = row.try_get("added_at")?;
+    let added_at: SystemTime = row.try_get("added_at")?;
     let body: &[u8] = row.try_get("body")?;
     let entry = match row.try_get("kind")? {
         OF_NODE => Bytes::copy_from_slice(body),

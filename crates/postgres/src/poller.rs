@@ -115,7 +115,9 @@ impl DatabasePoller {
         }
         let read_up_to: i64 = last.try_get("read_up_to")?;
         self.cursor.lock().handle_poll(read_up_to, clock);
-        bodies.iter().for_each(|body| self.session.deliver(body));
+        for body in &bodies {
+            self.session.deliver(body);
+        }
         if read_up_to < last.try_get("last_packet")? {
             let bytes: usize = bodies.iter().map(|body| body.len()).sum();
             return Ok(PollOutcome::Part { calls: (growth * bytes / CALL_BYTES).clamp(1, MAX_CALLS) });

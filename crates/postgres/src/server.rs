@@ -57,14 +57,20 @@ struct SessionStart {
 
 impl BrokerEngine {
     pub(crate) fn new(dialer: Dialer, schema: Schema, node: &str) -> Self {
-        let (granted, cursor) = Default::default();
-        Self { dialer, installer: Installer::new(schema.clone()), schema, node: node.into(), granted, cursor }
+        Self {
+            dialer,
+            installer: Installer::new(schema.clone()),
+            schema,
+            node: node.into(),
+            granted: Arc::default(),
+            cursor: Arc::default(),
+        }
     }
 
     async fn begin(&self, client: &Client, has_batches: bool) -> Result<SessionStart, Error> {
         let asked_at = Instant::now();
         let row = client.query_typed_one(&format!("CALL {}.commit_begin_session({VERSION})", self.schema), &[]).await?;
-        let began_at: _ = row.try_get("run_began_at")?;
+        let began_at: SystemTime = row.try_get("run_began_at")?;
         let clock: SystemTime = row.try_get("clock")?;
         if row.try_get("is_public")? {
             let revoke = format!("REVOKE ALL ON ALL FUNCTIONS IN SCHEMA {} FROM PUBLIC", self.schema);

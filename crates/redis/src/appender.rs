@@ -32,7 +32,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// How often a node makes `append.lua` look for expired entries. A look with each append would double its cost.
 const TRIM_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a node remembers from one append to the next.
+/// Appends entries, and keeps the state that a node needs from one append to the next.
 #[derive(Debug, Default)]
 pub(crate) struct LogAppender {
     /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
@@ -73,7 +73,10 @@ impl LogAppender {
 
     /// Returns the id of the entry if it is private, and no earlier attempt can still reach Redis in time.
     fn handle_attempt(&self, entry: &NewEntry) -> Option<u64> {
-        let id = entry.has_private_id.then_some(entry.id)?;
+        if !entry.has_private_id {
+            return None;
+        }
+        let id = entry.id;
         let mut unconfirmed = self.unconfirmed.lock();
         let is_first = unconfirmed.iter().all(|(other, _)| *other != id);
         unconfirmed.retain(|(other, sent_at)| *other != id && sent_at.elapsed() < DUPLICATE_WINDOW);
@@ -119,9 +122,9 @@ impl LogAppender {
         let call = calls.call_in_place(move |connection| async move {
             let answer = run_script(&connection.log, command, &self.needs_script).await;
             // The error of a script can have other text before the code.
-            answer.map_err(|error| match error.code() == Some("OOM") || error.to_string().contains("OOM ") {
-                true => AdapterError::BrokerFull(error.into()).into(),
-                false => connection.handle_error(error),
+            answer.map_err(|error| {
+                let is_full = error.code() == Some("OOM") || error.to_string().contains("OOM ");
+                if is_full { AdapterError::BrokerFull(error.into()).into() } else { connection.handle_error(error) }
             })
         });
         let (time, are_new) = call.await?;

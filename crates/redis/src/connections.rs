@@ -70,10 +70,11 @@ impl ShardConnections {
             Ok(Either::Right((nodes, info))) => (info.await?, nodes?),
             Err(_) => return Err(silence(self.patience)),
         };
-        match has_slots(&nodes) {
-            true if !info.contains("cluster_state:ok") => Err(failure("a shard says that the Cluster is down".into())),
-            has_slots => Ok(has_slots),
+        let has_slots = has_slots(&nodes);
+        if has_slots && !info.contains("cluster_state:ok") {
+            return Err(failure("a shard says that the Cluster is down".into()));
         }
+        Ok(has_slots)
     }
 
     /// Ends all subscriptions on this server. The server confirms each of them, and that makes the session subscribe to

@@ -34,7 +34,9 @@ pub(crate) async fn listen(
             (PushKind::Message | PushKind::SMessage, [Value::BulkString(channel), Value::BulkString(payload)]) => {
                 match phoenix.as_ref().filter(|phoenix| phoenix.channel().as_bytes() == channel) {
                     Some(phoenix) => {
-                        session.inbound().into_iter().for_each(|inbound| phoenix.receive(payload, inbound));
+                        if let Some(inbound) = session.inbound() {
+                            phoenix.receive(payload, inbound);
+                        }
                     }
                     None => session.deliver(payload),
                 }
@@ -67,7 +69,7 @@ pub(crate) async fn dial(
     ServerConnection::open(address, config).await
 }
 
-/// What a server says about itself. Unlike `ROLE` and `INFO`, the command `HELLO` needs no permission.
+/// A server's answer to `HELLO`. Unlike `ROLE` and `INFO`, this command needs no permission.
 #[derive(Debug)]
 pub(crate) struct Hello {
     pub(crate) mode: ServerMode,

@@ -8,13 +8,13 @@
 //!
 //! | field | value |
 //! |---|---|
-//! | `server` | `RUN_ID MASTER_REPLID2`. Nodes of earlier releases start a new hash on a server with other values |
+//! | `server` | `RUN_ID MASTER_REPLID2`. Early builds of 0.1.0 start a new hash on a server with other values |
 //! | `next_server` | `TIME RUN_ID MASTER_REPLID2`: the next value of `server`, and when a node first saw it |
 //! | `epoch` | the time at which the hash was started |
 //! | `generation` | the last generation |
 //! | `cursor` | where the search for the fields of ended leases continues |
 //! | `lease:LEASE` | `DEADLINE NODE` |
-//! | `lease:LEASE:generation` | the last generation of this lease. With this name, earlier releases also remove it when the lease has ended |
+//! | `lease:LEASE:generation` | the last generation of this lease. With this name, early builds of 0.1.0 also remove it when the lease has ended |
 //! | `topic:TOPIC` | `LEASE GENERATION` |
 
 use std::collections::HashMap;
@@ -73,7 +73,9 @@ impl BrokerLeases {
         // previous connection. If Redis has lost that claim, the script notices the loss before a newer claim can hide
         // it.
         let call = self.calls.call(move |connection| async move {
-            if let Some(reconnected_at) = connection.reconnected_at.filter(|at| is_claim && at.elapsed() < CLAIM_PAUSE)
+            if is_claim
+                && let Some(reconnected_at) = connection.reconnected_at
+                && reconnected_at.elapsed() < CLAIM_PAUSE
             {
                 sleep_until(reconnected_at + CLAIM_PAUSE).await;
             }
@@ -94,14 +96,18 @@ impl BrokerLeases {
 impl Leases for BrokerLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         Box::pin(async move {
-            let epoch = number(&self.run_for("begin", lease, &self.micros).await?.1)?;
+            let (_, epoch) = self.run_for("begin", lease, &self.micros).await?;
+            let epoch = number(&epoch)?;
             self.granted.lock().entry(lease).or_default();
             Ok(epoch)
         })
     }
 
     fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        Box::pin(async move { Ok(self.run_for("renew", lease, &self.micros).await?.0 == "done") })
+        Box::pin(async move {
+            let (word, _) = self.run_for("renew", lease, &self.micros).await?;
+            Ok(word == "done")
+        })
     }
 
     fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {

@@ -329,8 +329,9 @@ struct LinkedBridge {
 
 impl Bridge for LinkedBridge {
     fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<bool, AdapterError> {
-        let packet = self.phoenix.packet(topic, event, payload);
-        packet.map_or(Ok(false), |packet| self.link.send_foreign(packet).map(|()| true))
+        let Some(packet) = self.phoenix.packet(topic, event, payload) else { return Ok(false) };
+        self.link.send_foreign(packet)?;
+        Ok(true)
     }
 
     fn share_presences(&self, presences: Box<dyn SharedPresences>) -> Option<Box<dyn Send>> {

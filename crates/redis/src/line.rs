@@ -163,6 +163,8 @@ impl LastInput {
 
 impl SessionHealth {
     fn fail(&self, reason: String) {
-        self.failure.send_modify(|first| _ = first.get_or_insert(reason));
+        self.failure.send_modify(|first| {
+            first.get_or_insert(reason);
+        });
     }
 }

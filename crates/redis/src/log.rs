@@ -34,7 +34,7 @@ type StreamEntry = (String, (Value, Vec<u8>));
 /// items.
 type IndexItem = (String, Vec<String>);
 
-/// What `XREAD` returns: the entries of each stream.
+/// The answer to `XREAD`: the entries of each stream.
 type XreadAnswer = Option<Vec<(Value, Vec<StreamEntry>)>>;
 
 /// One node's access to the shared log.
@@ -81,7 +81,7 @@ impl BrokerLog {
         let max_bytes = self.read_size.begin();
         let largest_bytes = self.largest_bytes.lock().take();
         // A read from the start needs no check that Redis still has the log of the previous read.
-        let known = self.newest.lock().clone().filter(|_| after > 0);
+        let known = if after > 0 { self.newest.lock().clone() } else { None };
         let known_id = known.as_ref().map_or("0-0", |(id, _)| id);
         let known_offset = offset(known_id)?;
         let index = self.key("index");
@@ -94,6 +94,7 @@ impl BrokerLog {
                 count.map_err(|error| connection.handle_error(error))?
             }
         };
+
         let sent_at = Instant::now();
         let mut commands = redis::pipe();
         commands.add_command(sized_command("XREAD", 0));
@@ -105,13 +106,18 @@ impl BrokerLog {
         commands.add_command(last_item(&index, "-", "+")).add_command(last_item(&index, known_id, known_id));
         let (streams, mut last, found): (XreadAnswer, Vec<IndexItem>, Vec<IndexItem>) =
             connection.log.read(&commands).await.map_err(|error| connection.handle_error(error))?;
-        let last_offset = last.first().map_or(Ok(0), |(id, _)| offset(id))?;
+
+        let last_offset = match last.first() {
+            Some((id, _)) => offset(id)?,
+            None => 0,
+        };
         *self.newest.lock() = last.pop();
         // Redis has lost the log if the index now ends before `known`, or has a different item with that id. If the
         // index has only later items, `known` has expired.
         if last_offset < known_offset || found.first().is_some_and(|found| Some(found) != known.as_ref()) {
             return Err(format!("expected entry {known_id} in the shared log, but Redis has lost it").into());
         }
+
         let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);
         let entries = entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() }));
         let entries = entries.collect::<Result<Vec<_>, Fault>>()?;
@@ -163,7 +169,11 @@ impl SharedLog for BrokerLog {
         Box::pin(self.calls.call_in_place(move |connection| async move {
             let (last, oldest): (Option<u64>, Option<String>) = connection.log.run(&command).await?;
             let last = last.unwrap_or(0);
-            Ok(LogBounds { first: oldest.map_or(Ok(last + 1), |id| offset(&id))?, last })
+            let first = match oldest {
+                Some(id) => offset(&id)?,
+                None => last + 1,
+            };
+            Ok(LogBounds { first, last })
         }))
     }
 

@@ -55,8 +55,14 @@ impl LogConnections {
 
     /// If Redis refuses a further connection, the reader takes that of the appends, because they have a fallback.
     async fn open_reader(&self) -> RedisResult<LogConnection> {
-        let opened = open(&self.address).await;
-        opened.or_else(|error| self.writer.try_lock().ok().and_then(|mut kept| kept.take()).ok_or(error))
+        let error = match open(&self.address).await {
+            Ok(reader) => return Ok(reader),
+            Err(error) => error,
+        };
+        match self.writer.try_lock() {
+            Ok(mut writer) => writer.take().ok_or(error),
+            Err(_) => Err(error),
+        }
     }
 
     /// Runs a command that does not block.

@@ -285,7 +285,10 @@ impl ShardSupervisor {
 /// Returns the address in a `MOVED` error from the server `from`, or `None` for any other error. An empty host in the
 /// error stands for the host of `from`.
 pub(crate) fn redirect(from: &ServerAddress, error: &RedisError) -> Option<ServerAddress> {
-    let (address, _) = error.redirect_node().filter(|_| error.code() == Some("MOVED"))?;
+    if error.code() != Some("MOVED") {
+        return None;
+    }
+    let (address, _) = error.redirect_node()?;
     let (host, port) = address.rsplit_once(':')?;
     Some(slots::moved(from, host.trim_matches(['[', ']']), port.parse().ok()?))
 }

@@ -94,7 +94,9 @@ async fn run(connection: PrimaryConnection, session: Session, mut queue: mpsc::U
         let mut index = 0;
         while let Some(batch) = under_way.get_mut(index) {
             match batch.as_mut().poll(context) {
-                Poll::Ready(Ok(())) => drop(under_way.remove(index)),
+                Poll::Ready(Ok(())) => {
+                    drop(under_way.remove(index));
+                }
                 Poll::Ready(Err(error)) => return Poll::Ready(error),
                 Poll::Pending => index += 1,
             }

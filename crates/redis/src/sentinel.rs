@@ -56,7 +56,8 @@ fn replacement(message: &str, name: &str, primary: &ConnectionAddr) -> Option<St
     else {
         return None;
     };
-    (switched == name && (host != our_host || port.parse() != Ok(*our_port))).then(|| format!("{host}:{port}"))
+    let is_our_primary = host == our_host && port.parse() == Ok(*our_port);
+    if switched == name && !is_our_primary { Some(format!("{host}:{port}")) } else { None }
 }
 
 /// Connects to a Sentinel without credentials, or else with those for Redis.

@@ -74,14 +74,17 @@ impl Engine for BrokerEngine {
         probed.map_err(
             |error| if error.is_io_error() { connect_error(error) } else { ConnectError::Refused(error.into()) },
         )?;
+
         tokio::spawn(watch(lines.clone(), key, session.clone()));
         if let Some(name) = &self.directory.sentinel {
             for sentinel in &self.directory.addresses {
                 tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
             }
         }
-        let shards = is_sharded.then(|| ShardMap::start(address.clone(), self.names.clone(), session.clone()));
-        let reconnected_at = self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now);
+        let shards =
+            if is_sharded { Some(ShardMap::start(address.clone(), self.names.clone(), session.clone())) } else { None };
+        let is_reconnect = self.has_connected.swap(true, Ordering::Relaxed);
+        let reconnected_at = is_reconnect.then(Instant::now);
         let log = Arc::new(LogConnections::new(address, commands));
         let publisher = Publisher::start(lines.commands.clone(), session.clone());
         Ok(BrokerConnection { lines, publisher, log, reconnected_at, shards, session })
@@ -163,7 +166,9 @@ impl BrokerEngine {
             ConnectError::Refused(error) => ConnectError::Refused(format!("{error}: {}", channels.join(", ")).into()),
             error => error,
         })?;
-        self.phoenix.iter().for_each(|phoenix| phoenix.handle_subscribed());
+        if let Some(phoenix) = &self.phoenix {
+            phoenix.handle_subscribed();
+        }
         Ok(())
     }
 

@@ -29,7 +29,9 @@ impl ServerWarnings {
 /// Whether `version` is older than `least`. Returns `false` for a version that cannot be parsed.
 pub(crate) fn is_before(version: &str, least: [u32; 2]) -> bool {
     let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    numbers.next().zip(numbers.next()).is_some_and(|(major, minor)| [major, minor] < least)
+    let Some(major) = numbers.next() else { return false };
+    let Some(minor) = numbers.next() else { return false };
+    [major, minor] < least
 }
 
 fn too_old(version: &str) -> Option<String> {

@@ -59,7 +59,10 @@ fn server(from: &ServerAddress, listed: &Value) -> Option<ServerAddress> {
         [Value::Nil, Value::Int(port), ..] => ("", port),
         _ => return None,
     };
-    u16::try_from(*port).ok().filter(|_| host != "?").map(|port| moved(from, host, port))
+    if host == "?" {
+        return None;
+    }
+    Some(moved(from, host, u16::try_from(*port).ok()?))
 }
 
 /// Returns `address` with another host and port. If `new_host` is empty or an unspecified address such as `0.0.0.0`,

@@ -29,7 +29,7 @@ pub(crate) struct Agenda {
 impl Agenda {
     /// Whether a task or the timer keeps the room in memory, even without members.
     pub(crate) fn holds_room(&self) -> bool {
-        !self.tasks.is_empty() || self.timer.is_some() && !self.is_evicted
+        !self.tasks.is_empty() || (self.timer.is_some() && !self.is_evicted)
     }
 
     pub(crate) fn set_timer(&mut self, at: Option<Instant>) {
@@ -49,6 +49,8 @@ impl Agenda {
 
 impl Drop for Agenda {
     fn drop(&mut self) {
-        self.tasks.values().for_each(AbortHandle::abort);
+        for task in self.tasks.values() {
+            task.abort();
+        }
     }
 }

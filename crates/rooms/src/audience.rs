@@ -1,4 +1,7 @@
 //! The members of a room that this node owns, and the messages to them.
+//!
+//! A member's channel is either on this node, or on a *guest*: another node, which talks to this one in a session. An
+//! *attendee* is a member together with that location.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +46,6 @@ pub(crate) struct Audience {
 
 impl Audience {
     pub(crate) fn new(endpoint: EndpointHandle, address: Arc<dyn RoomAddress>) -> Self {
-        let (attendees, guests) = Default::default();
         Self {
             endpoint,
             address,
@@ -54,8 +56,8 @@ impl Audience {
             is_changing: false,
             sent_bytes: 0,
             is_silent: false,
-            attendees,
-            guests,
+            attendees: Map::default(),
+            guests: BTreeMap::new(),
         }
     }
 
@@ -118,10 +120,12 @@ impl Audience {
             self.send(session, &WireMessage::Entered { id, generation, bytes: None, binary: false }, Some(&snapshot));
             return None;
         }
-        let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
+
+        let Some(bytes) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
             return Some(RoomReply::Outcome(ServerRefusal::Busy.into()));
         };
-        let entered = WireMessage::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() };
+        let binary = snapshot.as_binary().is_some();
+        let entered = WireMessage::Entered { id, generation, bytes: Some(bytes), binary };
         self.send(session, &entered, None);
         is_unsaved.then_some(RoomReply::HeldSnapshot)
     }
@@ -148,7 +152,9 @@ impl Audience {
             ChannelLocation::Here(recipient) => Dismissal::apply(stop, recipient),
             ChannelLocation::Guest(session) => {
                 self.end_members_in(*session, Some(id), stop);
-                if let Some((_, wire)) = self.cluster.as_ref().filter(|_| stop.is_some()) {
+                if stop.is_some()
+                    && let Some((_, wire)) = &self.cluster
+                {
                     wire.note_kick(*session, id);
                 }
             }
@@ -168,7 +174,9 @@ impl Audience {
             let generation = self.generation;
             let message = WireMessage::Broadcast { topic, generation, event, except };
             let missed = wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
-            missed.into_iter().for_each(|session| self.end_members_in(session, None, None));
+            for session in missed {
+                self.end_members_in(session, None, None);
+            }
         }
         let except = match except.and_then(|id| self.attendees.get(&id)).map(|attendee| &attendee.place) {
             Some(ChannelLocation::Here(recipient)) => Some(recipient),
@@ -213,7 +221,9 @@ impl Audience {
         for id in std::mem::take(&mut self.attendees).into_keys() {
             self.forget_snapshot(id, stop);
         }
-        std::mem::take(&mut self.guests).into_keys().for_each(|session| self.end_members_in(session, None, stop));
+        for session in std::mem::take(&mut self.guests).into_keys() {
+            self.end_members_in(session, None, stop);
+        }
     }
 
     fn end_members_in(&self, session: SessionId, member: Option<u64>, stop: Option<Dismissal>) {
@@ -227,8 +237,12 @@ impl Audience {
     }
 
     fn forget_snapshot(&self, member: u64, stop: Option<Dismissal>) {
-        let forget = if stop.is_some() { Snapshots::forget_later } else { Snapshots::forget };
-        self.snapshots().inspect(|snapshots| forget(snapshots, member));
+        let Some(snapshots) = self.snapshots() else { return };
+        if stop.is_some() {
+            snapshots.forget_later(member);
+        } else {
+            snapshots.forget(member);
+        }
     }
 
     fn end_members_here(&self, stop: Option<Dismissal>) {

@@ -71,7 +71,7 @@ fn binary_to_json(input: &[u8]) -> Result<Payload, PayloadError> {
     Payload::json(&JsonEvent { event, payload })
 }
 
-/// Serializes a call for another node. `may_be_binary` must be `false` for a node of an earlier release: such a node
+/// Serializes a call for another node. `may_be_binary` must be `false` for early builds of 0.1.0: such a node
 /// reads only JSON, in which bytes are an array of numbers.
 pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Payload, PayloadError> {
     if !may_be_binary {
@@ -81,9 +81,13 @@ pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Pa
     let mut found = Vec::new();
     let mut serializer = serde_json::Serializer::with_formatter(&mut json, WithoutBytes(&mut found));
     call.serialize(&mut serializer).map_err(PayloadError::Json)?;
-    match (&found[..], (!found.is_empty()).then(|| serde_json::from_slice(&json))) {
-        (_, None) => serde_json::from_slice(&json).map(Payload::Json).map_err(PayloadError::Json),
-        ([bytes], Some(Ok(BinaryEvent { event, payload: [] }))) if event.get().starts_with('"') => {
+    if found.is_empty() {
+        return serde_json::from_slice(&json).map(Payload::Json).map_err(PayloadError::Json);
+    }
+
+    // Only an event whose whole payload is one byte string has the binary form.
+    match (&found[..], serde_json::from_slice(&json)) {
+        ([bytes], Ok(BinaryEvent { event, payload: [] })) if event.get().starts_with('"') => {
             Ok(Payload::Binary([event.get().as_bytes(), b"\n", bytes].concat().into()))
         }
         _ => Payload::json(call),

@@ -68,7 +68,9 @@ impl Extension for NodeRooms {
     fn start(self: Arc<Self>, workers: &Workers, has_threads: bool) {
         metrics::describe();
         if !has_threads {
-            self.kinds.lock().iter().for_each(|kind| kind.serializes_calls.store(true, Ordering::Relaxed));
+            for kind in self.kinds.lock().iter() {
+                kind.serializes_calls.store(true, Ordering::Relaxed);
+            }
         }
         for worker in workers.ids() {
             let node = self.clone();

@@ -1,5 +1,8 @@
 //! Handles all messages from other nodes, in one task. Joins, calls and leaves go to the rooms of this node. Messages
 //! from the owners of other rooms go to `cluster::guest`.
+//!
+//! A member on another node may send calls *in line*: without waiting for the answers to its earlier calls. This task
+//! holds them (`cluster::held_calls`), and passes one at a time to the room. That call has the member's *turn*.
 
 use std::sync::Arc;
 
@@ -36,7 +39,9 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
         tokio::select! {
             biased;
             _ = heartbeats.tick() => {
-                cluster.wire.beat().into_iter().for_each(|session| host.end(session));
+                for session in cluster.wire.beat() {
+                    host.end(session);
+                }
                 host.drop_late_requests();
                 // A call that was just dropped must stop its member's calls before its turn passes to the next one.
                 while let Ok(report) = answers.try_recv() {
@@ -75,9 +80,13 @@ struct HostedMember {
 impl EnvelopeHandler<'_> {
     fn handle_envelope(&mut self, envelope: &Envelope) {
         let received = self.cluster.wire.receive(envelope);
-        received.ended.into_iter().for_each(|session| self.end(session));
+        for session in received.ended {
+            self.end(session);
+        }
         let guest = &self.cluster.guest;
-        received.kicked.into_iter().for_each(|member| guest.handle_late_kick(member));
+        for member in received.kicked {
+            guest.handle_late_kick(member);
+        }
         let Some((message, body)) = received.message else { return };
         let is_owned =
             |topic: &str, generation| self.node.find(topic).is_some_and(|slot| slot.is_owned_despite(generation));
@@ -106,8 +115,12 @@ impl EnvelopeHandler<'_> {
                 }
             }
             (WireMessage::Call { id, topic, member, if_loaded, .. }, Some(session), Some(call)) => {
-                let route = if if_loaded { CallOrigin::RouteIfLoaded } else { CallOrigin::Route };
-                self.handle_call(session, id, &topic, member.map_or(route, CallOrigin::Member), call);
+                let origin = match member {
+                    Some(member) => CallOrigin::Member(member),
+                    None if if_loaded => CallOrigin::RouteIfLoaded,
+                    None => CallOrigin::Route,
+                };
+                self.handle_call(session, id, &topic, origin, call);
             }
             (WireMessage::Fetch { member }, Some(session), _) => self.handle_fetch(session, member),
             (WireMessage::Leave { member }, Some(session), _) => self.handle_leave(session, member),
@@ -129,7 +142,9 @@ impl EnvelopeHandler<'_> {
             held.stop();
             self.release_calls(session, member);
         }
-        if let Some(HostedMember { topic, .. }) = self.members.get_mut(&session).and_then(|it| it.remove(&member)) {
+        if let Some(members) = self.members.get_mut(&session)
+            && let Some(HostedMember { topic, .. }) = members.remove(&member)
+        {
             self.cluster.wire.cancel_snapshot(session, SendLane::of(&topic), member);
             self.leave(&topic, member);
         }
@@ -161,7 +176,9 @@ impl EnvelopeHandler<'_> {
     fn open(&mut self, topic: &Topic, request: RoomRequest) -> bool {
         let (offered, slot) = if let Some(slot) = self.node.find(topic) {
             (slot.post(request), slot)
-        } else if let Some(kind) = self.node.kind(topic).filter(|_| !self.node.is_draining()) {
+        } else if let Some(kind) = self.node.kind(topic)
+            && !self.node.is_draining()
+        {
             self.node.offer(topic, &kind, request, Runner::start_on_worker)
         } else {
             request.miss(None);
@@ -181,7 +198,9 @@ impl EnvelopeHandler<'_> {
     fn drop_late_requests(&mut self) {
         let now = Instant::now();
         self.queued.retain(|(deadline, slot, ticket)| {
-            if let Some(request) = (*deadline <= now).then(|| slot.withdraw(*ticket)).flatten() {
+            if *deadline <= now
+                && let Some(request) = slot.withdraw(*ticket)
+            {
                 warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
                 request.miss(None);
             }
@@ -203,7 +222,11 @@ impl EnvelopeHandler<'_> {
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
         self.turns.retain(|(other, _), _| *other != session);
-        for (member, hosted) in self.members.remove(&session).filter(|_| !planted!(KeepsGhosts)).unwrap_or_default() {
+        let Some(members) = self.members.remove(&session) else { return };
+        if planted!(KeepsGhosts) {
+            return;
+        }
+        for (member, hosted) in members {
             self.leave(&hosted.topic, member);
         }
     }

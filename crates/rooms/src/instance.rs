@@ -19,7 +19,7 @@ use crate::options::RoomOptions;
 use crate::room::{Room, RoomError};
 use crate::task::Update;
 
-/// What all rooms of one topic pattern share: their type, their options and their counters.
+/// The data that all rooms of one topic pattern share: their type, their options and their counters.
 pub(crate) struct RoomKind {
     pub(crate) pattern: TopicPattern,
     pub(crate) options: RoomOptions,
@@ -42,11 +42,17 @@ impl RoomKind {
         let new = move |audience| -> Box<dyn Instance> {
             Box::new(TypedInstance::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
         };
-        let type_id = TypeId::of::<R>();
-        let type_name = type_name::<R>();
-        let (rooms, swept, limit_log) = Default::default();
-        let serializes_calls = cfg!(debug_assertions).into();
-        Self { pattern, options, type_id, type_name, rooms, swept, limit_log, serializes_calls, new: Box::new(new) }
+        Self {
+            pattern,
+            options,
+            type_id: TypeId::of::<R>(),
+            type_name: type_name::<R>(),
+            rooms: AtomicUsize::new(0),
+            swept: Mutex::new(None),
+            limit_log: LogThrottle::default(),
+            serializes_calls: AtomicBool::new(cfg!(debug_assertions)),
+            new: Box::new(new),
+        }
     }
 
     /// A call for a room on this node.

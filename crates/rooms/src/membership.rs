@@ -86,8 +86,12 @@ async fn join(
             let attendee = LocatedMember::new(member.clone(), ChannelLocation::Here(recipient.clone()));
             let request = RoomRequest::Join(attendee, WaitingCaller::Here(sender));
             let (offered, slot) = search.node.offer(&search.topic, &search.kind, request, Runner::start_here);
-            let stay = (offered != OfferResult::Refused)
-                .then(|| MembershipGuard { id, room: RoomLocation::Here(slot.clone()) });
+            let stay = match offered {
+                OfferResult::Refused => None,
+                OfferResult::Started | OfferResult::Queued(_) => {
+                    Some(MembershipGuard { id, room: RoomLocation::Here(slot.clone()) })
+                }
+            };
             match answered_here(offered, &mut answer) {
                 Some(answer) => (stay, answer),
                 None => {
@@ -160,6 +164,7 @@ pub struct Membership<R> {
     room: PhantomData<fn() -> R>,
 }
 
+/// Makes the member leave its room when it is dropped.
 struct MembershipGuard {
     id: u64,
     room: RoomLocation,
@@ -261,10 +266,13 @@ async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Recei
     let mut pending = WithdrawGuard::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {
         Ok(answer) => answer.ok(),
-        Err(_) => pending.give_up().then(|| {
+        Err(_) => {
+            if !pending.give_up() {
+                return None;
+            }
             warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
-            RoomAnswer::MISS
-        }),
+            Some(RoomAnswer::MISS)
+        }
     }
 }
 
@@ -288,7 +296,9 @@ fn outcome(answer: Option<RoomAnswer>) -> Outcome {
 impl Drop for MembershipGuard {
     fn drop(&mut self) {
         match &self.room {
-            RoomLocation::Here(slot) => drop(slot.post(RoomRequest::Leave(self.id))),
+            RoomLocation::Here(slot) => {
+                slot.post(RoomRequest::Leave(self.id));
+            }
             RoomLocation::Elsewhere(remote) => remote.member.leave(),
         }
     }

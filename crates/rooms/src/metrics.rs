@@ -39,7 +39,9 @@ pub(crate) fn describe() {
         describe_counter!("wingbeat_rooms_refusals_total", Unit::Count, "Joins and calls that the server has refused");
         add_loaded(0);
         for (name, label, values) in SERIES {
-            values.iter().for_each(|value| counter!(name, label => *value).increment(0));
+            for value in values {
+                counter!(name, label => *value).increment(0);
+            }
         }
     }
 }

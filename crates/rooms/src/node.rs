@@ -56,19 +56,18 @@ pub(crate) struct NodeRooms {
 
 impl NodeRooms {
     pub(crate) fn new(endpoint: EndpointHandle) -> Self {
-        let (kinds, cluster, rooms, alarms, is_draining, is_drain_late, summary, generation) = Default::default();
         Self {
             queued: Arc::new(hooks::memory(&endpoint).queue()),
             endpoint,
-            kinds,
-            cluster,
-            rooms,
-            alarms,
-            is_draining,
-            is_drain_late,
-            summary,
+            kinds: Mutex::default(),
+            cluster: OnceLock::new(),
+            rooms: Mutex::default(),
+            alarms: OnceLock::new(),
+            is_draining: AtomicBool::new(false),
+            is_drain_late: AtomicBool::new(false),
+            summary: RoomLogSummary::default(),
             id: random_id().into(),
-            generation,
+            generation: Mutex::new(0),
         }
     }
 
@@ -154,7 +153,8 @@ impl NodeRooms {
 
     /// Tells the broker that this node no longer owns a room.
     pub(crate) fn release(&self, slot: &RoomSlot, tenure: &RoomOwnership, guard: &TaskGuard) {
-        let Some((cluster, workers)) = self.cluster.get().zip(self.endpoint.workers()) else { return };
+        let Some(cluster) = self.cluster.get() else { return };
+        let Some(workers) = self.endpoint.workers() else { return };
         let release = cluster.claims.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
         // If the worker has ended, the broker frees the topic when the lease ends.
@@ -167,11 +167,17 @@ impl NodeRooms {
     /// Without this, a client that joins and leaves one topic after the other could use up the limit.
     pub(crate) fn unload_empty_rooms(&self, kind: &Arc<RoomKind>) -> bool {
         let mut swept = kind.swept.lock();
-        if let Some((_, has_found)) = swept.filter(|(at, _)| at.elapsed() < SWEEP_INTERVAL) {
+        if let Some((swept_at, has_found)) = *swept
+            && swept_at.elapsed() < SWEEP_INTERVAL
+        {
             return has_found;
         }
         let mut has_found = false;
-        self.for_each(|slot| has_found |= Arc::ptr_eq(&slot.kind, kind) && slot.unload_if_empty());
+        self.for_each(|slot| {
+            if Arc::ptr_eq(&slot.kind, kind) && slot.unload_if_empty() {
+                has_found = true;
+            }
+        });
         *swept = Some((Instant::now(), has_found));
         has_found
     }
@@ -197,6 +203,8 @@ impl NodeRooms {
 
     pub(crate) fn for_each(&self, mut each: impl FnMut(&RoomSlot)) {
         let slots: Vec<_> = self.rooms.lock().values().cloned().collect();
-        slots.iter().for_each(|slot| each(slot));
+        for slot in &slots {
+            each(slot);
+        }
     }
 }

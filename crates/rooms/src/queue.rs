@@ -13,7 +13,8 @@ use crate::request::RoomRequest;
 /// The total size of the requests of other nodes that may wait for one room, in bytes. A single request may be larger.
 const MAX_BYTES: usize = 32 << 20;
 
-/// This much may wait for a room whatever waits for the others, so that busy rooms do not stop a quiet one.
+/// This many bytes may always wait for a room, however full the queues of other rooms are. Busy rooms therefore do not
+/// stop a quiet one.
 const MIN_BYTES: usize = 4 << 10;
 
 /// The place of a request in its queue.
@@ -60,7 +61,9 @@ impl RoomQueue {
             *bytes += more;
             self.account.add(more);
         }
-        *of_tasks += usize::from(request.is_of_task());
+        if request.is_of_task() {
+            *of_tasks += 1;
+        }
         requests.push_back(request);
         Ok(QueueTicket(self.first + requests.len() as u64 - 1))
     }
@@ -72,7 +75,9 @@ impl RoomQueue {
             return None;
         };
         waiting.release(request.bytes(), &self.account);
-        waiting.of_tasks -= usize::from(request.is_of_task());
+        if request.is_of_task() {
+            waiting.of_tasks -= 1;
+        }
         self.first += 1;
         Some(request)
     }
@@ -107,7 +112,8 @@ impl QueuedRequests {
     }
 }
 
-/// Whether a room for which `bytes` wait may queue `more`. It may hold as much as is still free for all rooms.
+/// Whether a room whose queue has `bytes` may add `more` bytes. Its queue may grow until it is as large as the memory
+/// that is still free for all rooms.
 fn has_space(account: &QueueAccount, bytes: usize, more: usize) -> bool {
     if more == 0 || bytes + more <= MIN_BYTES {
         return true;

@@ -59,7 +59,9 @@ impl From<ServerRefusal> for Refusal {
             ServerRefusal::TooManyRooms => note_limit("rooms", None),
             ServerRefusal::Busy => note_limit("waiting_calls", None),
             // Only counted here: the room's owner logs this refusal, with the size of the snapshot.
-            ServerRefusal::SnapshotTooLarge => _ = count_limit("snapshot_size"),
+            ServerRefusal::SnapshotTooLarge => {
+                let _ = count_limit("snapshot_size");
+            }
             _ => {}
         }
         Self::reason(refused.reason())

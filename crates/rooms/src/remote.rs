@@ -1,8 +1,9 @@
 //! The calls of a member to a room on another node.
 //!
-//! The ready-made channels send their calls *in line*: the owner runs each only after the one before, and not at all if
-//! that one was skipped (`cluster/held_calls`). So they can send a push while earlier ones still wait for their
-//! answers. A push that cannot be sent ahead waits in the channel's mailbox, as it does for a local room.
+//! `RoomChannel` and `AuthorizedChannel` send their calls *in line*: the owner runs each only after the one before, and
+//! not at all if that one was skipped (`cluster/held_calls`). So these channels can send a push *ahead*, while earlier
+//! ones still wait for their answers. A push that cannot be sent ahead waits in the channel's mailbox, as it does for a
+//! local room.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

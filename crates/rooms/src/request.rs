@@ -131,9 +131,11 @@ impl RoomRequest {
             _ => return,
         };
         match caller {
-            WaitingCaller::Here(sender) => drop(sender.send(RoomAnswer::Miss { owner, call })),
+            WaitingCaller::Here(sender) => {
+                let _ = sender.send(RoomAnswer::Miss { owner, call });
+            }
             WaitingCaller::Guest { wire, session, lane, id } => {
-                _ = wire.send(session, lane, &WireMessage::Miss { id }, None);
+                wire.send(session, lane, &WireMessage::Miss { id }, None);
             }
         }
     }
@@ -165,7 +167,11 @@ impl RoomRequest {
     /// Whether the caller has given up, so that the room can skip the request. This check is for the request that loads
     /// a room: that request is in no queue, so its caller cannot withdraw it.
     pub(crate) fn is_abandoned(&self) -> bool {
-        matches!(self, Self::Join(_, WaitingCaller::Here(sender)) | Self::Call(CallOrigin::Route | CallOrigin::RouteIfLoaded, _, WaitingCaller::Here(sender)) if sender.is_closed())
+        match self {
+            Self::Join(_, WaitingCaller::Here(sender)) => sender.is_closed(),
+            Self::Call(origin, _, WaitingCaller::Here(sender)) => origin.member().is_none() && sender.is_closed(),
+            _ => false,
+        }
     }
 }
 
@@ -176,7 +182,9 @@ impl WaitingCaller {
 
     fn send_outcome(self, outcome: Outcome, sent_bytes: usize) {
         match self {
-            Self::Here(sender) => drop(sender.send(RoomAnswer::Outcome(outcome))),
+            Self::Here(sender) => {
+                let _ = sender.send(RoomAnswer::Outcome(outcome));
+            }
             Self::Guest { wire, session, lane, id } => {
                 let (message, body) = WireMessage::answer(id, outcome, sent_bytes);
                 wire.send(session, lane, &message, body.as_ref());

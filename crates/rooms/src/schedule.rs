@@ -26,7 +26,7 @@ impl Schedule {
     /// The next deadline. The time of the unload does not count while saves fail, because a room is unloaded only after
     /// its changes are saved.
     pub(crate) fn next(&self) -> Option<Instant> {
-        let unload_at = self.unload_at.filter(|_| self.failed_saves == 0);
+        let unload_at = if self.is_failing() { None } else { self.unload_at };
         [self.ticks.map(|(_, next)| next), self.save_at, unload_at].into_iter().flatten().min()
     }
 
@@ -54,7 +54,7 @@ impl Schedule {
     }
 
     pub(crate) fn is_save_due(&self, now: Instant) -> bool {
-        self.save_at.is_some_and(|at| at <= now || self.failed_saves == 0 && self.is_unload_due(now))
+        self.save_at.is_some_and(|at| at <= now || (!self.is_failing() && self.is_unload_due(now)))
     }
 
     pub(crate) fn note_saved(&mut self) {

@@ -131,12 +131,14 @@ impl Search {
         // earlier process with the same name.
         self.owner = owner.filter(|owner| **owner != *self.node.endpoint.node_name());
         let is_reachable = self.guest().is_some();
-        let absent = self.owner.take_if(|_| !is_reachable);
+        let absent = if is_reachable { None } else { self.owner.take() };
         if self.absent != absent {
             self.forget_absent();
         }
         self.absent = None;
-        if let Some((absent, cluster)) = absent.zip(self.node.cluster.get()) {
+        if let Some(absent) = absent
+            && let Some(cluster) = self.node.cluster.get()
+        {
             cluster.absent.wait(&absent).await;
             self.absent = Some(absent);
         } else if !is_reachable {
@@ -146,7 +148,9 @@ impl Search {
     }
 
     fn forget_absent(&self) {
-        if let Some((absent, cluster)) = self.absent.as_ref().zip(self.node.cluster.get()) {
+        if let Some(absent) = &self.absent
+            && let Some(cluster) = self.node.cluster.get()
+        {
             cluster.absent.forget(absent);
         }
     }

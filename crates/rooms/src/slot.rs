@@ -41,7 +41,7 @@ struct RoomSlotState {
 /// [`Runner::start_on_worker`].
 pub(crate) type Start = fn(Box<Runner>, Work);
 
-/// What has happened to a request that was handed to a room with [`RoomSlot::offer`].
+/// The result of handing a request to a room with [`RoomSlot::offer`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OfferResult {
     Started,
@@ -51,16 +51,24 @@ pub(crate) enum OfferResult {
 }
 
 /// A guard that withdraws a queued request when it is dropped, because the caller no longer waits.
-pub(crate) struct WithdrawGuard<'a>(&'a RoomSlot, Option<QueueTicket>);
+pub(crate) struct WithdrawGuard<'a> {
+    slot: &'a RoomSlot,
+    ticket: Option<QueueTicket>,
+}
 
 impl<'a> WithdrawGuard<'a> {
     pub(crate) fn new(slot: &'a RoomSlot, offered: OfferResult) -> Self {
-        Self(slot, if let OfferResult::Queued(ticket) = offered { Some(ticket) } else { None })
+        let ticket = match offered {
+            OfferResult::Queued(ticket) => Some(ticket),
+            OfferResult::Started | OfferResult::Refused => None,
+        };
+        Self { slot, ticket }
     }
 
     /// Withdraws the request. Returns `true` if it was still in the queue, so that it will never run.
     pub(crate) fn give_up(&mut self) -> bool {
-        self.1.take().and_then(|ticket| self.0.withdraw(ticket)).is_some()
+        let Some(ticket) = self.ticket.take() else { return false };
+        self.slot.withdraw(ticket).is_some()
     }
 }
 
@@ -110,7 +118,13 @@ impl RoomSlot {
         }
         let queued = state.queue.push(request, self.kind.options.max_waiting_calls);
         drop(state);
-        queued.map_err(|request| request.refuse(ServerRefusal::Busy)).map_or(OfferResult::Refused, OfferResult::Queued)
+        match queued {
+            Ok(ticket) => OfferResult::Queued(ticket),
+            Err(request) => {
+                request.refuse(ServerRefusal::Busy);
+                OfferResult::Refused
+            }
+        }
     }
 
     /// Makes the room check its deadlines, before it handles the next waiting request.
@@ -172,7 +186,9 @@ impl RoomSlot {
     /// Begins to save and unload the room, if it is idle and has neither members nor tasks. Returns whether it does.
     pub(crate) fn unload_if_empty(&self) -> bool {
         let runner = self.state.lock().idle.take_if(|runner| runner.unload_now_if_empty());
-        runner.map(|runner| runner.start_on_worker(Work::Wake)).is_some()
+        let Some(runner) = runner else { return false };
+        runner.start_on_worker(Work::Wake);
+        true
     }
 
     /// Closes the queue, and returns the requests that still wait. Later requests get `RoomAnswer::Miss`.

@@ -27,7 +27,7 @@ macro_rules! report {
 
 pub(crate) use report;
 
-/// What can happen to a room.
+/// The events of a room that get a log line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RoomEvent {
     Loaded,
@@ -80,8 +80,10 @@ impl RoomLogSummary {
     pub(crate) fn end_period(&self) {
         for event in EVENTS {
             let rooms = self.counts[event as usize].swap(0, Ordering::Relaxed).saturating_sub(MAX_LINES);
+            if rooms == 0 {
+                continue;
+            }
             match event {
-                _ if rooms == 0 => {}
                 RoomEvent::Loaded => tracing::info!(rooms, "more rooms were loaded on this node"),
                 RoomEvent::Unloaded => tracing::info!(rooms, "more rooms were saved and unloaded"),
                 RoomEvent::NotLoaded => tracing::error!(rooms, "more rooms could not be loaded"),

@@ -50,9 +50,12 @@ impl<R: Room> RoomHandle<R> {
     ) -> T {
         let (sender, value) = oneshot::channel();
         let is_cancelled = self.is_cancelled.clone();
-        let update: Update<R> = Box::new(move |room, cx| match is_cancelled.load(Ordering::Relaxed) {
-            true => cx.skip_save(),
-            false => drop(sender.send(update(room, cx))),
+        let update: Update<R> = Box::new(move |room, cx| {
+            if is_cancelled.load(Ordering::Relaxed) {
+                cx.skip_save();
+            } else {
+                let _ = sender.send(update(room, cx));
+            }
         });
         self.address.send(RoomRequest::Update(Box::new(update)));
         match value.await {

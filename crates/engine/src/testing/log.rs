@@ -148,7 +148,7 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     while after < last {
         let entries = timeout(TIMEOUT, log.read(after)).await.expect("entries in time").expect("a connection");
         assert!(entries.iter().map(|entry| entry.offset).eq(after + 1..=after + entries.len() as u64));
-        after = after + entries.len() as u64;
+        after += entries.len() as u64;
         largest = largest.max(entries.len());
     }
     assert!(largest > 64, "no read has more than {largest} entries");

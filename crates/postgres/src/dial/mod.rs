@@ -57,8 +57,14 @@ impl Dialer {
         let tls = tls::connector(&self.0).map_err(ConnectError::Refused)?;
         let mut failures = Failures::default();
         for host in &self.0.hosts {
-            let addresses = self.addresses(host).await.inspect_err(|error| failures.add(&host.name, error));
-            for address in addresses.unwrap_or_default() {
+            let addresses = match self.addresses(host).await {
+                Ok(addresses) => addresses,
+                Err(error) => {
+                    failures.add(&host.name, &error);
+                    continue;
+                }
+            };
+            for address in addresses {
                 let place = place(host, address);
                 let login = log_in(self.config(host, address), self.modes(host), &tls, &place, &mut failures);
                 match timeout(self.0.timeout, login).await {

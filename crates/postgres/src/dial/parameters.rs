@@ -94,7 +94,9 @@ impl ConnectionParameters {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let mut values = BTreeMap::new();
         for (name, value) in syntax::split(text)? {
-            if SUPPORTED.iter().any(|it| it.0 == name) || UNSUPPORTED.iter().any(|it| it.0 == name) {
+            let is_known = SUPPORTED.iter().any(|(known, _)| *known == name)
+                || UNSUPPORTED.iter().any(|(known, ..)| *known == name);
+            if is_known {
                 values.insert(name, value);
             } else if !IGNORED.contains(&name.as_str()) {
                 return Err(unknown(&name, text));
@@ -133,16 +135,18 @@ impl ConnectionParameters {
     /// value is an error.
     pub(super) fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>, String> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
-        let words = || choices.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
-        let found = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(value));
-        found.map(|(_, meaning)| Some(*meaning)).ok_or_else(|| expected(&format!("one of {}", words()), name))
+        if let Some((_, meaning)) = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(value)) {
+            return Ok(Some(*meaning));
+        }
+        let words: Vec<_> = choices.iter().map(|(word, _)| *word).collect();
+        Err(expected(&format!("one of {}", words.join(", ")), name))
     }
 }
 
 /// The error for a wrong value of the parameter `name`. It also names the parameter's environment variable, because the
 /// value may come from there.
 pub(super) fn expected(what: &str, name: &str) -> String {
-    match SUPPORTED.iter().find(|it| it.0 == name) {
+    match SUPPORTED.iter().find(|(known, _)| *known == name) {
         Some((_, Some(variable))) => format!("expected {what} for {name} (or {variable})"),
         _ => format!("expected {what} for {name}"),
     }

@@ -28,7 +28,10 @@ enum UrlDialect {
 /// Reads a URL, or pairs of the form `name=value`.
 pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
     let url = text.trim_ascii().split_once("://").and_then(|(scheme, rest)| Some((dialect(scheme)?, rest)));
-    let pairs = url.map_or_else(|| split_keywords(text), |(dialect, rest)| split_url(dialect, rest))?;
+    let pairs = match url {
+        Some((dialect, rest)) => split_url(dialect, rest)?,
+        None => split_keywords(text)?,
+    };
     for (name, value) in &pairs {
         if value.contains('\0') {
             return Err("expected a connection string without a zero byte");
@@ -151,13 +154,15 @@ fn join_hosts(dialect: UrlDialect, query: &mut Pairs) -> Result<(), &'static str
         let port = ports.join(",");
         query.retain(|(name, _)| name != "host");
         query.push(("host".to_owned(), host));
-        query.extend(has_ports.then(|| ("port".to_owned(), port)));
+        if has_ports {
+            query.push(("port".to_owned(), port));
+        }
     }
     Ok(())
 }
 
 fn has(pairs: &Pairs, name: &str) -> bool {
-    pairs.iter().any(|pair| pair.0 == name)
+    pairs.iter().any(|(other, _)| other == name)
 }
 
 /// Returns the host and the port. Each may be empty.

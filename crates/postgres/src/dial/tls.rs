@@ -15,7 +15,8 @@ static VERSIONS: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
 pub(super) fn connector(settings: &ConnectionSettings) -> Result<MakeRustlsConnect, Fault> {
     prepare_tls();
     let tls = &settings.tls;
-    let trust = match is_used(settings).then(|| policy(tls)).transpose()? {
+    let policy = if is_used(settings) { Some(policy(tls)?) } else { None };
+    let trust = match policy {
         // One certificate that only libpq understands must not make the whole file unusable.
         Some(Policy::Private(file)) => Trust::Private(PemFile::read(&file)?.certificates()?.into()),
         Some(policy) => policy.load()?,
@@ -76,8 +77,11 @@ fn policy(tls: &TlsSettings) -> Result<Policy, Fault> {
 }
 
 fn identity(tls: &TlsSettings) -> Result<Option<Identity>, Fault> {
+    if !tls.sends_certificate {
+        return Ok(None);
+    }
     let certificate = tls.certificate.clone().or_else(|| user_file("postgresql.crt"));
-    let Some(certificate) = certificate.filter(|_| tls.sends_certificate) else { return Ok(None) };
+    let Some(certificate) = certificate else { return Ok(None) };
     let key = tls.key.clone().or_else(|| user_file("postgresql.key"));
     Ok(Some(Identity::read(&certificate, &key.ok_or("a client certificate needs its key: add sslkey=FILE")?)?))
 }

@@ -39,7 +39,9 @@ enum InstallState {
 #[derive(Debug, Default)]
 struct Inspection {
     version: Option<i32>,
+    /// The error text if the schema's functions belong to a role that the node must not trust.
     distrust: Option<String>,
+    /// The warning text if other roles can change the schema.
     strangers: Option<String>,
 }
 
@@ -54,7 +56,11 @@ impl Installer {
         let Inspection { version, distrust, strangers } = self.inspect(client).await?;
         match (distrust, version) {
             (Some(distrust), _) => return Err(ConnectError::Refused(distrust.into())),
-            (None, Some(MIN_VERSION..)) => strangers.iter().for_each(|strangers| tracing::warn!("{strangers}")),
+            (None, Some(MIN_VERSION..)) => {
+                if let Some(strangers) = &strangers {
+                    tracing::warn!("{strangers}");
+                }
+            }
             (None, None | Some(1..)) => self.install(client, version).await?,
             (None, Some(old)) => {
                 let error = format!("expected version 1 or later of the schema {schema}, got {old}");

@@ -64,8 +64,12 @@ impl Schema {
     }
 
     fn rename(&self, sql: &str) -> String {
-        let rename = |sql: String, next| sql.replace(&format!("{DEFAULT}{next}"), &format!("{self}{next}"));
-        ['.', ';', '\''].into_iter().fold(sql.to_owned(), rename)
+        // The SQL files have the name of the schema only before one of these characters.
+        let mut renamed = sql.to_owned();
+        for next in ['.', ';', '\''] {
+            renamed = renamed.replace(&format!("{DEFAULT}{next}"), &format!("{self}{next}"));
+        }
+        renamed
     }
 }
 

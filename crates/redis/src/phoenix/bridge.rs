@@ -43,7 +43,13 @@ impl PhoenixBridge {
     pub(crate) fn new(phoenix: Phoenix, cluster: &Cluster, node: &str, max_bytes: usize) -> Result<Self, Fault> {
         let Phoenix { pubsub, structs, presence, atom_keys } = phoenix;
         let atom_keys = AtomKeys::new(atom_keys)?;
-        [&pubsub].into_iter().chain(&presence).chain(structs.keys()).try_for_each(|module| check_module(module))?;
+        check_module(&pubsub)?;
+        if let Some(module) = &presence {
+            check_module(module)?;
+        }
+        for module in structs.keys() {
+            check_module(module)?;
+        }
         let cluster_prefix = format!("wingbeat:{cluster}:");
         let name = Term::text(&format!("{cluster_prefix}{node}"));
         Ok(Self {
@@ -78,7 +84,9 @@ impl PhoenixBridge {
     /// Tells the Tracker, if presences are shared, that a new connection has subscribed to the Redis channel of
     /// Phoenix.
     pub(crate) fn handle_subscribed(&self) {
-        self.tracker.iter().for_each(TrackerHandle::handle_subscribed);
+        if let Some(tracker) = &self.tracker {
+            tracker.handle_subscribed();
+        }
     }
 
     /// Warns once if Phoenix nodes listen only on other Redis channels. Without the warning, a wrong name of the
@@ -90,7 +98,9 @@ impl PhoenixBridge {
         // An error is ignored, because the bridge also works for a Redis user that may not run `PUBSUB`.
         let command = redis::cmd("PUBSUB").arg("CHANNELS").arg("phx:*").query_async(connection).await;
         let channels: Vec<String> = command.unwrap_or_default();
-        if let Some(other) = channels.first().filter(|_| !channels.contains(&self.channel)) {
+        if !channels.contains(&self.channel)
+            && let Some(other) = channels.first()
+        {
             tracing::warn!(
                 expected = self.channel,
                 found = shown(other),
@@ -103,20 +113,25 @@ impl PhoenixBridge {
     /// Encodes a broadcast of this node as a packet for Phoenix. Returns `None`, with a throttled warning, if Phoenix
     /// could not handle the broadcast.
     pub(crate) fn packet(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Option<Bytes> {
-        let warn = |error: &BridgeError| {
-            let Some(times) = self.dropped_out.admit(error, Instant::now()) else { return };
+        let packet = tracker::check_topic(topic).and_then(|()| encode_broadcast(&self.name, topic, event, payload));
+        let error = match packet {
+            Ok(packet) => return Some(Bytes::from(packet)),
+            Err(error) => error,
+        };
+        if let Some(times) = self.dropped_out.admit(&error, Instant::now()) {
             let topic = shown(topic);
             let event = shown(event);
             tracing::warn!(error = error.to_string(), topic, event, times, "a broadcast is not sent to Phoenix");
-        };
-        let packet = tracker::check_topic(topic).and_then(|()| encode_broadcast(&self.name, topic, event, payload));
-        packet.inspect_err(warn).ok().map(Bytes::from)
+        }
+        None
     }
 
     /// Handles a message on the channel of Phoenix. Does not block.
     pub(crate) fn receive(&self, bytes: &[u8], inbound: &Inbound) {
         let max = self.max_broadcast_bytes.saturating_mul(PACKET_FACTOR);
-        let body = match open(bytes, if self.tracker.is_some() { max.max(tracker::MAX_PACKET_BYTES) } else { max }) {
+        // Only the packets of a Tracker may exceed `max`, but the kind of a packet is known only once it is read.
+        let max_of_any_kind = if self.tracker.is_some() { max.max(tracker::MAX_PACKET_BYTES) } else { max };
+        let body = match open(bytes, max_of_any_kind) {
             Ok(body) => body,
             Err(error) => return self.drop_packet(&error, None, inbound),
         };
@@ -183,8 +198,8 @@ impl PhoenixBridge {
 fn check_module(module: &str) -> Result<(), Fault> {
     let name = module.strip_prefix("Elixir.").unwrap_or(module);
     let is_word = |word: &str| !word.is_empty() && word.chars().all(|char| char.is_alphanumeric() || char == '_');
-    match name.split('.').all(is_word) && module.len() <= 255 {
-        true => Ok(()),
-        false => Err(format!("expected the name of an Elixir module, such as MyApp.PubSub, got {name:?}").into()),
+    if !name.split('.').all(is_word) || module.len() > 255 {
+        return Err(format!("expected the name of an Elixir module, such as MyApp.PubSub, got {name:?}").into());
     }
+    Ok(())
 }

@@ -30,7 +30,10 @@ impl AbsentNodes {
             sleep(INTERVAL).await;
             match self.0.lock().get_mut(node) {
                 Some(asked_at) if asked_at.elapsed() < INTERVAL => {}
-                Some(asked_at) => return *asked_at = Instant::now(),
+                Some(asked_at) => {
+                    *asked_at = Instant::now();
+                    return;
+                }
                 None => return,
             }
         }

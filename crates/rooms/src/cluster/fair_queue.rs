@@ -83,8 +83,15 @@ impl MessagePiece {
 
 impl FairQueue {
     pub(super) fn new(part_bytes: usize, account: QueueAccount) -> Self {
-        let (lanes, short, long) = Default::default();
-        Self { part_bytes, lanes, short, long, short_bytes: 0, account, streams: 0 }
+        Self {
+            part_bytes,
+            lanes: BTreeMap::new(),
+            short: VecDeque::new(),
+            long: VecDeque::new(),
+            short_bytes: 0,
+            account,
+            streams: 0,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -130,9 +137,9 @@ impl FairQueue {
     /// If the answer to the request `id` is still queued, drops the part of its body that was not sent yet.
     pub(super) fn cut_answer(&mut self, lane: SendLane, id: u64) {
         let Some(queue) = self.lanes.get_mut(&lane) else { return };
-        let is_due =
+        let is_answer =
             |piece: &&mut MessagePiece| matches!(piece.message, WireMessage::Answer { id: other, .. } if other == id);
-        if let Some(piece) = queue.pieces.iter_mut().find(is_due) {
+        if let Some(piece) = queue.pieces.iter_mut().find(is_answer) {
             let bytes = std::mem::take(&mut piece.body).len();
             queue.bytes -= bytes;
             self.account.remove(bytes);
@@ -154,7 +161,10 @@ impl FairQueue {
         let Some((piece, member)) = found else { return false };
         queue.bytes -= piece.body.len();
         self.account.remove(piece.body.len());
-        let message = member.map_or(WireMessage::Miss { id }, |member| WireMessage::Leave { member });
+        let message = match member {
+            Some(member) => WireMessage::Leave { member },
+            None => WireMessage::Miss { id },
+        };
         *piece = MessagePiece { message, kind: None, body: Bytes::new(), stream: None };
         true
     }
@@ -165,11 +175,14 @@ impl FairQueue {
         let lane = if is_long { self.long.pop_front() } else { self.short.pop_front() }?;
         let queue = self.lanes.get_mut(&lane)?;
         let first = queue.pieces.front_mut()?;
+
         let (piece, bytes) = if first.body.len() > self.part_bytes {
-            let stream = Some(*first.stream.get_or_insert_with(|| {
+            if first.stream.is_none() {
                 self.streams += 1;
-                self.streams
-            }));
+                first.stream = Some(self.streams);
+            }
+            let stream = first.stream;
+            // The lane goes back behind the other long messages that are being sent, but before those that wait.
             self.long.insert(self.long.len().min(SIDE_BY_SIDE - 1), lane);
             let body = first.body.split_to(self.part_bytes);
             (MessagePiece { message: WireMessage::Part, kind: None, body, stream }, self.part_bytes)
@@ -193,7 +206,9 @@ impl FairQueue {
         match self.lanes.get(&lane).and_then(|queue| queue.pieces.front()) {
             Some(first) if first.body.len() > self.part_bytes => self.long.push_back(lane),
             Some(_) => self.short.push_back(lane),
-            None => drop(self.lanes.remove(&lane)),
+            None => {
+                self.lanes.remove(&lane);
+            }
         }
     }
 }

@@ -1,5 +1,8 @@
 //! This node as a guest: its requests that wait for an owner's answer, and its members of rooms on other nodes.
 //!
+//! The local members of one such room are its *mirror* (`GuestMembers`). The *generation* of a room grows with each
+//! load of the room.
+//!
 //! A broadcast reaches all channels of its topic on this node. So all local members of a topic must have joined the
 //! same generation of the room, through the same session. Before this node delivers a broadcast of a newer generation
 //! or of another session, it ends the channels of these members.
@@ -33,7 +36,7 @@ pub(crate) struct Guest {
     /// To avoid a deadlock, lock this mutex before those of `Wire` and `NodeRooms::rooms`, never while holding one of
     /// them.
     state: Mutex<GuestState>,
-    /// Limits how many bytes of snapshots this node fetches at once from nodes of earlier releases. Their sessions have
+    /// Limits how many bytes of snapshots this node fetches at once from early builds of 0.1.0. Their sessions have
     /// no flow control of their own.
     window: Semaphore,
 }
@@ -200,7 +203,9 @@ impl Guest {
     /// call that this node has not begun to send is cancelled.
     pub(crate) fn forget_request(&self, id: u64, call: Option<(&str, Option<u64>)>) {
         let mut state = self.state.lock();
-        if let Some((waiting, (topic, member))) = state.requests.remove(&id).zip(call)
+        let waiting = state.requests.remove(&id);
+        if let Some(waiting) = &waiting
+            && let Some((topic, member)) = call
             && self.wire.cancel_call(waiting.session, SendLane::of(topic), id)
             && let Some(recipient) = member.and_then(|member| state.member(topic, member))
         {
@@ -296,7 +301,8 @@ impl Guest {
             }
             (WireMessage::Miss { id }, Some(_), _) => state.answer(id, RoomAnswer::MISS, 0),
             (WireMessage::Push { topic, member, event }, Some(_), Some(payload)) => {
-                if let Some((recipient, payload)) = state.member(&topic, member).zip(hooks::check(&event, payload).ok())
+                if let Ok(payload) = hooks::check(&event, payload)
+                    && let Some(recipient) = state.member(&topic, member)
                 {
                     recipient.push(&event, payload);
                 }
@@ -344,8 +350,9 @@ impl GuestState {
     fn admit(&mut self, topic: &str, session: Option<SessionId>, generation: u64) -> bool {
         // A broadcast without a session was sent while the room had no members on this node. It can arrive after a
         // snapshot that already contains its change.
-        let is_outdated =
-            |it: &GuestMembers| generation < it.generation || generation == it.generation && session.is_none();
+        let is_outdated = |mirror: &GuestMembers| {
+            generation < mirror.generation || (generation == mirror.generation && session.is_none())
+        };
         if self.mirrors.get(topic).is_some_and(is_outdated) {
             return false;
         }
@@ -365,11 +372,16 @@ impl GuestState {
     fn end_members(&mut self, topic: &str, generation: u64, member: Option<u64>, stop: Option<Dismissal>) {
         if let Some(id) = member {
             let recipient = self.remove_member(topic, id).or_else(|| self.failed.take(id));
-            return recipient.iter().for_each(|recipient| Dismissal::apply(stop, recipient));
+            if let Some(recipient) = &recipient {
+                Dismissal::apply(stop, recipient);
+            }
+            return;
         }
         let Some(mirror) = self.mirrors.get_mut(topic).filter(|mirror| mirror.generation == generation) else { return };
         if stop.is_some() {
-            mirror.members.drain().for_each(|(_, recipient)| Dismissal::apply(stop, &recipient));
+            for (_, recipient) in mirror.members.drain() {
+                Dismissal::apply(stop, &recipient);
+            }
         }
         self.end_mirror(topic, |_| true);
     }

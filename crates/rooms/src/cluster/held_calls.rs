@@ -4,6 +4,8 @@
 //! at a time into the room's queue. For the room, such a member is therefore like a local one: it takes one place in
 //! the queue, and the timeout of a call begins only when the call gets there.
 //!
+//! Such calls are *in line*, and the one that the room has got has the *turn*.
+//!
 //! The next call follows when the answer to the one before has left this node. So a member's burst cannot fill the
 //! room's send queue with replies and broadcasts, which would end the channels of the other members.
 
@@ -47,7 +49,7 @@ pub(super) fn has_space(account: &QueueAccount) -> bool {
     account.bytes() < MAX_TOTAL_BYTES.min(account.max_bytes() / 2)
 }
 
-/// What has become of the answer to a request of another node.
+/// How far the answer to a request of another node has got.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnswerProgress {
     /// The room has answered, with a reply, broadcasts and pushes of this total size in bytes.
@@ -132,8 +134,10 @@ impl HeldCalls {
 
     /// The next call that need not be held any longer.
     pub(crate) fn poll_release(&mut self) -> Option<Release> {
+        if self.is_next_due() {
+            return self.pop().map(Release::Run);
+        }
         match self.turn {
-            _ if self.is_next_due() => self.pop().map(Release::Run),
             CallTurn::Stopped => self.pop().map(|call| Release::Miss(call.id)),
             CallTurn::Free | CallTurn::Taken { .. } | CallTurn::Removed { .. } => None,
         }

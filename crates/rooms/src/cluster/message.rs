@@ -28,7 +28,7 @@ pub(super) struct WireHead<M> {
     pub(super) body: Option<BodyKind>,
     /// The sender asks for an immediate acknowledgement: a heartbeat with the field `got`.
     ///
-    /// Earlier releases ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
+    /// Early builds of 0.1.0 ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
     /// session in which the other node has sent `ack` or `got`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) ack: bool,
@@ -36,7 +36,7 @@ pub(super) struct WireHead<M> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) got: Option<u64>,
     /// In an owner's acknowledgement: the owner knows [calls in line](WireMessage::Call::in_line). The value is whether
-    /// it has space for calls that are sent ahead. Earlier releases neither send nor read this field.
+    /// it has space for calls that are sent ahead. Releases up to 0.1.2 neither send nor read this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) ahead: Option<bool>,
     /// An id that all parts of one split body share, so that other messages can be sent between the parts.
@@ -45,7 +45,8 @@ pub(super) struct WireHead<M> {
     /// The sessions that get this broadcast in a separate message. Their nodes must ignore this copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) apart: Vec<u64>,
-    /// In a `Reset`: the members that were kicked in the session that has ended. Earlier releases ignore this field.
+    /// In a `Reset`: the members that were kicked in the session that has ended. Early builds of 0.1.0 ignore this
+    /// field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kicked: Vec<u64>,
     pub(super) message: M,
@@ -53,8 +54,19 @@ pub(super) struct WireHead<M> {
 
 impl<M> WireHead<M> {
     pub(super) fn new(to: Vec<(u64, u64)>, message: M) -> Self {
-        let (ack, got, ahead, stream, apart, kicked) = Default::default();
-        Self { to, all: false, split: false, body: None, ack, got, ahead, stream, apart, kicked, message }
+        Self {
+            to,
+            all: false,
+            split: false,
+            body: None,
+            ack: false,
+            got: None,
+            ahead: None,
+            stream: None,
+            apart: Vec::new(),
+            kicked: Vec::new(),
+            message,
+        }
     }
 }
 
@@ -89,7 +101,7 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         topic: Cow<'a, str>,
         member: Option<u64>,
-        /// The call must not load the room. Earlier releases ignore this field.
+        /// The call must not load the room. Early builds of 0.1.0 ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
         /// The owner must hold the call until the member's earlier calls in line have their answers, and must not run
@@ -133,7 +145,7 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         status: Option<Cow<'a, str>>,
         stop: Option<StopReason>,
-        /// The size of the broadcasts and pushes that the call has made. Earlier releases ignore this field.
+        /// The size of the broadcasts and pushes that the call has made. Releases up to 0.1.2 ignore this field.
         #[serde(default, skip_serializing_if = "is_zero")]
         sent_bytes: usize,
     },
@@ -152,8 +164,8 @@ pub(crate) enum WireMessage<'a> {
         member: u64,
         event: Cow<'a, str>,
     },
-    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Earlier
-    /// releases ignore `member` and `stop`.
+    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Early
+    /// builds of 0.1.0 ignore `member` and `stop`.
     Ended {
         topic: Cow<'a, str>,
         generation: u64,
@@ -281,7 +293,9 @@ pub(super) fn encode(head: &WireHead<&WireMessage<'_>>, body: &[u8]) -> Vec<u8> 
 /// Returns the head and the body.
 pub(super) fn decode(input: &[u8]) -> Result<(WireHead<WireMessage<'static>>, &[u8]), serde_json::Error> {
     let mut lines = input.splitn(2, |byte| *byte == b'\n');
-    Ok((serde_json::from_slice(lines.next().unwrap_or_default())?, lines.next().unwrap_or_default()))
+    let head = serde_json::from_slice(lines.next().unwrap_or_default())?;
+    let body = lines.next().unwrap_or_default();
+    Ok((head, body))
 }
 
 /// Converts a payload to the body of a message between nodes: whether it is JSON or binary, and its bytes.

@@ -27,7 +27,7 @@ pub(super) struct WireSession {
     pub(super) sent: u64,
     pub(super) received: u64,
     pub(super) received_at: Instant,
-    /// The session's flow control. `None` unless the other node acknowledges messages. A node of an earlier release
+    /// The session's flow control. `None` unless the other node acknowledges messages. An early build of 0.1.0
     /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
     /// For a guest: what the owner has last said about calls that are sent ahead.
@@ -38,11 +38,21 @@ pub(super) struct WireSession {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallsAhead {
-    /// The owner has not announced that it holds calls, for example because it is of an earlier release.
+    /// The owner has not announced that it holds calls, for example because it runs a release up to 0.1.2.
     Unsupported,
     Welcome,
     /// The owner holds as many calls as it can.
     Paused,
+}
+
+/// The result of checking the sequence number of a received message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SequenceCheck {
+    Next,
+    /// The number was already seen. That is normal for a heartbeat, which repeats the last number.
+    Seen,
+    /// The other node has reset the session, a message was lost, or split bodies exceed their limits.
+    MustEnd,
 }
 
 /// The flow control of a session: its window of unacknowledged bytes, and the messages that wait for space in the
@@ -70,24 +80,27 @@ impl WireSession {
         self.received_at.elapsed() > SILENCE
     }
 
-    /// Checks the sequence number of a received message. Returns `Some(true)` for the next message, `Some(false)` for a
-    /// number that was already seen, and `None` if the session must end.
-    pub(super) fn accept(&mut self, head: &WireHead<WireMessage<'_>>, number: u64, body: &[u8]) -> Option<bool> {
+    /// Checks the sequence number of a received message. If the message has a part of a split body, stores that part.
+    pub(super) fn accept(&mut self, head: &WireHead<WireMessage<'_>>, number: u64, body: &[u8]) -> SequenceCheck {
         self.received_at = Instant::now();
         match head.message {
-            WireMessage::Reset => return None,
-            _ if number <= self.received => return Some(false),
-            WireMessage::Heartbeat if planted!(IgnoresHeartbeatNumber) => return Some(false),
-            WireMessage::Heartbeat => return None,
-            _ if number > self.received + 1 && !planted!(IgnoresLostMessage) => return None,
+            WireMessage::Reset => return SequenceCheck::MustEnd,
+            _ if number <= self.received => return SequenceCheck::Seen,
+            WireMessage::Heartbeat if planted!(IgnoresHeartbeatNumber) => return SequenceCheck::Seen,
+            // The heartbeat repeats the number of a message that has not arrived.
+            WireMessage::Heartbeat => return SequenceCheck::MustEnd,
+            _ if number > self.received + 1 && !planted!(IgnoresLostMessage) => return SequenceCheck::MustEnd,
             _ => self.received = number,
         }
+
         if head.split || head.message == WireMessage::Part {
             let parts = self.parts.entry(head.stream).or_default();
             parts.extend_from_slice(body);
-            return (parts.len() <= MAX_BODY_BYTES && self.parts.len() <= MAX_STREAMS).then_some(true);
+            if parts.len() > MAX_BODY_BYTES || self.parts.len() > MAX_STREAMS {
+                return SequenceCheck::MustEnd;
+            }
         }
-        Some(true)
+        SequenceCheck::Next
     }
 
     /// The whole body of a message that was split.

@@ -59,18 +59,24 @@ impl Snapshots {
         let snapshot = Bytes::copy_from_slice(message::body(Some(snapshot)).1);
         let mut waiting = self.0.lock();
         let bytes = snapshot.len();
-        (bytes <= MAX_SMALL_BYTES || !waiting.account.is_full()).then(|| {
-            waiting.account.add(bytes);
-            waiting.rests.insert(member, snapshot);
-            waiting.held.extend(is_held.then_some((member, false)));
-            bytes
-        })
+        if bytes > MAX_SMALL_BYTES && waiting.account.is_full() {
+            return None;
+        }
+        waiting.account.add(bytes);
+        waiting.rests.insert(member, snapshot);
+        if is_held {
+            waiting.held.insert(member, false);
+        }
+        Some(bytes)
     }
 
     /// Records that the guest of `member` has asked for the snapshot. Returns `true` if the guest must be answered now,
     /// and `false` if the snapshot waits for a save.
     pub(crate) fn ask(&self, member: u64) -> bool {
-        self.0.lock().held.get_mut(&member).map(|is_asked| *is_asked = true).is_none()
+        let mut waiting = self.0.lock();
+        let Some(is_asked) = waiting.held.get_mut(&member) else { return true };
+        *is_asked = true;
+        false
     }
 
     /// Records that the save for which a snapshot has waited is done. Returns whether the guest may have asked for the
@@ -108,7 +114,9 @@ impl Snapshots {
     pub(crate) fn forget_expired(&self) {
         let mut waiting = self.0.lock();
         let now = Instant::now();
-        while let Some(&(_, member)) = waiting.dismissed.front().filter(|(at, _)| *at <= now) {
+        while let Some(&(drop_at, member)) = waiting.dismissed.front()
+            && drop_at <= now
+        {
             waiting.dismissed.pop_front();
             waiting.forget(member);
         }

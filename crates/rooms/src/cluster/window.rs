@@ -47,6 +47,7 @@ struct AckRequest {
     /// The bytes that were sent since the previous request for an acknowledgement, including this message.
     bytes: usize,
     sent_at: Instant,
+    /// Whether this message has filled the window. A window that is never full need not grow.
     has_filled: bool,
     /// Whether the window still has the size that it had when the message was sent. Only then may the delay of the
     /// acknowledgement change the size.
@@ -101,18 +102,22 @@ impl SendWindow {
             self.round_trip = self.round_trip.min(delay);
             let shrink_above = SHRINK_ABOVE.max(self.round_trip + SHRINK_ABOVE_EXTRA);
             let grow_below = GROW_BELOW.max(self.round_trip + GROW_BELOW_EXTRA);
-            match delay {
-                _ if !mark.is_current => {}
-                delay if delay > shrink_above => self.resize(self.bytes / 2),
-                delay if delay < grow_below && mark.has_filled => self.resize(self.bytes * 2),
-                _ => {}
+            if !mark.is_current {
+                continue;
+            }
+            if delay > shrink_above {
+                self.resize(self.bytes / 2);
+            } else if delay < grow_below && mark.has_filled {
+                self.resize(self.bytes * 2);
             }
         }
     }
 
     fn resize(&mut self, bytes: usize) {
         self.bytes = bytes.clamp(LEAST_PARTS * self.part_bytes, MOST_PARTS * self.part_bytes);
-        self.marks.iter_mut().for_each(|mark| mark.is_current = false);
+        for mark in &mut self.marks {
+            mark.is_current = false;
+        }
     }
 }
 

@@ -9,6 +9,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -25,7 +26,7 @@ use super::fair_queue::{FairQueue, MessagePiece, SendLane};
 use super::held_calls::{self, AnswerProgress};
 use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
-use super::session::{CallsAhead, Pacing, WireSession};
+use super::session::{CallsAhead, Pacing, SequenceCheck, WireSession};
 use super::snapshots::Snapshots;
 use super::window::SendWindow;
 use crate::random_id;
@@ -39,13 +40,16 @@ const HEAD_BYTES: usize = 200;
 /// An upper bound for the size of one member id in a message's header, in bytes.
 const ID_BYTES: usize = 32;
 
+/// After one and a half heartbeat intervals without a message, the other node has missed a heartbeat.
+const HEARTBEAT_OVERDUE: Duration = ROOMS_HEARTBEAT.saturating_mul(3).checked_div(2).unwrap();
+
 /// The id of a session between two nodes: a random number that the guest has chosen.
 pub(crate) type SessionId = u64;
 
 /// All sessions of this node.
 pub(crate) struct Wire {
     adapter: Arc<dyn Adapter>,
-    /// The topic that this node puts into its envelopes about rooms. A node of an earlier release may deliver them as
+    /// The topic that this node puts into its envelopes about rooms. An early build of 0.1.0 may deliver them as
     /// ordinary broadcasts, so the topic is random: no client can have joined it.
     topic: String,
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
@@ -71,7 +75,7 @@ pub(crate) struct AnswerReport {
 
 type WireSessions = BTreeMap<SessionId, WireSession>;
 
-/// What `Wire::receive` has found in one envelope.
+/// The result of `Wire::receive` for one envelope.
 #[derive(Default)]
 pub(crate) struct DecodedEnvelope {
     /// Sessions that have ended. Handle them before the message.
@@ -121,10 +125,11 @@ impl Wire {
         }
         let id = random_id();
         let head = WireHead { ack: true, ..WireHead::new(vec![(id, 0)], &WireMessage::Open) };
-        self.transmit(EnvelopeTarget::Node(node), &head, &[]).then(|| {
-            sessions.insert(id, WireSession::new(node.clone(), true));
-            id
-        })
+        if !self.transmit(EnvelopeTarget::Node(node), &head, &[]) {
+            return None;
+        }
+        sessions.insert(id, WireSession::new(node.clone(), true));
+        Some(id)
     }
 
     pub(super) fn node(&self, session: SessionId) -> Option<Arc<str>> {
@@ -195,7 +200,7 @@ impl Wire {
         sessions
             .get_mut(&id)
             .and_then(|session| session.pacing.as_mut())
-            .is_some_and(|it| it.queue.cut_call(lane, call))
+            .is_some_and(|pacing| pacing.queue.cut_call(lane, call))
     }
 
     /// Sends a broadcast to the sessions `ids`, which have members, and to the nodes with other subscribers of `topic`.
@@ -220,8 +225,11 @@ impl Wire {
         let mut missed = Vec::new();
         for id in ids {
             let Some(session) = sessions.get_mut(&id) else { continue };
-            let must_wait = |it: &Pacing| !it.queue.is_empty() && it.queue.has(*lane) && !planted!(BroadcastOvertakes);
-            if !session.pacing.as_ref().is_some_and(|pacing| is_routed || is_large || must_wait(pacing)) {
+            let must_wait =
+                |pacing: &Pacing| !pacing.queue.is_empty() && pacing.queue.has(*lane) && !planted!(BroadcastOvertakes);
+            let needs_own_message =
+                session.pacing.as_ref().is_some_and(|pacing| is_routed || is_large || must_wait(pacing));
+            if !needs_own_message {
                 together.push(id);
                 continue;
             }
@@ -230,6 +238,7 @@ impl Wire {
                 missed.push(id);
             }
         }
+
         // A body that needs several envelopes can only be reassembled within a session. So a node that has subscribers
         // of the topic, but no members of the room, does not get such a broadcast.
         if is_large && together.is_empty() {
@@ -268,12 +277,14 @@ impl Wire {
             self.send_queued(id, session);
             return is_queued;
         }
-        let before = session.sent;
+
+        let sent_before = session.sent;
         let is_sent = self.split(message, body, |head, body| self.transmit_next(id, session, head, body));
         // If no part of a join or a call was sent, its sequence number is used again. The caller gets the failure as
         // the result, so the session need not end, as it would after a missing number.
-        if !is_sent && matches!(message, WireMessage::Join { .. } | WireMessage::Call { .. }) {
-            session.sent -= u64::from(session.sent == before + 1);
+        let is_request = matches!(message, WireMessage::Join { .. } | WireMessage::Call { .. });
+        if !is_sent && is_request && session.sent == sent_before + 1 {
+            session.sent = sent_before;
         }
         is_sent
     }
@@ -324,7 +335,7 @@ impl Wire {
         let ack = window.as_ref().is_some_and(|window| window.wants_ack(bytes));
         let head = WireHead { to: vec![(id, session.sent)], ack, ..head };
         let is_sent = self.transmit(EnvelopeTarget::Node(&session.node), &head, body);
-        if let Some(window) = window.filter(|_| is_sent) {
+        if is_sent && let Some(window) = window {
             window.handle_sent(session.sent, bytes, || Instant::now().into_std());
         }
         if let WireMessage::Answer { id: request, stop: None, .. } = *head.message {
@@ -385,9 +396,9 @@ impl Wire {
             // A direct heartbeat has two uses. It asks for an acknowledgement, if one may be lost or the owner may have
             // space for calls again. And if the other node has restarted under the same name, that node answers with a
             // `Reset`, while it ignores the heartbeat to all nodes.
-            let awaits_ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
+            let awaits_ack = session.pacing.as_ref().is_some_and(|pacing| pacing.window.awaits_ack());
             let ack = awaits_ack || session.calls_ahead == CallsAhead::Paused;
-            if ack || session.received_at.elapsed() > ROOMS_HEARTBEAT * 3 / 2 {
+            if ack || session.received_at.elapsed() > HEARTBEAT_OVERDUE {
                 let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };
                 self.transmit(EnvelopeTarget::Node(&session.node), &head, &[]);
             }
@@ -405,10 +416,11 @@ impl Wire {
     /// notice that this node is silent.
     pub(crate) fn end_guests(&self) {
         let mut sessions = self.sessions.lock();
-        sessions
-            .iter()
-            .filter(|(_, session)| !session.is_guest)
-            .for_each(|(id, session)| self.reset(&session.node, *id));
+        for (id, session) in &*sessions {
+            if !session.is_guest {
+                self.reset(&session.node, *id);
+            }
+        }
         sessions.retain(|_, session| session.is_guest);
         self.repeat_kicks(&sessions);
     }
@@ -424,7 +436,9 @@ impl Wire {
 
     fn repeat_kicks(&self, sessions: &WireSessions) {
         let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.received_at));
-        in_doubt.into_iter().for_each(|(session, members)| self.send_kicks(session, &members));
+        for (session, members) in in_doubt {
+            self.send_kicks(session, &members);
+        }
     }
 
     /// Sends the kicks of a session that has ended. They go to all nodes, because the name of the guest was dropped
@@ -465,44 +479,44 @@ impl Wire {
         }
         for &(id, number) in &head.to {
             if head.message == WireMessage::Open {
-                received.ended.extend(self.end_earlier_session(&mut sessions, node, id));
-                self.handle_acks(id, sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), false)), &head);
+                if let Some(earlier) = self.end_earlier_session(&mut sessions, node, id) {
+                    received.ended.push(earlier);
+                }
+                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), false));
+                self.handle_acks(id, session, &head);
                 continue;
             }
-            let is_intact = match sessions.get_mut(&id).filter(|session| *session.node == *node) {
-                Some(session) => session.accept(&head, number, body).map(|is_next| {
-                    received.session = is_next.then_some(id);
-                    self.handle_acks(id, session, &head);
-                }),
-                None if head.all || head.message == WireMessage::Reset => continue,
-                None => {
+            let Some(session) = sessions.get_mut(&id).filter(|session| *session.node == *node) else {
+                if !head.all && head.message != WireMessage::Reset {
                     self.reset(node, id);
-                    continue;
                 }
+                continue;
             };
-            if is_intact.is_none() {
+            let check = session.accept(&head, number, body);
+            if check == SequenceCheck::MustEnd {
                 sessions.remove(&id);
                 received.ended.push(id);
-                if head.message == WireMessage::Reset {
-                    tracing::info!(node, "another node no longer shares its rooms with this one; members join again");
-                } else {
-                    tracing::warn!(
-                        node,
-                        "messages about rooms were lost between this node and another; members join again"
-                    );
-                    self.reset(node, id);
-                }
+                self.report_end(node, id, &head.message);
+            } else {
+                received.session = (check == SequenceCheck::Next).then_some(id);
+                self.handle_acks(id, session, &head);
             }
         }
+
+        if head.message == WireMessage::Part {
+            return received;
+        }
         let parts = match received.session.and_then(|id| sessions.get_mut(&id)) {
-            _ if head.message == WireMessage::Part => return received,
             Some(session) if head.split => session.take_body(head.stream),
             Some(_) => Vec::new(),
+            // A broadcast to all nodes needs no session, unless its body is split.
             None if head.all && !head.split && head.message != WireMessage::Heartbeat => Vec::new(),
             None => return received,
         };
         drop(sessions);
-        match head.body.map(|kind| message::payload(kind, if head.split { &parts } else { body })).transpose() {
+
+        let body = if head.split { &parts } else { body };
+        match head.body.map(|kind| message::payload(kind, body)).transpose() {
             Ok(body) => received.message = Some((head.message, body)),
             Err(error) => {
                 tracing::warn!(
@@ -510,16 +524,30 @@ impl Wire {
                     error = error.to_string(),
                     "a message about rooms from another node has a malformed body"
                 );
-                received.ended.extend(received.session.inspect(|id| drop(self.sessions.lock().remove(id))));
+                if let Some(id) = received.session {
+                    self.sessions.lock().remove(&id);
+                    received.ended.push(id);
+                }
             }
         }
         received
     }
 
+    /// Logs that `message` has ended the session `id`. Tells the other node, unless that node has ended it itself.
+    fn report_end(&self, node: &str, id: SessionId, message: &WireMessage<'_>) {
+        if *message == WireMessage::Reset {
+            tracing::info!(node, "another node no longer shares its rooms with this one; members join again");
+        } else {
+            tracing::warn!(node, "messages about rooms were lost between this node and another; members join again");
+            self.reset(node, id);
+        }
+    }
+
     /// Ends the earlier session of a guest that opens the session `id`, and returns the earlier id. The members of the
     /// earlier session must leave, and their kicks must arrive, before their clients join again.
     fn end_earlier_session(&self, sessions: &mut WireSessions, node: &str, id: SessionId) -> Option<SessionId> {
-        let earlier = sessions.iter().find(|(other, it)| **other != id && !it.is_guest && *it.node == *node);
+        let earlier =
+            sessions.iter().find(|(other, session)| **other != id && !session.is_guest && *session.node == *node);
         let earlier = earlier.map(|(earlier, _)| *earlier);
         if let Some(earlier) = earlier {
             sessions.remove(&earlier);

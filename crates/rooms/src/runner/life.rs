@@ -56,9 +56,8 @@ impl Runner {
 
     async fn try_open(&mut self, first: &mut Work) -> Result<(), NotOpened> {
         self.claim(first).await?;
-        if !matches!(first, Work::Request(first) if first.needs_room())
-            && !self.slot.has_request(RoomRequest::needs_room)
-        {
+        let first_needs_room = matches!(first, Work::Request(request) if request.needs_room());
+        if !first_needs_room && !self.slot.has_request(RoomRequest::needs_room) {
             return Err(NotOpened::NotNeeded);
         }
         let kind = &self.slot.kind;
@@ -124,11 +123,13 @@ impl Runner {
     /// Saves the room, and sends the replies that wait for the save. If the save fails, returns the delay until the
     /// next attempt.
     pub(super) async fn save(&mut self) -> Result<Option<Duration>, RoomEnd> {
-        if self.slot.is_superseded() || planted!(NoSaveInDrain) && self.node.is_draining() {
+        if self.slot.is_superseded() || (planted!(NoSaveInDrain) && self.node.is_draining()) {
             return Err(RoomEnd::Lost);
         }
         let saved = callback::run_store(self.instance.save()).await;
-        self.instance.audience().failed_saves += u32::from(saved.is_err());
+        if saved.is_err() {
+            self.instance.audience().failed_saves += 1;
+        }
         let refusal = if saved.is_ok() { self.refusal_without_lease() } else { Some(ServerRefusal::NotSaved) };
         self.send_unsaved(refusal);
         let room = self.slot.kind.type_name;
@@ -137,7 +138,9 @@ impl Runner {
         let Err(error) = saved else {
             tracing::debug!(room, topic, "a room is saved");
             self.schedule.note_saved();
-            self.tenure.as_ref().inspect(|tenure| _ = tenure.lease.saves.fetch_add(1, Ordering::Relaxed));
+            if let Some(tenure) = &self.tenure {
+                tenure.lease.saves.fetch_add(1, Ordering::Relaxed);
+            }
             return Ok(None);
         };
         let delay = self.schedule.note_failed_save(now());
@@ -172,7 +175,9 @@ impl Runner {
         if end == RoomEnd::Finished {
             audience.end_members(Some(Dismissal::Normal));
         }
-        next.and_then(Work::into_request).into_iter().chain(self.slot.end()).for_each(|request| request.miss(None));
+        for request in next.and_then(Work::into_request).into_iter().chain(self.slot.end()) {
+            request.miss(None);
+        }
         if end == RoomEnd::Hung {
             let room = self.slot.kind.type_name;
             let topic = self.slot.topic.as_str();
@@ -183,6 +188,7 @@ impl Runner {
         if end == RoomEnd::Lost {
             self.instance.audience().dismiss();
         }
+
         let lease = self.tenure.as_ref().map(|tenure| tenure.lease.clone());
         let count_saves = || lease.as_ref().map(|lease| lease.saves.load(Ordering::Relaxed));
         let mut saves = count_saves();
@@ -271,6 +277,8 @@ impl Drop for Runner {
             self.node.release(&self.slot, tenure, &self.guard);
         }
         self.node.remove(&self.slot);
-        self.slot.end().into_iter().for_each(|request| request.miss(None));
+        for request in self.slot.end() {
+            request.miss(None);
+        }
     }
 }

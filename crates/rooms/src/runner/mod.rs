@@ -1,5 +1,9 @@
 //! Runs one room: claims and loads it, handles its requests and deadlines one at a time, and ends it.
 //!
+//! `requests` handles joins, calls and leaves, and `replies` decides when their replies are sent. `life` loads, saves
+//! and ends the room, and `callback` guards each call of the application. The *agenda* is the work that callbacks have
+//! left for later, such as tasks and the timer. To *miss* a request is to tell its caller that it has not run.
+//!
 //! The [`Runner`] is dropped however the room ends, even if its task is cancelled. So its `Drop` ends the channels of
 //! the members, and releases the topic.
 
@@ -97,10 +101,17 @@ impl From<Interruption> for RoomEnd {
 impl Runner {
     pub(crate) fn new(node: Arc<NodeRooms>, slot: Arc<RoomSlot>, guard: TaskGuard) -> Box<Self> {
         let instance = (slot.kind.new)(Audience::new(node.endpoint.clone(), slot.clone()));
-        let phase = RunnerPhase::Claiming;
-        let schedule = Schedule::default();
-        let unsaved = Vec::new();
-        Box::new(Self { node, slot, instance, phase, tenure: None, schedule, alarm: None, unsaved, guard })
+        Box::new(Self {
+            node,
+            slot,
+            instance,
+            phase: RunnerPhase::Claiming,
+            tenure: None,
+            schedule: Schedule::default(),
+            alarm: None,
+            unsaved: Vec::new(),
+            guard,
+        })
     }
 
     /// Runs the room on the caller's thread. The room becomes a task only if it has to wait.
@@ -140,8 +151,8 @@ impl Runner {
             {
                 return Box::pin(self.finish(end, Some(work))).await;
             }
-            if let Some(agenda) = &mut self.instance.audience().agenda {
-                agenda.ahead_of_timer = agenda.ahead_of_timer.saturating_sub(is_request.into());
+            if is_request && let Some(agenda) = &mut self.instance.audience().agenda {
+                agenda.ahead_of_timer = agenda.ahead_of_timer.saturating_sub(1);
             }
             if let Err(end) = self.step(work).await {
                 return Box::pin(self.finish(end, None)).await;
@@ -240,8 +251,8 @@ impl Runner {
     /// Sets when the room is unloaded: some time after its last use, unless members, tasks or the timer keep it in
     /// memory.
     fn plan_unload(&mut self, is_use: bool) {
-        if let Some(agenda) = &mut self.instance.audience().agenda {
-            agenda.is_evicted &= !is_use;
+        if is_use && let Some(agenda) = &mut self.instance.audience().agenda {
+            agenda.is_evicted = false;
         }
         if self.is_held() {
             self.schedule.set_unload(None);
@@ -274,7 +285,7 @@ impl Runner {
         if self.has_agenda() {
             self.follow_agenda().await?;
         }
-        if self.schedule.is_save_due(now()) || self.may_end_soon() && self.schedule.is_changed() {
+        if self.schedule.is_save_due(now()) || (self.may_end_soon() && self.schedule.is_changed()) {
             self.save().await?;
         }
         let is_idle = self.schedule.is_unload_due(now()) && !self.schedule.is_changed() && !self.slot.has_requests();
@@ -289,7 +300,9 @@ impl Runner {
         let audience = self.instance.audience();
         let is_empty = audience.members().len() == 0 && !audience.has_tasks() && !self.schedule.is_failing();
         if is_empty {
-            audience.agenda.iter_mut().for_each(|agenda| agenda.is_evicted = true);
+            if let Some(agenda) = &mut audience.agenda {
+                agenda.is_evicted = true;
+            }
             self.schedule.set_unload(Some(now()));
         }
         is_empty
@@ -316,7 +329,8 @@ impl Runner {
 
     /// Schedules a save if the last callback has changed the room. Call this after each `handle_*` callback.
     fn note_change(&mut self) {
-        if std::mem::take(&mut self.instance.audience().is_changing) && !self.schedule.is_changed() {
+        let has_changed = std::mem::take(&mut self.instance.audience().is_changing);
+        if has_changed && !self.schedule.is_changed() {
             let delay = self.slot.kind.options.save_after;
             self.save_within(if self.may_end_soon() { delay.min(MAX_URGENT_DELAY) } else { delay });
         }

@@ -36,10 +36,11 @@ impl Runner {
     /// Returns `NotSaved` if a reply needs a save, and the last save has failed. Another save for each caller would
     /// flood the store, and waiting for the next retry would pile up the client's pushes.
     pub(super) fn refusal_while_saves_fail(&mut self) -> Option<ServerRefusal> {
-        (self.must_save_first() && self.schedule.is_failing()).then(|| {
-            self.save_within(MAX_RETRY_WHILE_CALLED);
-            ServerRefusal::NotSaved
-        })
+        if !self.must_save_first() || !self.schedule.is_failing() {
+            return None;
+        }
+        self.save_within(MAX_RETRY_WHILE_CALLED);
+        Some(ServerRefusal::NotSaved)
     }
 
     /// Returns `NoAnswer` if the room has lost its lease. Another node may already own the room, so this node must not
@@ -50,6 +51,8 @@ impl Runner {
 
     /// Sends the replies that have waited for a save, or the `refusal` in their place.
     pub(super) fn send_unsaved(&mut self, refusal: Option<ServerRefusal>) {
-        std::mem::take(&mut self.unsaved).into_iter().for_each(|(caller, reply)| caller.reply(reply, refusal));
+        for (caller, reply) in std::mem::take(&mut self.unsaved) {
+            caller.reply(reply, refusal);
+        }
     }
 }

@@ -31,7 +31,9 @@ impl Runner {
             }
             RoomRequest::TaskEnd(_, TaskEnd::Panic) => return Err(RoomEnd::TaskPanic),
             RoomRequest::TaskEnd(_, TaskEnd::LeaseLost) => return Err(RoomEnd::Lost),
-            RoomRequest::TaskEnd(id, TaskEnd::Normal) => drop(self.instance.audience().agenda().tasks.remove(&id)),
+            RoomRequest::TaskEnd(id, TaskEnd::Normal) => {
+                self.instance.audience().agenda().tasks.remove(&id);
+            }
             RoomRequest::Leave(id) => {
                 if let Some(attendee) = self.instance.audience().remove(id, None) {
                     Box::pin(self.handle_leave(&attendee.member)).await?;

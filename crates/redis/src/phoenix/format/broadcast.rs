@@ -37,7 +37,7 @@ impl<'a> PhoenixBroadcast<'a> {
     pub(crate) fn read(packet: &'a PhoenixPacket<'_>) -> Result<Option<Self>, BridgeError> {
         let fields = BroadcastFields::read(packet.message).unwrap_or_default();
         let is_broadcast = fields.module.as_ref().and_then(Term::as_atom) == Some(STRUCT);
-        let event = fields.event.as_ref().and_then(Term::as_text).filter(|_| is_broadcast);
+        let event = if is_broadcast { fields.event.as_ref().and_then(Term::as_text) } else { None };
         let has_topic = fields.topic.as_ref().and_then(Term::as_text) == Some(&packet.topic);
         let broadcast = |event: &str| Self { topic: &packet.topic, event: event.into(), payload: fields.payload };
         match event {
@@ -66,14 +66,19 @@ impl<'a> PhoenixBroadcast<'a> {
             Term::Tuple(items) => match <[Term; 2]>::try_from(items) {
                 Ok([tag, Term::Binary(bytes)]) if tag.as_atom() == Some("binary") => {
                     check_binary_names(self.topic, &self.event)?;
-                    let is_small = bytes.len() <= max_bytes;
-                    is_small.then(|| Payload::Binary(bytes.into())).ok_or(BridgeError::PayloadTooLarge(max_bytes))
+                    if bytes.len() > max_bytes {
+                        return Err(BridgeError::PayloadTooLarge(max_bytes));
+                    }
+                    Ok(Payload::Binary(bytes.into()))
                 }
                 _ => Err(BridgeError::NoObject),
             },
             term => {
-                let json = Some(to_json(&term, structs, max_bytes)?).filter(|json| json.starts_with('{'));
-                json.and_then(|json| RawValue::from_string(json).ok()).map(Payload::Json).ok_or(BridgeError::NoObject)
+                let json = to_json(&term, structs, max_bytes)?;
+                if !json.starts_with('{') {
+                    return Err(BridgeError::NoObject);
+                }
+                RawValue::from_string(json).map(Payload::Json).map_err(|_| BridgeError::NoObject)
             }
         }
     }

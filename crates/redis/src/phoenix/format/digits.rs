@@ -19,7 +19,7 @@ pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, BridgeError> 
         for byte in &mut magnitude {
             carry += u64::from(*byte) * STEP;
             *byte = carry as u8;
-            carry = carry >> 8;
+            carry >>= 8;
         }
         while carry > 0 {
             magnitude.push(carry as u8);
@@ -41,9 +41,11 @@ pub(super) fn format(magnitude: &[u8]) -> Result<String, BridgeError> {
         for step in &mut steps {
             carry += *step << 8;
             *step = carry % STEP;
-            carry = carry / STEP;
+            carry /= STEP;
         }
-        steps.extend((carry > 0).then_some(carry));
+        if carry > 0 {
+            steps.push(carry);
+        }
     }
     let mut digits = steps.pop().unwrap_or_default().to_string();
     digits.extend(steps.iter().rev().map(|step| format!("{step:0STEP_DIGITS$}")));

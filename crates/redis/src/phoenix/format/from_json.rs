@@ -41,7 +41,9 @@ impl JsonParser<'_> {
     /// Skips white space, and then the character `expected` if it is next. Returns whether it was.
     fn take(&mut self, expected: char) -> bool {
         self.0 = self.0.trim_ascii_start();
-        self.0.strip_prefix(expected).map(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.0.strip_prefix(expected) else { return false };
+        self.0 = rest;
+        true
     }
 
     fn array(&mut self, depth: usize) -> Result<Term, BridgeError> {
@@ -112,9 +114,10 @@ impl JsonParser<'_> {
                 Ok(value) => Ok(Term::Integer(i64::into(value))),
                 Err(_) => digits::parse(literal.starts_with('-'), unsigned.as_bytes()),
             },
-            _ => {
-                literal.parse().ok().filter(|value: &f64| value.is_finite()).map(Term::Float).ok_or(BridgeError::Number)
-            }
+            _ => match literal.parse::<f64>() {
+                Ok(value) if value.is_finite() => Ok(Term::Float(value)),
+                _ => Err(BridgeError::Number),
+            },
         }
     }
 }

@@ -54,7 +54,9 @@ impl JsonWriter<'_> {
     fn array(&mut self, items: &[Term]) -> Result<(), BridgeError> {
         self.json.push(b'[');
         for (index, item) in items.iter().enumerate() {
-            self.json.extend((index > 0).then_some(b','));
+            if index > 0 {
+                self.json.push(b',');
+            }
             self.value(item)?;
         }
         self.json.push(b']');
@@ -83,7 +85,9 @@ impl JsonWriter<'_> {
         self.json.push(b'{');
         for (index, entry) in entries.enumerate() {
             let (key, value) = entry?;
-            self.json.extend((index > 0).then_some(b','));
+            if index > 0 {
+                self.json.push(b',');
+            }
             self.string(&key);
             self.json.push(b':');
             self.value(value)?;

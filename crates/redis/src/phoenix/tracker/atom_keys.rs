@@ -30,7 +30,11 @@ impl AtomKeys {
     /// Turns the chosen keys into atoms, in all maps of a term that was converted from JSON.
     pub(super) fn apply(&self, term: &mut Term) {
         match term {
-            Term::List(items) => items.iter_mut().for_each(|item| self.apply(item)),
+            Term::List(items) => {
+                for item in items {
+                    self.apply(item);
+                }
+            }
             Term::Map(entries) => {
                 for (key, value) in entries {
                     if let Some(name) = self.0.iter().find(|name| key.as_text() == Some(name.as_str())) {

@@ -77,6 +77,8 @@ pub(super) fn to_terms(presence: &SharedPresence, atom_keys: &AtomKeys) -> Resul
         return Err("expected an object as the meta".into());
     };
     meta.push((Term::atom(PHX_REF), Term::text(&presence.phx_ref)));
-    meta.extend(presence.phx_ref_prev.as_deref().map(|prev| (Term::atom(PHX_REF_PREV), Term::text(prev))));
+    if let Some(previous) = &presence.phx_ref_prev {
+        meta.push((Term::atom(PHX_REF_PREV), Term::text(previous)));
+    }
     Ok([Term::text(&presence.topic), Term::text(&presence.key), Term::Map(meta)])
 }

@@ -1,5 +1,8 @@
 //! The protocol of `Phoenix.Tracker` for one node. Callers pass in the time, the messages of other replicas
 //! and the changes of this node. Each call returns what to send, to list and to log. This file does no IO.
+//!
+//! A *replica* is the Tracker of one node, and a *peer* is the replica of another node. Each replica sends heartbeats,
+//! which carry its recent changes as a *delta*. A replica that has missed changes requests the sender's whole state.
 
 use std::mem::take;
 use std::time::Duration;
@@ -136,13 +139,14 @@ impl TrackerMachine {
     /// again.
     pub(super) fn handle_connected(&mut self, now: Duration) -> TrackerOutput {
         self.run(now, |machine| {
-            machine.peers.iter_mut().for_each(RemoteReplica::handle_outage);
+            for peer in &mut machine.peers {
+                peer.handle_outage();
+            }
             machine.heartbeat_at = now;
             machine.connected_at = Some(now);
-            machine
-                .output
-                .messages
-                .extend([TrackerDestination::All, TrackerDestination::SecondShard].map(|to| (to, machine.own.probe())));
+            for to in [TrackerDestination::All, TrackerDestination::SecondShard] {
+                machine.output.messages.push((to, machine.own.probe()));
+            }
             if machine.loneliness != NoTrackerTimer::Over {
                 machine.loneliness = NoTrackerTimer::WarnAt(now + LONELY_AFTER);
             }
@@ -154,7 +158,9 @@ impl TrackerMachine {
     pub(super) fn handle_tick(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) -> TrackerOutput {
         self.run(now, |machine| {
             machine.send_delta(now, own_changes);
-            machine.peers.extract_if(.., |peer| peer.is_down(now)).for_each(|peer| peer.forget(&mut machine.listing));
+            for peer in machine.peers.extract_if(.., |peer| peer.is_down(now)) {
+                peer.forget(&mut machine.listing);
+            }
             if matches!(machine.loneliness, NoTrackerTimer::WarnAt(at) if at <= now) {
                 machine.loneliness = NoTrackerTimer::Over;
                 machine.output.warnings.push(TrackerWarning::NoTracker);
@@ -195,15 +201,19 @@ impl TrackerMachine {
 
     fn switch_off(&mut self, reason: String) {
         self.is_off = true;
-        self.peers.drain(..).for_each(|peer| peer.forget(&mut self.listing));
+        for peer in self.peers.drain(..) {
+            peer.forget(&mut self.listing);
+        }
         self.output.warnings.push(TrackerWarning::Off(reason));
     }
 
     fn handle(&mut self, TrackerMessage { from, body }: TrackerMessage<'_>, now: Duration) {
         self.loneliness = NoTrackerTimer::Over;
         if body == TrackerBody::Goodbye {
-            let ended = self.peers.extract_if(.., |peer| peer.replica == from);
-            return ended.for_each(|peer| peer.forget(&mut self.listing));
+            for peer in self.peers.extract_if(.., |peer| peer.replica == from) {
+                peer.forget(&mut self.listing);
+            }
+            return;
         }
         let Some(index) = self.note_sender(&from, now) else { return };
         let peer = &mut self.peers[index];
@@ -221,7 +231,9 @@ impl TrackerMachine {
                 }
             }
             TrackerBody::Answer(changes) => {
-                if changes.is_some_and(|changes| peer.apply(changes, &mut self.listing)) {
+                if let Some(changes) = changes
+                    && peer.apply(changes, &mut self.listing)
+                {
                     peer.handle_repaired();
                 }
             }
@@ -294,7 +306,9 @@ impl TrackerMachine {
             self.last_heartbeat_at = now;
             self.heartbeat_at = now + IDLE_PERIOD;
         }
-        if let Some((to, reference)) = self.answer.take_if(|_| now >= self.answer_at) {
+        if now >= self.answer_at
+            && let Some((to, reference)) = self.answer.take()
+        {
             messages.push((to, self.own.answer(reference)));
             self.answer_at = now + PERIOD;
         }

@@ -154,7 +154,12 @@ fn read_delta<'a>(sender: &TrackerReplica, delta: EncodedTerm<'a>) -> Result<Opt
         if TrackerReplica::read(replica)? != *sender {
             return Ok(());
         }
-        tags.each_pair("a map of tags", |tag, _| read_tag(sender, tag).map(|counter| removed.extend(counter)))
+        tags.each_pair("a map of tags", |tag, _| {
+            if let Some(counter) = read_tag(sender, tag)? {
+                removed.push(counter);
+            }
+            Ok(())
+        })
     })?;
     removed.retain(|counter| entries.binary_search_by_key(counter, |entry| entry.counter).is_err());
     let [from, to] = range.tuple("a range as {from, to}")?;
@@ -182,7 +187,9 @@ fn read_entries<'a>(sender: &TrackerReplica, values: EncodedTerm<'a>) -> Result<
     let mut entries = Vec::new();
     values.each_pair("a map of values", |tag, value| {
         let [_pid, topic, key, meta] = value.tuple("a value as {pid, topic, key, meta}")?.map(|term| term.0);
-        entries.extend(read_tag(sender, tag)?.map(|counter| TrackerEntry { counter, topic, key, meta }));
+        if let Some(counter) = read_tag(sender, tag)? {
+            entries.push(TrackerEntry { counter, topic, key, meta });
+        }
         Ok(())
     })?;
     entries.sort_by_key(|entry| entry.counter);
@@ -194,9 +201,12 @@ fn read_entries<'a>(sender: &TrackerReplica, values: EncodedTerm<'a>) -> Result<
 /// `sender`.
 fn read_tag(sender: &TrackerReplica, tag: EncodedTerm<'_>) -> Result<Option<u64>> {
     let [replica, counter] = tag.tuple("a tag as {replica, counter}")?;
-    Ok((TrackerReplica::read(replica)? == *sender).then_some(counter.counter()?))
+    let replica = TrackerReplica::read(replica)?;
+    let counter = counter.counter()?;
+    Ok((replica == *sender).then_some(counter))
 }
 
+/// Returns the context in a Tracker's `clocks`: a map from each replica to its counter.
 fn context_of(clocks: EncodedTerm<'_>) -> Result<EncodedTerm<'_>> {
     clocks.tuple("clocks as {replica, counters}").map(|[_, context]| context)
 }
@@ -204,7 +214,11 @@ fn context_of(clocks: EncodedTerm<'_>) -> Result<EncodedTerm<'_>> {
 fn counter_of(wanted: &TrackerReplica, context: EncodedTerm<'_>) -> Result<Option<u64>> {
     let mut found = None;
     context.each_pair("a map of counters", |replica, counter| {
-        found = found.or((TrackerReplica::read(replica)? == *wanted).then_some(counter.counter()?));
+        let replica = TrackerReplica::read(replica)?;
+        let counter = counter.counter()?;
+        if found.is_none() && replica == *wanted {
+            found = Some(counter);
+        }
         Ok(())
     })?;
     Ok(found)
@@ -241,7 +255,9 @@ impl EncodedTerm<'_> {
     fn tuple<const N: usize>(self, expected: &'static str) -> Result<[Self; N]> {
         let mut reader = Reader::new(self.0, SCALAR);
         let mut items = [self; N];
-        reader.enter_tuple().filter(|size| *size == N).ok_or_else(|| self.unknown(expected))?;
+        if reader.enter_tuple() != Some(N) {
+            return Err(self.unknown(expected));
+        }
         for item in &mut items {
             *item = Self(reader.skip().map_err(|_| missing(expected))?);
         }

@@ -101,18 +101,18 @@ impl TrackerHandle {
     /// from the Tracker of the configured presence module.
     pub(super) fn receive(&self, packet: &PhoenixPacket<'_>, memory: &ServerMemory) -> Option<Result<(), BridgeError>> {
         let shard = packet.topic.strip_prefix(&self.shared.topic)?.parse().ok()?;
-        packet.dispatcher.as_atom().filter(|dispatcher| *dispatcher == DISPATCHER)?;
+        if packet.dispatcher.as_atom() != Some(DISPATCHER) {
+            return None;
+        }
         let Some(charge) = self.account.get_or_init(|| memory.queue().into()).try_charge(packet.message.len()) else {
             return Some(Err(BridgeError::TrackerBusy));
         };
-        let Err(error) = self.inbox.try_send(QueuedTrackerMessage { shard, message: packet.message.into(), charge })
-        else {
-            return Some(Ok(()));
-        };
-        Some(match error {
-            TrySendError::Full(_) => Err(BridgeError::TrackerBusy),
+        let queued = QueuedTrackerMessage { shard, message: packet.message.into(), charge };
+        Some(match self.inbox.try_send(queued) {
+            Ok(()) => Ok(()),
+            Err(TrySendError::Full(_)) => Err(BridgeError::TrackerBusy),
             // The thread has stopped sharing presences, and has already logged why.
-            TrySendError::Disconnected(_) => Ok(()),
+            Err(TrySendError::Disconnected(_)) => Ok(()),
         })
     }
 }

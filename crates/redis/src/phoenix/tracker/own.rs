@@ -71,7 +71,9 @@ impl OwnReplica {
         }
         // If presences were removed, the counter advances by one, although no presence gets that value. A Tracker that
         // misses this message then notices that its copy of the counter is behind, and asks for this node's state.
-        self.counter += u64::from(!removed.is_empty());
+        if !removed.is_empty() {
+            self.counter += 1;
+        }
         for (id, presence) in changes.joins {
             if let Err(reason) = self.join(id, &presence) {
                 left_out.push(SkippedPresence::new(&presence.topic, reason));

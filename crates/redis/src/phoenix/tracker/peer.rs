@@ -93,7 +93,11 @@ impl RemoteReplica {
     /// Compares the counter in a heartbeat with the changes that this node has applied. If changes are missing, the
     /// node needs the replica's state.
     pub(super) fn handle_counter(&mut self, counter: u64) {
-        self.repair = (counter > self.seen).then(|| self.repair.take().unwrap_or_default());
+        if counter > self.seen {
+            self.repair.get_or_insert_default();
+        } else {
+            self.repair = None;
+        }
     }
 
     /// Makes a request for the replica's state due at once, because messages may have been lost while Redis was
@@ -113,9 +117,15 @@ impl RemoteReplica {
             let is_gone = |counter: &u64| entries.binary_search_by_key(counter, |entry| entry.counter).is_err();
             removed = self.entries.keys().copied().filter(is_gone).collect();
         }
-        removed.iter().filter_map(|counter| self.entries.remove(counter)).for_each(|listed| listing.remove(&listed));
+        for counter in &removed {
+            if let Some(listed) = self.entries.remove(counter) {
+                listing.remove(&listed);
+            }
+        }
         for entry in entries.iter().filter(|entry| self.seen < entry.counter && entry.counter <= to) {
-            self.entries.extend(listing.add(entry).map(|listed| (entry.counter, listed)));
+            if let Some(listed) = listing.add(entry) {
+                self.entries.insert(entry.counter, listed);
+            }
         }
         self.seen = to;
         true
@@ -148,14 +158,19 @@ impl RemoteReplica {
 
     /// Removes all entries of the replica from the lists.
     pub(super) fn forget(self, listing: &mut RemotePresences) {
-        self.entries.values().for_each(|listed| listing.remove(listed));
+        for listed in self.entries.values() {
+            listing.remove(listed);
+        }
     }
 }
 
 impl RetryTimer {
     /// If an attempt is due, schedules the next attempt after `pause`, and returns the number of earlier attempts.
     fn poll(&mut self, now: Duration, pause: Duration) -> Option<u32> {
-        let earlier = (now >= self.next_at).then_some(self.count)?;
+        if now < self.next_at {
+            return None;
+        }
+        let earlier = self.count;
         *self = Self { count: earlier.saturating_add(1), next_at: now + pause };
         Some(earlier)
     }
@@ -169,7 +184,13 @@ impl RemotePresences {
     }
 
     fn add(&mut self, entry: &TrackerEntry<'_>) -> Option<ListedEntry> {
-        let presence = convert::to_presence(entry, &self.structs).map_err(|error| self.left_out.push(error)).ok()?;
+        let presence = match convert::to_presence(entry, &self.structs) {
+            Ok(presence) => presence,
+            Err(skipped) => {
+                self.left_out.push(skipped);
+                return None;
+            }
+        };
         let bytes = ENTRY_BYTES + entry.topic.len() + presence.key.len() + presence.json.len();
         if self.bytes + bytes > self.max_bytes {
             let reason = format!("the presences of Phoenix take more than {} bytes", self.max_bytes);

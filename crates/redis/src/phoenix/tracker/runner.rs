@@ -56,7 +56,7 @@ pub(super) fn start<E: Engine>(
     let random = random_u64() as u32;
     let replica = TrackerReplica { name: shared.name.clone(), incarnation };
     let mut machine = TrackerMachine::new(replica, structs, shared.atom_keys.clone(), random);
-    // That is half of what all clients may keep.
+    // A quarter of the server's memory is half of what all clients together may keep.
     machine.listing.max_bytes = presences.memory().assumed_bytes() / 4;
     let sender = Arc::new(TrackerSender { shared, link, goodbye: Mutex::new(Some(machine.goodbye())) });
     let runner = TrackerThread {
@@ -105,10 +105,14 @@ impl<E: Engine> TrackerThread<E> {
     }
 
     fn carry_out(&mut self, TrackerOutput { messages, changes, mut warnings }: TrackerOutput, now: Duration) {
-        messages.into_iter().for_each(|(to, message)| self.goodbye.0.send(&to, message));
+        for (to, message) in messages {
+            self.goodbye.0.send(&to, message);
+        }
         let refused = self.presences.apply_foreign(changes).into_iter();
         warnings.extend(refused.map(|(topic, error)| TrackerWarning::NotListed(SkippedPresence::new(&topic, error))));
-        warnings.into_iter().for_each(|warning| self.warnings.log(&warning, now));
+        for warning in warnings {
+            self.warnings.log(&warning, now);
+        }
     }
 }
 
@@ -144,7 +148,9 @@ impl<E: Engine> TrackerSender<E> {
     fn publish(&self, packet: Vec<u8>) {
         // A failure needs no warning: the link logs an outage itself, and the Tracker's protocol recovers from a lost
         // message.
-        if let Some(Err(error)) = self.link.upgrade().map(|link| link.send_foreign(packet.into())) {
+        if let Some(link) = self.link.upgrade()
+            && let Err(error) = link.send_foreign(packet.into())
+        {
             tracing::debug!(%error, "a presence message was not sent to Phoenix");
         }
     }
