@@ -94,7 +94,9 @@ impl Tap {
 
 impl wingbeat_transport::Observer for Tap {
     fn handle_open(&self, exchange: &Exchange<'_>) {
-        if let (Some(connection), Some(tape)) = (exchange.connection, self.open(exchange)) {
+        if let Some(tape) = self.open(exchange)
+            && let Some(connection) = exchange.connection
+        {
             self.shard(connection).lock().insert(connection, tape);
         }
     }
@@ -140,7 +142,9 @@ impl wingbeat_transport::Observer for Tap {
 
 impl wingbeat_channels::Observer for Tap {
     fn handle_join(&self, join: &ObservedJoin<'_>) {
-        if let (Verdict::Ok, Some(tape)) = (join.result, self.tape(join.connection)) {
+        if let Some(tape) = self.tape(join.connection)
+            && matches!(join.result, Verdict::Ok)
+        {
             tape.join_topic(join.topic.as_str());
         }
     }

@@ -57,7 +57,9 @@ impl ExpectedClaims {
         if let Some(claim) = &self.audience_claim {
             self.check_audience(claim, claims.get(claim))?;
         }
-        if let Some(claim) = self.text_claim.filter(|claim| !claims.get(*claim).is_some_and(Value::is_string)) {
+        if let Some(claim) = self.text_claim
+            && !claims.get(claim).is_some_and(Value::is_string)
+        {
             return Err(Cause::RequiredClaim(format!("expected a string as {claim}")));
         }
         let no_time = |name| format!("expected seconds of Unix time as {name}");

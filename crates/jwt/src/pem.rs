@@ -65,7 +65,10 @@ fn decode(section: &str) -> Option<Vec<u8>> {
 /// `Some(None)` if the type of the key is not supported.
 fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
     let values = Der(der).take(Tag::Sequence)?;
-    rsa_key(values).map(Some).or_else(|| key_info(values)).or_else(|| key_info(key_info_of_certificate(values)?))
+    if let Some(key) = rsa_key(values) {
+        return Some(Some(key));
+    }
+    key_info(values).or_else(|| key_info(key_info_of_certificate(values)?))
 }
 
 fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
@@ -78,6 +81,7 @@ fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
     values.0.is_empty().then(|| DecodingKey::from_rsa_raw_components(n, e))
 }
 
+/// Parses the content of an X.509 `SubjectPublicKeyInfo`. The result is like that of `parse`.
 fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
     let mut algorithm = values.take(Tag::Sequence)?;
     let kind = algorithm.take(Tag::ObjectIdentifier)?.0;

@@ -38,7 +38,10 @@ impl Published {
 /// Reads the body of a provider's answer. The error says why it is not a set of keys.
 pub fn read(body: &[u8]) -> Result<Published, String> {
     let text = String::from_utf8_lossy(body);
-    let mut published = read_certificates(&text).map_or_else(|| read_set(&text), Ok)?;
+    let mut published = match read_certificates(&text) {
+        Some(published) => published,
+        None => read_set(&text)?,
+    };
     if published.keys.is_empty() {
         published.warnings.push("the provider has no usable key for signatures, so all tokens are refused".to_owned());
     }

@@ -20,11 +20,15 @@ pub(crate) fn check(exp: i64, nbf: Option<i64>, leeway: Duration, now: SystemTim
     let now = whole(now.duration_since(UNIX_EPOCH).unwrap_or_default());
     let leeway = whole(leeway);
     let early = leeway.max(AHEAD_LEEWAY_SECONDS);
-    match nbf {
-        _ if exp.saturating_add(leeway) <= now => Err(Cause::Expired(now.saturating_sub(exp))),
-        Some(nbf) if nbf > now.saturating_add(early) => Err(Cause::NotYet(nbf - now)),
-        _ => Ok(()),
+    if exp.saturating_add(leeway) <= now {
+        return Err(Cause::Expired(now.saturating_sub(exp)));
     }
+    if let Some(nbf) = nbf
+        && nbf > now.saturating_add(early)
+    {
+        return Err(Cause::NotYet(nbf - now));
+    }
+    Ok(())
 }
 
 /// Returns when a token with this `exp` expires; `None` if the system cannot express that time.

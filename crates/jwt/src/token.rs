@@ -40,7 +40,9 @@ impl<'a> UnverifiedToken<'a> {
             return Err(malformed("its header has crit, and no extension is supported"));
         }
         let text = |name| header.get(name).and_then(Value::as_str);
-        text("typ").map_or(Ok(()), kind::check_type)?;
+        if let Some(typ) = text("typ") {
+            kind::check_type(typ)?;
+        }
         let algorithm = match text("alg").ok_or_else(|| malformed("its header has no alg"))? {
             "Ed25519" => Algorithm::EdDSA, // the name in RFC 9864
             name => name.parse().map_err(|_| Cause::UnknownAlgorithm(shorten(name).to_owned()))?,

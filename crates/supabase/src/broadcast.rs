@@ -145,8 +145,10 @@ fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, BroadcastRefus
     }
     let mut members: BTreeMap<String, &RawValue> = from_json(text).map_err(|_| BroadcastRefusal::Unreadable)?;
     members.retain(|name, _| !matches!(name.as_str(), "meta" | "persist"));
-    let meta = meta.filter(|_| !members.contains_key("payload")).and_then(without_marks);
-    members.extend(meta.as_deref().map(|meta| ("meta".to_owned(), meta)));
+    let meta = if members.contains_key("payload") { None } else { meta.and_then(without_marks) };
+    if let Some(meta) = meta.as_deref() {
+        members.insert("meta".to_owned(), meta);
+    }
     Payload::json(&members).map_err(|_| BroadcastRefusal::Unreadable)
 }
 

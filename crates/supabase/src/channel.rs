@@ -98,7 +98,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         if expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
             return Err(refusal(TokenError::Expired(0).code(), TokenError::Expired(0)));
         }
-        if !grants.reads_any() || replay.is_some() && !grants.broadcast_read {
+        if !grants.reads_any() || (replay.is_some() && !grants.broadcast_read) {
             let why = format!("You do not have permissions to read from this Channel topic: {name}");
             return Err(refusal("Unauthorized", why));
         }
@@ -168,7 +168,9 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             // valid, so the client has renewed it in time.
             Ok(ChannelInfo::Expired) => Outcome::NoReply,
             Err(info) => {
-                if let (Some(replay), Ok(broadcast)) = (&mut self.replay, info.take()) {
+                if let Some(replay) = &mut self.replay
+                    && let Ok(broadcast) = info.take()
+                {
                     replay.pass_on(broadcast, cx);
                 }
                 Outcome::NoReply

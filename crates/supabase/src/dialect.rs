@@ -1,5 +1,7 @@
 //! The server for clients of Supabase Realtime: its options, how it is mounted, and the state that all its clients
 //! share, such as keys and rate limits.
+//!
+//! Other files of this crate call that shared state, `RealtimeState`, the `dialect`.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
@@ -138,7 +140,9 @@ impl Supabase {
     pub fn with_replay(mut self, pattern: &str, history: History) -> Self {
         let pattern = private_topic(pattern).to_string();
         // An invalid pattern is skipped here: the endpoint reports it and does not start.
-        self.dialect.replayed.extend(TopicPattern::parse(&pattern));
+        if let Ok(parsed) = TopicPattern::parse(&pattern) {
+            self.dialect.replayed.push(parsed);
+        }
         self.histories.push((pattern, history));
         self
     }
@@ -170,8 +174,10 @@ impl Supabase {
         let handle = wingbeat_channels::hooks::inner_handle(&endpoint);
         let options = dialect.mount_options(check_origin).with_value(dialect.clone());
         let limits = &dialect.limits;
-        let keep = |endpoint: Endpoint<A>, (pattern, history): (String, _)| endpoint.with_history(&pattern, history);
-        let endpoint = histories.into_iter().fold(endpoint, keep);
+        let mut endpoint = endpoint;
+        for (pattern, history) in histories {
+            endpoint = endpoint.with_history(&pattern, history);
+        }
         endpoint
             .with_presence(&public_topic("*"), presence::options(limits))
             .with_presence(&private_topic("*"), presence::options(limits))

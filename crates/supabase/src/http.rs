@@ -127,9 +127,8 @@ impl SingleMessage {
     /// Reads the path and the query. Returns `None` if the path names no topic: the body is then a batch, whose
     /// messages name their topics.
     fn of(request: &Request, dialect: &RealtimeState) -> Result<Option<Self>, RefusedRequest> {
-        let (Some(name), Some(event)) = (request.path_param("topic"), request.path_param("event")) else {
-            return Ok(None);
-        };
+        let Some(name) = request.path_param("topic") else { return Ok(None) };
+        let Some(event) = request.path_param("event") else { return Ok(None) };
         let is_binary = match request.header(CONTENT_TYPE.as_str()).map(media_type) {
             None | Some("application/json") => false,
             Some("application/octet-stream") => true,
@@ -143,7 +142,9 @@ impl SingleMessage {
         let is_private = is_private.ok_or_else(|| unprocessable("private", batch::INVALID))?;
         let topic = batch::address(&decode(name)?, is_private).map_err(|why| unprocessable("topic", why))?;
         let persist = params.param("persist").filter(|persist| persist.as_str() != Some("false"));
-        if let Some(persist) = persist.filter(|_| !dialect.keeps(&topic)) {
+        if let Some(persist) = persist
+            && !dialect.keeps(&topic)
+        {
             tracing::debug!(?persist, "refused a message: storing messages (persist) is not supported");
             return Err((StatusCode::UNPROCESSABLE_ENTITY, message(crate::system::NOT_KEPT)));
         }

@@ -85,7 +85,8 @@ impl ClientPresence {
 
     /// Removes the client from the channel's presence.
     pub(crate) fn untrack<A: Send + Sync + 'static>(&mut self, cx: &mut Context<RealtimeChannel<A>>) {
-        if let (Some(key), Some(_)) = (&self.key, self.tracked.take()) {
+        let was_tracked = self.tracked.take().is_some();
+        if was_tracked && let Some(key) = &self.key {
             cx.untrack(key);
         }
     }

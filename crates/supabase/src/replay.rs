@@ -51,7 +51,7 @@ impl ReplayRequest {
         if !is_kept {
             return Err(NOT_KEPT);
         }
-        Ok(Some(request).filter(|_| !join.recovers))
+        if join.recovers { Ok(None) } else { Ok(Some(request)) }
     }
 
     fn read(replay: &Map<String, Value>) -> Option<Self> {

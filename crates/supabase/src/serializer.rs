@@ -24,6 +24,9 @@ const USER_BROADCAST: u8 = 4;
 
 /// The number of names in a client's frame: join_ref, ref, topic, event, metadata.
 const NAMES: usize = 5;
+/// The positions of the event and of the metadata among those names.
+const EVENT: usize = 3;
+const METADATA: usize = 4;
 
 /// Version 1 of the protocol (`~> 1.0.0`): [`V1Json`]. It has no binary frames, so a client receives a `system` message
 /// with a warning in place of a broadcast of bytes.
@@ -180,7 +183,7 @@ fn decode<'a>(bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Message<'a>, 
         let end = at + usize::from(*length);
         let name_bytes = bytes.get(at..end).ok_or_else(|| fail("expected names as long as they say", bytes.len()))?;
         *name = std::str::from_utf8(name_bytes).map_err(|_| fail("expected a name in UTF-8", at))?;
-        if index == 3 {
+        if index == EVENT {
             event_at = at;
         }
         at = end;
@@ -190,7 +193,7 @@ fn decode<'a>(bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Message<'a>, 
     let join_ref = write_ref(scratch, join_ref);
     let message_ref = write_ref(scratch, message_ref);
     let start = scratch.len();
-    scratch.extend_from_slice(&[head[3], head[4], encoding]);
+    scratch.extend_from_slice(&[head[EVENT], head[METADATA], encoding]);
     scratch.extend_from_slice(&bytes[event_at..]);
     let scratch: &'a [u8] = scratch;
     Ok(Message {

@@ -72,7 +72,8 @@ impl<A: Send + Sync + 'static> Socket for RealtimeSocket<A> {
             );
             Denied::too_many("Too many connected users")
         })?;
-        let (dialect, key_hash) = (dialect.clone(), dialect.hash(key));
+        let dialect = dialect.clone();
+        let key_hash = dialect.hash(key);
         Ok(Self {
             claims,
             key_hash,

@@ -108,7 +108,8 @@ impl Connecting {
             Err(response) => return Err(Refused { refusal, status: response.status(), body: response.into_body() }),
         };
         // A mount with `with_told_refusals` refuses a client by opening the connection and closing it at once.
-        if let Some(close) = client.closed().filter(|_| refusal.is_some() || is_limited)
+        if let Some(close) = client.closed()
+            && (refusal.is_some() || is_limited)
             && let Some(status) = close.code().value().checked_sub(4000).and_then(|status| status.try_into().ok())
         {
             return Err(Refused { refusal, status, body: Bytes::copy_from_slice(close.reason().as_bytes()) });

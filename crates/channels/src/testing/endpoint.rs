@@ -1,4 +1,7 @@
 //! An endpoint for tests. Its worker runs while the test awaits something.
+//!
+//! A `TestEndpoint` and all its clients share one `Kit`, which owns the worker. Every wait in a test goes through
+//! `Kit::drive`, which polls the worker before it checks for the result.
 
 use std::any::{TypeId, type_name};
 use std::cell::RefCell;

@@ -94,11 +94,11 @@ pub async fn assert_message(
         Wanted::Broadcast(event) => describe_broadcasts(channel, event, pattern),
         _ => describe_frames(channel, &wanted, pattern),
     };
-    match came.is_empty() {
-        true => text.push_str("\nnothing came at all"),
-        false => came.iter().for_each(|line| {
-            let _ = write!(text, "\ncame instead: {line}");
-        }),
+    if came.is_empty() {
+        text.push_str("\nnothing came at all");
+    }
+    for line in &came {
+        let _ = write!(text, "\ncame instead: {line}");
     }
     hint(channel, &wanted, &mut text);
     Err(text)

@@ -13,6 +13,12 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{Payload, events};
 use wingbeat_transport::OwnedMessage;
 
+// The kinds of binary frames. A frame's first byte is its kind.
+const KIND_PUSH: u8 = 0;
+const KIND_REPLY: u8 = 1;
+const KIND_BROADCAST: u8 = 2;
+const KIND_SUPABASE_BROADCAST: u8 = 4;
+
 /// A received message.
 #[derive(Clone, Debug)]
 pub(super) struct ServerMessage {
@@ -77,11 +83,12 @@ impl ServerMessage {
 
     fn read_binary(bytes: &[u8]) -> Option<Self> {
         let (&kind, rest) = bytes.split_first()?;
+        // The kind is followed by one length for each text field, then by these fields, then by the payload.
         let count = match kind {
-            0 => 3,
-            1 => 4,
-            2 => 2,
-            4 => return Self::read_supabase(rest),
+            KIND_PUSH => 3,
+            KIND_REPLY => 4,
+            KIND_BROADCAST => 2,
+            KIND_SUPABASE_BROADCAST => return Self::read_supabase(rest),
             _ => return None,
         };
         let mut at = 1 + count;
@@ -95,11 +102,11 @@ impl ServerMessage {
         let mut fields = fields.into_iter();
         let mut next = || fields.next().unwrap_or_default();
         let as_ref = |text: String| if text.is_empty() { "null".to_owned() } else { format!("{text:?}") };
-        let join_ref = if kind == 2 { "null".to_owned() } else { as_ref(next()) };
-        let message_ref = if kind == 1 { as_ref(next()) } else { "null".to_owned() };
+        let join_ref = if kind == KIND_BROADCAST { "null".to_owned() } else { as_ref(next()) };
+        let message_ref = if kind == KIND_REPLY { as_ref(next()) } else { "null".to_owned() };
         let topic = next();
         let event = next();
-        Some(Self { join_ref, message_ref, topic, event, is_reply: kind == 1, payload })
+        Some(Self { join_ref, message_ref, topic, event, is_reply: kind == KIND_REPLY, payload })
     }
 
     /// Reads a binary broadcast for Supabase clients, after its first byte. A JSON payload is converted to the form
@@ -158,12 +165,14 @@ pub(super) fn write(
 ) -> OwnedMessage {
     if let Some(bytes) = payload.as_binary() {
         let fields = [join_ref.unwrap_or_default(), message_ref, topic, event];
-        let mut frame = vec![0];
+        let mut frame = vec![KIND_PUSH];
         frame.extend(fields.map(|field| {
             u8::try_from(field.len())
                 .unwrap_or_else(|_| panic!("a binary frame cannot carry {field:?}: over 255 bytes"))
         }));
-        fields.iter().for_each(|field| frame.extend_from_slice(field.as_bytes()));
+        for field in fields {
+            frame.extend_from_slice(field.as_bytes());
+        }
         frame.extend_from_slice(bytes);
         return OwnedMessage::Binary(frame);
     }

@@ -110,8 +110,8 @@ impl TestPresence {
     pub async fn wait_for(&mut self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let waiting = async {
             while !is_so(self) {
-                let Some(frame) = self.take().await else { return false };
-                self.apply(&frame.0, &frame.1);
+                let Some((event, payload)) = self.take().await else { return false };
+                self.apply(&event, &payload);
             }
             true
         };

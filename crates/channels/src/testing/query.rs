@@ -9,7 +9,11 @@ pub(super) const VSN: &str = "vsn=2.0.0";
 #[track_caller]
 pub(super) fn push_params(params: impl Serialize, query: &mut String) {
     match serde_json::to_value(params) {
-        Ok(Value::Object(params)) => params.iter().for_each(|(name, value)| push_pairs(name, value, query)),
+        Ok(Value::Object(params)) => {
+            for (name, value) in &params {
+                push_pairs(name, value, query);
+            }
+        }
         Ok(other) => panic!("params are a map, such as json!({{ \"token\": \"..\" }}), got {other}"),
         Err(error) => panic!("params cannot be serialized: {error}"),
     }
@@ -28,9 +32,15 @@ fn push_pairs(name: &str, value: &Value, query: &mut String) {
         Value::Bool(value) => push(&value.to_string()),
         Value::Number(value) => push(&value.to_string()),
         Value::String(text) => push(text),
-        Value::Array(items) => items.iter().for_each(|item| push_pairs(&format!("{name}[]"), item, query)),
+        Value::Array(items) => {
+            for item in items {
+                push_pairs(&format!("{name}[]"), item, query);
+            }
+        }
         Value::Object(members) => {
-            members.iter().for_each(|(key, value)| push_pairs(&format!("{name}[{key}]"), value, query));
+            for (key, value) in members {
+                push_pairs(&format!("{name}[{key}]"), value, query);
+            }
         }
     }
 }

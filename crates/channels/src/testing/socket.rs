@@ -197,7 +197,7 @@ impl TestSocket {
         let client = &self.0;
         client.client.close(CloseCode::NORMAL, "");
         let over = client.kit.drive(|cx| match client.receive(cx) {
-            ReceiveStatus::No if client.has_terminated() => Poll::Ready(()),
+            ReceiveStatus::Closed if client.has_terminated() => Poll::Ready(()),
             _ => Poll::Pending,
         });
         if timeout(CLOSE, over).await.is_err() {
@@ -206,18 +206,18 @@ impl TestSocket {
     }
 }
 
-/// Whether the client may still receive messages: `No` once its connection has closed.
+/// Whether the client may still receive messages: `Closed` once its connection has closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReceiveStatus {
-    Yes,
-    No,
+    Open,
+    Closed,
 }
 
 impl ReceiveStatus {
     fn poll_close_code(self, client: &TestSocketState) -> Poll<CloseCode> {
         match self {
-            Self::Yes => Poll::Pending,
-            Self::No => Poll::Ready(client.client.closed().map_or(CloseCode::ABNORMAL, |frame| frame.code())),
+            Self::Open => Poll::Pending,
+            Self::Closed => Poll::Ready(client.client.closed().map_or(CloseCode::ABNORMAL, |frame| frame.code())),
         }
     }
 }
@@ -254,14 +254,17 @@ impl TestSocketState {
         loop {
             match self.client.poll_recv(cx) {
                 Poll::Ready(Some(message)) => {
-                    let frame = Some(ServerMessage::read(&message)).filter(|frame| !heartbeats::is_reply(frame));
-                    if let (Some(types), Some(frame)) = (&self.types, &frame) {
-                        types.assert_fits(frame);
+                    let frame = ServerMessage::read(&message);
+                    if heartbeats::is_reply(&frame) {
+                        continue;
                     }
-                    self.mailbox.borrow_mut().extend(frame);
+                    if let Some(types) = &self.types {
+                        types.assert_fits(&frame);
+                    }
+                    self.mailbox.borrow_mut().push_back(frame);
                 }
-                Poll::Ready(None) => return ReceiveStatus::No,
-                Poll::Pending => return ReceiveStatus::Yes,
+                Poll::Ready(None) => return ReceiveStatus::Closed,
+                Poll::Pending => return ReceiveStatus::Open,
             }
         }
     }
@@ -270,11 +273,11 @@ impl TestSocketState {
     pub(super) async fn take(&self, wanted: impl Fn(&ServerMessage) -> bool) -> Option<ServerMessage> {
         self.kit
             .drive(|cx| {
-                let open = self.receive(cx);
+                let status = self.receive(cx);
                 let mut mailbox = self.mailbox.borrow_mut();
                 match mailbox.iter().position(&wanted).and_then(|index| mailbox.remove(index)) {
                     Some(frame) => Poll::Ready(Some(frame)),
-                    None if open == ReceiveStatus::No => Poll::Ready(None),
+                    None if status == ReceiveStatus::Closed => Poll::Ready(None),
                     None => Poll::Pending,
                 }
             })
@@ -317,7 +320,9 @@ impl TestSocketState {
         let mut joined = self.joined.borrow_mut();
         state.terminated.retain(|(connection, topic)| {
             let index = joined.iter().position(|joined| *connection == self.connection && joined == topic);
-            index.map(|index| joined.swap_remove(index)).is_none()
+            let Some(index) = index else { return true };
+            joined.swap_remove(index);
+            false
         });
         joined.is_empty()
     }

@@ -46,7 +46,8 @@ impl TypeCheck {
     /// always fit.
     pub(super) fn assert_fits(&self, frame: &ServerMessage) {
         let route = self.catalog.routes.iter().find(|route| route.pattern.matches(&frame.topic));
-        let (Some(route), Ok(payload)) = (route.filter(|route| route.is_typed), frame.payload.parse()) else { return };
+        let Some(route) = route.filter(|route| route.is_typed) else { return };
+        let Ok(payload) = frame.payload.parse() else { return };
         let checked = match frame.is_reply {
             true => self.check_reply(route, frame, &payload),
             false => self.check_event(route, &frame.event, payload),
@@ -73,9 +74,13 @@ impl TypeCheck {
     fn check_event(&self, route: &RouteShapes, event: &str, mut payload: Value) -> Result<(), String> {
         match (event, &route.events) {
             (PRESENCE_STATE, _) => self.check_metas(route, payload),
-            (PRESENCE_DIFF, _) => ["joins", "leaves"].into_iter().try_for_each(|part| {
-                self.check_metas(route, payload.get_mut(part).map(Value::take).unwrap_or_default())
-            }),
+            (PRESENCE_DIFF, _) => {
+                for part in ["joins", "leaves"] {
+                    let presences = payload.get_mut(part).map(Value::take).unwrap_or_default();
+                    self.check_metas(route, presences)?;
+                }
+                Ok(())
+            }
             (events::ASK, _) => self.check_question(route, &payload),
             (PRESENCE_COUNT | DROPPED | events::CLOSE | events::ERROR | events::HISTORY, _) | (_, None) => Ok(()),
             (_, Some(events)) => match events.get(event) {
@@ -95,14 +100,16 @@ impl TypeCheck {
     }
 
     fn check_metas(&self, route: &RouteShapes, presences: Value) -> Result<(), String> {
-        let (Some(shape), Value::Object(presences)) = (&route.meta, presences) else { return Ok(()) };
+        let Some(shape) = &route.meta else { return Ok(()) };
+        let Value::Object(presences) = presences else { return Ok(()) };
         let metas = presences.values().filter_map(|entry| entry["metas"].as_array()).flatten();
-        metas.filter_map(Value::as_object).cloned().try_for_each(|mut meta| {
+        for mut meta in metas.filter_map(Value::as_object).cloned() {
             // The server adds `phx_ref` and `phx_ref_prev` to each meta. The browser client's types include them, so
             // the declared type need not.
             meta.retain(|name, _| !matches!(name.as_str(), "phx_ref" | "phx_ref_prev"));
-            self.check(&meta.into(), shape, "with_meta")
-        })
+            self.check(&meta.into(), shape, "with_meta")?;
+        }
+        Ok(())
     }
 
     fn check(&self, value: &Value, shape: &Shape, declared_by: &str) -> Result<(), String> {

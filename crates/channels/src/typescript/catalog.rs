@@ -104,9 +104,12 @@ fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFie
     let mut payloads = ShapeFields::new();
     for Definition { shape, doc } in schemas.variants(of) {
         let Shape::Object(mut fields, None) = shape else { return Err(no_events()) };
-        let event = fields.remove("event").filter(|_| fields.keys().all(|key| key == "payload"));
+        let Some(event) = fields.remove("event") else { return Err(no_events()) };
+        if fields.keys().any(|key| key != "payload") {
+            return Err(no_events());
+        }
         let payload = fields.remove("payload").unwrap_or_else(|| ShapeField::optional(Shape::empty()));
-        for event in event.ok_or_else(no_events)?.shape.into_alternatives() {
+        for event in event.shape.into_alternatives() {
             let Shape::Literal(Value::String(event)) = event else { return Err(no_events()) };
             payloads.entry(event).or_insert_with(|| ShapeField { doc: doc.clone(), ..payload.clone() });
         }

@@ -49,12 +49,11 @@ pub(crate) fn check(value: &Value, shape: &Shape, definitions: &Definitions) -> 
             Err(mismatch) => mismatches.push(mismatch),
         }
     }
-    let closest = mismatches.into_iter().rev().max_by_key(|it| (!it.is_other_literal, it.path.len()));
+    let closest = mismatches.into_iter().rev().max_by_key(|mismatch| (!mismatch.is_other_literal, mismatch.path.len()));
     Err(closest.unwrap_or_else(|| Mismatch::new("the type has no values".to_owned())))
 }
 
 fn check_one(value: &Value, shape: &Shape, definitions: &Definitions) -> Result<(), Mismatch> {
-    let item = |(index, (value, shape))| check(value, shape, definitions).map_err(|it| it.within(format!("[{index}]")));
     let expected = match (shape, value) {
         (Shape::Any, _)
         | (Shape::Null, Value::Null)
@@ -70,10 +69,10 @@ fn check_one(value: &Value, shape: &Shape, definitions: &Definitions) -> Result<
         }
         (Shape::Literal(literal), _) if literal == value => return Ok(()),
         (Shape::Array(shape), Value::Array(values)) => {
-            return values.iter().zip(std::iter::repeat(&**shape)).enumerate().try_for_each(item);
+            return check_items(values, std::iter::repeat(&**shape), definitions);
         }
         (Shape::Tuple(shapes), Value::Array(values)) if shapes.len() == values.len() => {
-            return values.iter().zip(shapes).enumerate().try_for_each(item);
+            return check_items(values, shapes.iter(), definitions);
         }
         (Shape::Object(fields, rest), Value::Object(values)) => {
             return check_object(values, fields, rest.as_deref(), definitions);
@@ -92,6 +91,18 @@ fn check_one(value: &Value, shape: &Shape, definitions: &Definitions) -> Result<
     Err(Mismatch { is_other_literal: matches!(shape, Shape::Literal(_)), ..mismatch })
 }
 
+/// Checks each item of an array against the shape at the same position.
+fn check_items<'a>(
+    values: &'a [Value],
+    shapes: impl Iterator<Item = &'a Shape>,
+    definitions: &Definitions,
+) -> Result<(), Mismatch> {
+    for (index, (value, shape)) in values.iter().zip(shapes).enumerate() {
+        check(value, shape, definitions).map_err(|mismatch| mismatch.within(format!("[{index}]")))?;
+    }
+    Ok(())
+}
+
 fn check_object(
     values: &Map<String, Value>,
     fields: &ShapeFields,
@@ -108,5 +119,8 @@ fn check_object(
     let missing = fields.iter().filter(|(name, field)| !field.is_optional && !values.contains_key(*name));
     let missing = missing.map(|(name, _)| Mismatch::new("it is missing".to_owned()).within(format!(".{name}")));
     // Reports a wrong enum tag first, because the object is then another variant, which explains all other mismatches.
-    wrong.chain(missing).min_by_key(|mismatch| !mismatch.is_other_literal).map_or(Ok(()), Err)
+    match wrong.chain(missing).min_by_key(|mismatch| !mismatch.is_other_literal) {
+        Some(mismatch) => Err(mismatch),
+        None => Ok(()),
+    }
 }

@@ -53,7 +53,10 @@ pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
         Ok(_) | Err(_) => {}
     }
-    path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, wanted)).map_err(failed)
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder).map_err(failed)?;
+    }
+    fs::write(path, wanted).map_err(failed)
 }
 
 /// Asserts that the file has what [`write()`] would write now. Call it in a test. Line ends and a byte order mark do

@@ -24,6 +24,8 @@ impl TypeNames {
         let typed = || catalog.routes.iter().filter(|route| route.is_typed);
         let sent = used(typed().flat_map(output_shapes), &catalog.output);
         let read = used(typed().flat_map(input_shapes), &catalog.input);
+
+        // The order matters, because the first type that asks for a name gets it without a number.
         let mut taken = TakenNames(BTreeSet::from([ROUTES.to_owned()]));
         let own = sent.iter().filter(|key| **key != REFUSAL);
         let mut output: NameTable = own.map(|key| ((*key).to_owned(), taken.add(key))).collect();
@@ -36,7 +38,11 @@ impl TypeNames {
             (key.to_owned(), name)
         });
         let input = input.collect();
-        output.extend(sent.contains(REFUSAL).then(|| (REFUSAL.to_owned(), taken.add(REFUSAL))));
+
+        if sent.contains(REFUSAL) {
+            output.insert(REFUSAL.to_owned(), taken.add(REFUSAL));
+        }
+
         let topic = |route: &RouteShapes| route.is_typed.then(|| taken.add(&format!("{} topic", route.pattern)));
         Self { input, output, topics: catalog.routes.iter().map(topic).collect() }
     }
@@ -50,7 +56,10 @@ impl TakenNames {
         let mut name = String::new();
         for word in text.split(|letter: char| !letter.is_alphabetic() && !letter.is_ascii_digit()) {
             let mut letters = word.chars();
-            name.extend(letters.next().into_iter().flat_map(char::to_uppercase).chain(letters));
+            if let Some(initial) = letters.next() {
+                name.extend(initial.to_uppercase());
+                name.extend(letters);
+            }
         }
         if !name.starts_with(char::is_alphabetic) {
             name.insert(0, '_');
@@ -84,7 +93,9 @@ fn used<'a>(shapes: impl Iterator<Item = &'a Shape>, definitions: &'a Definition
     let mut found = BTreeSet::new();
     let mut open = shapes.flat_map(Shape::names).collect::<Vec<_>>();
     while let Some(key) = open.pop() {
-        if let Some(definition) = definitions.get(key).filter(|_| found.insert(key)) {
+        if let Some(definition) = definitions.get(key)
+            && found.insert(key)
+        {
             open.extend(definition.shape.names());
         }
     }

@@ -54,7 +54,9 @@ impl SchemaReader<'_> {
     fn variants(&self, schema: &Value, depth: usize) -> Vec<Definition> {
         let named = name(schema).and_then(|name| self.0.get(&name)).map(std::slice::from_ref);
         match list(schema, "oneOf").or_else(|| list(schema, "anyOf")).or(named) {
-            Some(inner) if depth < MAX_ALIASES => inner.iter().flat_map(|one| self.variants(one, depth + 1)).collect(),
+            Some(inner) if depth < MAX_ALIASES => {
+                inner.iter().flat_map(|alternative| self.variants(alternative, depth + 1)).collect()
+            }
             _ if *schema == false || schema.get("not").is_some() => Vec::new(),
             _ => vec![self.define(schema)],
         }
@@ -77,7 +79,7 @@ impl SchemaReader<'_> {
         // Narrows the shape by each alternative separately, and only then forms the union. The `None` of a flattened
         // `Option` allows any value, so a union that was formed first would lose the fields of the other alternatives.
         for alternatives in ["oneOf", "anyOf"].into_iter().filter_map(|key| list(schema, key)) {
-            shape = Shape::union(alternatives.iter().map(|one| self.narrow(shape.clone(), one, depth)));
+            shape = Shape::union(alternatives.iter().map(|alternative| self.narrow(shape.clone(), alternative, depth)));
         }
         list(schema, "allOf").into_iter().flatten().fold(shape, |shape, part| self.narrow(shape, part, depth))
     }

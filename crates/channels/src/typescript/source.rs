@@ -20,7 +20,9 @@ pub(super) fn print(catalog: &Catalog) -> String {
     let mut parts = vec![format!("{MARK} from the Rust types of a socket. Do not edit.\n")];
     parts.push(routes(catalog, &names));
     for (route, name) in catalog.routes.iter().zip(&names.topics) {
-        parts.extend(name.as_ref().map(|name| format!("export interface {name} {}\n", topic(route, &names))));
+        if let Some(name) = name {
+            parts.push(format!("export interface {name} {}\n", topic(route, &names)));
+        }
     }
     let mut types = BTreeMap::new();
     for (definitions, names) in [(&catalog.input, &names.input), (&catalog.output, &names.output)] {
@@ -50,7 +52,9 @@ fn routes(catalog: &Catalog, names: &TypeNames) -> String {
     text + "];\n"
 }
 
+/// Writes the body of one route's interface: the types of its join, pushes, events, questions and presence metas.
 fn topic(route: &RouteShapes, names: &TypeNames) -> String {
+    // The type of a message from the client, together with the types of both possible replies.
     let exchange = |payload: &ShapeField, ok: &Shape| {
         block([
             member("payload", &ShapeField { doc: None, ..payload.clone() }, &names.input),
@@ -86,6 +90,7 @@ fn topic(route: &RouteShapes, names: &TypeNames) -> String {
     block(members.into_iter().chain(ask).chain(meta))
 }
 
+/// Writes a shape as a TypeScript type.
 fn shape(of: &Shape, names: &NameTable) -> String {
     let list = |shapes: &[Shape], between| shapes.iter().map(|of| shape(of, names)).collect::<Vec<_>>().join(between);
     match of {
@@ -128,6 +133,7 @@ fn block(members: impl IntoIterator<Item = String>) -> String {
     if lines.is_empty() { "{}".into() } else { format!("{{\n{lines}}}") }
 }
 
+/// Writes the name of a member, in quotes unless it is an identifier.
 fn key(name: &str) -> String {
     let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     if is_word && name.starts_with(|first: char| !first.is_ascii_digit()) { name.into() } else { quote(name) }

@@ -147,11 +147,7 @@ impl Latencies {
     pub fn percentiles(&self, by: Side, exchange: Exchange) -> Option<Percentiles> {
         let measured = self.measured.get(&(by, exchange))?;
         let at = |quantile| Duration::from_micros(measured.value_at_quantile(quantile));
-        let p50 = at(0.5);
-        let p95 = at(0.95);
-        let p99 = at(0.99);
-        let max = at(1.0);
-        Some(Percentiles { count: measured.len(), p50, p95, p99, max })
+        Some(Percentiles { count: measured.len(), p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1.0) })
     }
 
     fn add_request(&mut self, frame: &Frame, exchange: Exchange, name: &[u8]) {

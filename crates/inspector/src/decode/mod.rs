@@ -107,10 +107,16 @@ pub fn decode(protocol: Option<Protocol>, from: Side, message: &Message) -> Deco
     // first. If the copy turns out to be plain text, use the original message, which must be shown unchanged.
     let repaired = raw.text().and_then(without_half_surrogates);
     let of_repaired = repaired.as_ref().map(|text| read(protocol, RawMessage { bytes: text.as_bytes(), ..raw }));
-    let decoded = of_repaired.filter(|decoded| decoded.protocol != "text").unwrap_or_else(|| read(protocol, raw));
-    match protocol.filter(|protocol| protocol.name() != decoded.protocol && !protocol.may_hold_others()) {
-        Some(expected) => decoded.part("expected", Some(expected.name().to_owned())),
-        None => decoded,
+    let decoded = match of_repaired {
+        Some(decoded) if decoded.protocol != "text" => decoded,
+        _ => read(protocol, raw),
+    };
+
+    match protocol {
+        Some(expected) if expected.name() != decoded.protocol && !expected.may_hold_others() => {
+            decoded.part("expected", Some(expected.name().to_owned()))
+        }
+        _ => decoded,
     }
 }
 

@@ -138,7 +138,7 @@ impl Statistics {
         if let Some(gap) = gap {
             side.gaps.add(gap);
         }
-        if let Some(message) = frame.message.as_ref().filter(|_| is_compressed) {
+        if is_compressed && let Some(message) = &frame.message {
             side.compression.messages += 1;
             side.compression.wire_bytes += message.wire_bytes;
             side.compression.message_bytes += message.message_bytes;
@@ -286,6 +286,8 @@ impl Second {
 
 fn count(tally: &mut Tally, frame: &Frame) {
     tally.frames += 1;
-    tally.messages += u64::from(frame.message.is_some());
+    if frame.message.is_some() {
+        tally.messages += 1;
+    }
     tally.wire_bytes = tally.wire_bytes.saturating_add(frame.wire_bytes());
 }

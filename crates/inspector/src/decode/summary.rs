@@ -19,7 +19,9 @@ impl Decoded {
 
     /// Adds a protocol field, such as `join_ref`, to `parts`. Does nothing if `value` is `None`.
     pub(super) fn part(mut self, name: &'static str, value: Option<String>) -> Self {
-        self.parts.extend(value.map(|value| (name, value)));
+        if let Some(value) = value {
+            self.parts.push((name, value));
+        }
         self
     }
 
@@ -86,7 +88,11 @@ impl SummaryLine {
             Value::String(text) => self.word(text),
             _ => match as_written(value, source) {
                 // Indentation would fill the line. A string of JSON has no line break, so no value changes.
-                Some(text) => text.lines().for_each(|line| self.word(line.trim())),
+                Some(text) => {
+                    for line in text.lines() {
+                        self.word(line.trim());
+                    }
+                }
                 None => {
                     let _ = self.gap().and_then(|()| Ok(serde_json::to_writer(&mut *self, value)?));
                 }

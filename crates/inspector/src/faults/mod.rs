@@ -123,7 +123,10 @@ impl FromStr for Rules {
 /// Writes one rule per line.
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.rules.iter().try_for_each(|rule| writeln!(f, "{rule}"))
+        for rule in &self.rules {
+            writeln!(f, "{rule}")?;
+        }
+        Ok(())
     }
 }
 

@@ -134,13 +134,16 @@ impl StepQueue {
             return Some(step);
         }
         let queued = self.steps.front_mut().filter(|queued| queued.due <= now)?;
-        if let (Some(bytes_per_second), FaultStep::Pass(bytes, origin)) = (queued.bytes_per_second, &mut queued.step) {
+        if let Some(bytes_per_second) = queued.bytes_per_second
+            && let FaultStep::Pass(bytes, origin) = &mut queued.step
+        {
             if let Some(free_at) = self.free_at.filter(|free_at| *free_at > now) {
                 queued.due = free_at;
                 return None;
             }
-            let count = (bytes_per_second as u128 * THROTTLE_INTERVAL.as_millis() / 1000)
-                .clamp(1, bytes.len().max(1) as u128) as usize;
+            // Send the bytes that the rate allows in one interval, but at least one.
+            let allowed = bytes_per_second as u128 * THROTTLE_INTERVAL.as_millis() / 1000;
+            let count = allowed.clamp(1, bytes.len().max(1) as u128) as usize;
             let free_at = now + Duration::from_secs_f64(count as f64 / bytes_per_second as f64);
             self.free_at = Some(free_at);
             if count < bytes.len() {
@@ -160,7 +163,7 @@ impl StepQueue {
 
     /// The earliest time at which `take` may return a [`FaultStep`]. That time may have passed already.
     pub(super) fn due(&self, is_between: bool) -> Option<Instant> {
-        let control = self.control.front().filter(|_| is_between);
+        let control = if is_between { self.control.front() } else { None };
         [self.steps.front(), control].into_iter().flatten().map(|queued| queued.due).min()
     }
 
@@ -188,8 +191,8 @@ impl StepQueue {
         decision: Decision,
         encode: impl FnOnce(&Held, Vec<u8>) -> Vec<u8>,
     ) {
-        let is_it = |queued: &&mut QueuedStep| queued.held.as_ref().is_some_and(|held| held.id == id);
-        let Some(queued) = self.steps.iter_mut().find(is_it) else { return };
+        let has_id = |queued: &&mut QueuedStep| queued.held.as_ref().is_some_and(|held| held.id == id);
+        let Some(queued) = self.steps.iter_mut().find(has_id) else { return };
         let Some(held) = queued.held.take() else { return };
         queued.due = now;
         self.has_changed = true;

@@ -59,7 +59,7 @@ impl Rule {
 
     /// Whether the rule can match a frame, as far as its header tells.
     pub(super) fn can_match(&self, from: Side, opcode: u8) -> bool {
-        self.applies_to(from) && self.conditions.opcodes & 1 << opcode != 0
+        self.applies_to(from) && self.conditions.opcodes & (1 << opcode) != 0
     }
 }
 

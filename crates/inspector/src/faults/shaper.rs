@@ -3,6 +3,10 @@
 //!
 //! Frames that no rule matches must pass byte for byte. Users repeat a test with the same seed, so random numbers must
 //! be drawn in the same order.
+//!
+//! `handle_input` splits the bytes into frames. The first frame of a message selects the rules that may match it. If
+//! there are any, the shaper collects and decodes the whole message, combines the rules' actions as `Effects`, and
+//! queues the resulting steps. The proxy calls `take` for each step when it is due.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -178,22 +182,27 @@ impl Shaper {
         if head.opcode & 8 != 0 {
             return self.handle_control(now, head, wire);
         }
-        if (head.opcode == 0) != self.message.is_some() {
+        // A continuation frame must come if a message is unfinished, and only then (RFC 6455 §5.4).
+        let is_continuation = head.opcode == Opcode::Continuation as u8;
+        if is_continuation != self.message.is_some() {
             self.frame = wire;
             return self.stop_applying(now);
         }
         let mut message = self.message.take().unwrap_or_else(|| self.select_rules(head));
-        let is_whole = self.recompresses && message.is_compressed || !message.rules.is_empty();
-        let decoded = if is_whole || self.codec.has_takeover { self.codec.read(&wire) } else { Ok(None) };
-        if is_whole {
+        // Collect the frames if the message must be compressed again, or if a rule may match it. Otherwise forward
+        // them as they arrive.
+        let needs_whole_message = (self.recompresses && message.is_compressed) || !message.rules.is_empty();
+        let decoded = if needs_whole_message || self.codec.has_takeover { self.codec.read(&wire) } else { Ok(None) };
+        if needs_whole_message {
             message.wire.extend_from_slice(&wire);
-        } else if head.fin && head.opcode != 0 {
+        } else if head.fin && !is_continuation {
             self.queue.push_message(QueuedStep::new(FaultStep::Pass(wire, Origin::Wire), now));
         } else {
             self.pass(now, wire);
         }
+
         match decoded {
-            Ok(Some(decoded)) if is_whole => self.handle_message(now, message, decoded),
+            Ok(Some(decoded)) if needs_whole_message => self.handle_message(now, message, decoded),
             Ok(_) if head.fin => {}
             Ok(_) if message.wire.len() <= MAX_MESSAGE_BYTES => self.message = Some(message),
             Ok(_) | Err(_) => {
@@ -206,12 +215,17 @@ impl Shaper {
     /// Selects the rules that may match a message, from its first frame.
     fn select_rules(&mut self, head: &FrameHead) -> CollectedMessage {
         let rules = self.rules.clone();
-        let touching = rules.rules.iter().enumerate().filter(|(index, rule)| {
-            rule.can_match(self.from, head.opcode)
-                && (rule.conditions.pattern.is_some() || self.passes_sampling(*index))
-        });
-        let rules = touching.map(|(index, _)| index).collect();
-        CollectedMessage { is_compressed: head.reserved & 4 != 0, wire: Vec::new(), rules }
+        let mut selected = Vec::new();
+        for (index, rule) in rules.rules.iter().enumerate() {
+            if !rule.can_match(self.from, head.opcode) {
+                continue;
+            }
+            // A rule with a pattern is sampled later, in `effects`, once the content is known to match.
+            if rule.conditions.pattern.is_some() || self.passes_sampling(index) {
+                selected.push(index);
+            }
+        }
+        CollectedMessage { is_compressed: head.reserved & 4 != 0, wire: Vec::new(), rules: selected }
     }
 
     /// Checks the conditions `10%` and `every` of a rule for a message that matches its other conditions.
@@ -266,7 +280,8 @@ impl Shaper {
             None if effects.is_edited || (self.recompresses && is_compressed) => self.codec.write(&decoded, compresses),
             None => wire,
         };
-        let copy = effects.is_duplicated.then(|| self.codec.write(&decoded, compresses));
+        let copy = if effects.is_duplicated { Some(self.codec.write(&decoded, compresses)) } else { None };
+
         let is_changed = effects.is_edited || effects.fragment_bytes.is_some();
         let origin = if is_changed { Origin::Edited } else { Origin::Wire };
         let mut queued = QueuedStep::new(FaultStep::Pass(wire, origin), now + effects.delay);

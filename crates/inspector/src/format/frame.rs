@@ -116,8 +116,9 @@ impl<'f> FrameJsonDetails<'f> {
     pub(super) fn new(frame: &'f Frame, opcode: u8, taken: Option<MessageKind>) -> Self {
         let content_bytes = frame.content().map_or(0, Bytes::len) as u64;
         let message = frame.message.as_ref();
-        let has_own_payload = message.is_some_and(|message| frame.payload.as_ref() != Some(&message.payload));
         let payload = frame.payload.as_ref();
+        let differs_from_message = message.is_some_and(|message| payload != Some(&message.payload));
+        let own_payload = if differs_from_message { payload } else { None };
         Self {
             number: Some(frame.number),
             fin: unless(frame.fin, true),
@@ -127,7 +128,7 @@ impl<'f> FrameJsonDetails<'f> {
             header_bytes: unless(frame.header_bytes, shortest_header(frame.mask.is_some(), frame.payload_bytes)),
             payload_bytes: unless(frame.payload_bytes, payload.map_or(0, |payload| payload.len() as u64)),
             base64: None,
-            payload: payload.filter(|_| has_own_payload).map(|payload| STANDARD.encode(payload)),
+            payload: own_payload.map(|payload| STANDARD.encode(payload)),
             withheld: payload.is_none().then_some(true),
             message: unless(message.map(|message| message.kind), taken).map(|kind| kind.map_or("none", name).into()),
             first: message.and_then(|message| unless(message.first, frame.number)),
@@ -142,7 +143,10 @@ impl<'f> FrameJsonDetails<'f> {
     /// Creates the frame with this number. Fails if its data is inconsistent.
     pub(super) fn frame(self, number: u64, outline: FrameOutline) -> Result<Frame, String> {
         let FrameOutline { connection, at, from, opcode, message, content } = outline;
-        let content = self.base64.as_deref().map_or(Ok(content), decoded)?;
+        let content = match &self.base64 {
+            Some(base64) => decoded(base64)?,
+            None => content,
+        };
         let payload = match (self.withheld, &self.payload) {
             (Some(true), _) => None,
             (_, Some(payload)) => Some(decoded(payload)?),
@@ -167,11 +171,16 @@ impl<'f> FrameJsonDetails<'f> {
             violation: self.violation.map(Cow::into_owned),
             origin: self.origin.as_deref().map_or(Ok(Origin::Wire), origin)?,
         };
+
+        // A header has one of three sizes, plus four bytes for a masking key (RFC 6455 §5.2).
         let headers = [2, 4, 10].map(|bytes| if mask.is_some() { bytes + 4 } else { bytes });
         if !headers.contains(&frame.header_bytes) || frame.header_bytes < shortest {
             return Err(format!("expected a header of {shortest} bytes or more, found {}", frame.header_bytes));
         }
-        let kind = self.message.as_deref().map_or(Ok(message), kind)?;
+        let kind = match &self.message {
+            Some(name) => kind(name)?,
+            None => message,
+        };
         let message = kind.map(|kind| Message {
             kind,
             first: self.first.unwrap_or(number),
@@ -200,8 +209,10 @@ pub(super) fn decoded(text: &str) -> Result<Bytes, String> {
 
 fn mask(text: &str) -> Result<[u8; 4], String> {
     let is_key = text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-    let key = u32::from_str_radix(text, 16).ok().filter(|_| is_key);
-    key.map(u32::to_be_bytes).ok_or_else(|| format!("expected a mask of eight hexadecimal digits, found `{text}`"))
+    match u32::from_str_radix(text, 16) {
+        Ok(key) if is_key => Ok(key.to_be_bytes()),
+        _ => Err(format!("expected a mask of eight hexadecimal digits, found `{text}`")),
+    }
 }
 
 fn at_most(what: &str, value: u8, max: u8) -> Result<u8, String> {

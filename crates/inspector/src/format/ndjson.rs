@@ -118,7 +118,10 @@ struct Violation<'v> {
 
 /// Writes each entry as a line.
 pub fn write(entries: &[Entry], mut out: impl io::Write) -> io::Result<()> {
-    entries.iter().try_for_each(|entry| writeln!(out, "{}", line(entry)))
+    for entry in entries {
+        writeln!(out, "{}", line(entry))?;
+    }
+    Ok(())
 }
 
 /// The line for an entry, without a line break.

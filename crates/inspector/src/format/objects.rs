@@ -91,8 +91,11 @@ pub(super) fn leniently<T, E>(json: &str, read: impl Fn(&str) -> Result<T, E>) -
     let repaired = without_half_surrogates(json);
     if let Some(repaired) = &repaired {
         result = read(repaired);
+        if result.is_ok() {
+            return result;
+        }
     }
-    match with_integers(repaired.as_deref().unwrap_or(json)).filter(|_| result.is_err()) {
+    match with_integers(repaired.as_deref().unwrap_or(json)) {
         Some(json) => read(&json),
         None => result,
     }

@@ -44,7 +44,9 @@ impl Transcript {
             let since = at.since(*self.opened.entry(id).or_insert(at)).as_secs_f64();
             match entry {
                 Entry::Open(connection) => {
-                    self.refusals.extend(connection.handshake.refusal().map(|status| (id, status)));
+                    if let Some(status) = connection.handshake.refusal() {
+                        self.refusals.insert(id, status);
+                    }
                     writeln!(out, "{} #{id} {}", date::format(at), opening(connection))?;
                 }
                 Entry::Frame(frame) => {

@@ -77,7 +77,9 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
             InspectorRequest::Kick { connection, topic } => self.kick(connection, Some(&topic), cx),
             InspectorRequest::Disconnect { connection } => self.kick(connection, None, cx),
             request => {
-                if let (InspectorRequest::Connections {}, Some(tap)) = (&request, &cx.socket().context.tap) {
+                if matches!(request, InspectorRequest::Connections {})
+                    && let Some(tap) = &cx.socket().context.tap
+                {
                     tap.refresh(cx.endpoint()).await;
                 }
                 let node_data = NodeData::of(&request, cx).await;

@@ -3,6 +3,7 @@
 //! name.
 
 use serde_json::{Value, json};
+use wingbeat_websocket::Opcode;
 
 use super::request_handler::PageError;
 use crate::Recorder;
@@ -27,10 +28,13 @@ pub(super) fn of_frame(recorder: &Recorder, connection: u64, number: u64) -> Res
     let near = Neighbours::new(recorder, &known, &frame);
     let decoded = meaning(near.protocol, &frame);
     let row = |frame: &Frame| Row::of(&known, frame, &meaning(near.protocol, frame));
-    let fragments = frame.message.as_ref().filter(|message| message.fragments > 1).map_or_else(Vec::new, |message| {
-        let count = (number + 1).saturating_sub(message.first) as usize;
-        recorder.frames(connection, message.first, count.min(MAX_FRAGMENTS)).iter().map(row).collect()
-    });
+    let fragments = match &frame.message {
+        Some(message) if message.fragments > 1 => {
+            let count = (number + 1).saturating_sub(message.first) as usize;
+            recorder.frames(connection, message.first, count.min(MAX_FRAGMENTS)).iter().map(row).collect()
+        }
+        _ => Vec::new(),
+    };
     let content = frame.content().map_or(&[][..], |content| content);
     Ok(json!({
         "row": Row::of(&known, &frame, &decoded),
@@ -73,30 +77,30 @@ impl Neighbours {
     /// The request that this frame answers.
     fn find_request(&self, frame: &Frame, decoded: &Decoded) -> Option<Value> {
         let name = decoded.reply_to.as_ref();
-        let asks = |other: &&Frame| {
-            other.from != frame.from
-                && match name {
-                    Some(_) => meaning(self.protocol, other).request.as_ref() == name,
-                    None => frame.opcode == 10 && other.opcode == 9 && other.payload == frame.payload,
-                }
+        if name.is_none() && !is_pong(frame) {
+            return None;
+        }
+
+        let asks = |other: &&Frame| match name {
+            Some(_) => meaning(self.protocol, other).request.as_ref() == name,
+            None => is_ping(other) && other.payload == frame.payload,
         };
-        let is_answer = name.is_some() || frame.opcode == 10;
-        let request = self.before.iter().rev().filter(|_| is_answer).find(asks)?;
+        let request = self.before.iter().rev().filter(|other| other.from != frame.from).find(asks)?;
         Some(counterpart(request, frame.at.since(request.at)))
     }
 
     /// The answer to this frame.
     fn find_answer(&self, frame: &Frame, decoded: &Decoded) -> Option<Value> {
         let name = decoded.request.as_ref();
-        let answers = |other: &&Frame| {
-            other.from != frame.from
-                && match name {
-                    Some(_) => meaning(self.protocol, other).reply_to.as_ref() == name,
-                    None => other.opcode == 10 && other.payload == frame.payload,
-                }
+        if name.is_none() && !is_ping(frame) {
+            return None;
+        }
+
+        let answers = |other: &&Frame| match name {
+            Some(_) => meaning(self.protocol, other).reply_to.as_ref() == name,
+            None => is_pong(other) && other.payload == frame.payload,
         };
-        let is_request = name.is_some() || frame.opcode == 9;
-        let answer = self.after.iter().filter(|_| is_request).find(answers)?;
+        let answer = self.after.iter().filter(|other| other.from != frame.from).find(answers)?;
         Some(counterpart(answer, answer.at.since(frame.at)))
     }
 
@@ -115,6 +119,15 @@ impl Neighbours {
     }
 }
 
+fn is_ping(frame: &Frame) -> bool {
+    frame.opcode == Opcode::Ping as u8
+}
+
+fn is_pong(frame: &Frame) -> bool {
+    frame.opcode == Opcode::Pong as u8
+}
+
+/// The page's link from a request to its answer, or from an answer to its request. `frame` is the link's target.
 fn counterpart(frame: &Frame, latency: std::time::Duration) -> Value {
     json!({ "connection": frame.connection, "number": frame.number, "latency": latency.as_secs_f64() })
 }

@@ -44,11 +44,16 @@ impl Export {
 
     /// The piece that begins at `start`, and whether it is the last one.
     pub(super) fn piece(&self, start: usize) -> (Value, bool) {
-        let border = |at: usize| (0..=at.min(self.text.len())).rev().find(|at| self.text.is_char_boundary(*at));
-        let (start, end) = (border(start).unwrap_or(0), border(start + PIECE_BYTES).unwrap_or(0));
+        let end = self.char_boundary(start + PIECE_BYTES);
+        let start = self.char_boundary(start);
         let next = (end < self.text.len()).then_some(end);
         let piece = json!({ "name": self.name, "mime": self.mime, "text": &self.text[start..end], "next": next });
         (piece, next.is_none())
+    }
+
+    /// The last position up to `at` that lies between two characters of the text.
+    fn char_boundary(&self, at: usize) -> usize {
+        (0..=at.min(self.text.len())).rev().find(|at| self.text.is_char_boundary(*at)).unwrap_or(0)
     }
 }
 
@@ -66,8 +71,9 @@ fn wanted(recorder: &Recorder, query: &Query, only: Option<u64>) -> Vec<Entry> {
     // Leaves out connections without a matching frame.
     if !query.takes_everything() {
         let is_frame = |entry: &&Entry| matches!(entry, Entry::Frame(_));
-        let speaking: std::collections::HashSet<_> = entries.iter().filter(is_frame).map(Entry::connection).collect();
-        entries.retain(|entry| speaking.contains(&entry.connection()));
+        let with_frames: std::collections::HashSet<_> =
+            entries.iter().filter(is_frame).map(Entry::connection).collect();
+        entries.retain(|entry| with_frames.contains(&entry.connection()));
     }
     entries
 }

@@ -144,7 +144,7 @@ impl RequestHandler {
             (_, None) => Export::new(&self.context.recorder, format, query, connection)?,
         };
         let (answer, is_over) = export.piece(next.unwrap_or(0));
-        self.export = Some(export).filter(|_| !is_over);
+        self.export = if is_over { None } else { Some(export) };
         Ok(answer)
     }
 

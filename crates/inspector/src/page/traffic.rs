@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use wingbeat_websocket::Opcode;
 
 use super::presences::TopicPresences;
 use crate::decode::{Exchange, Latencies, Protocol, Statistics};
@@ -37,9 +38,16 @@ pub(super) struct Traffic {
 #[derive(Default)]
 struct TopicStatistics {
     messages: u64,
-    /// The second (since 1970) and its number of messages, for the last two seconds that had messages.
-    seconds: [(u64, u64); 2],
+    /// The last two seconds that had messages, the latest first.
+    seconds: [MessagesInSecond; 2],
     presences: TopicPresences,
+}
+
+#[derive(Clone, Copy, Default)]
+struct MessagesInSecond {
+    /// Seconds since 1970.
+    second: u64,
+    messages: u64,
 }
 
 impl Traffic {
@@ -65,13 +73,13 @@ impl Traffic {
             let seen = connection.from_client.frames + connection.from_server.frames;
             2 * seen.saturating_sub(connection.forgotten_frames) as usize
         };
-        let mut rest: usize = self.recorder.connections().iter().map(frames).sum::<usize>() + ENTRIES_AT_ONCE;
+        let mut entries_left: usize = self.recorder.connections().iter().map(frames).sum::<usize>() + ENTRIES_AT_ONCE;
         loop {
             let entries = self.follower.take(ENTRIES_AT_ONCE);
-            if entries.is_empty() || rest == 0 {
+            if entries.is_empty() || entries_left == 0 {
                 return self;
             }
-            rest = rest.saturating_sub(entries.len());
+            entries_left = entries_left.saturating_sub(entries.len());
             let only = self.only;
             for entry in entries.into_iter().filter(|entry| only.is_none_or(|only| only == entry.connection())) {
                 match entry {
@@ -93,16 +101,23 @@ impl Traffic {
 
     fn observe(&mut self, frame: &Frame) {
         let protocol = self.protocols.entry(frame.connection).or_default();
-        if let (None, Some(message)) = (&protocol, &frame.message) {
+        if protocol.is_none()
+            && let Some(message) = &frame.message
+        {
             *protocol = Protocol::sniff(frame.from, message);
         }
         let decoded = meaning(*protocol, frame);
         self.statistics.observe(frame, Some(&decoded));
         let latency = self.latencies.observe(frame, Some(&decoded));
-        if let (10, Side::Client, Some(latency)) = (frame.opcode, frame.from, latency) {
+        let is_pong_of_client = frame.opcode == Opcode::Pong as u8 && frame.from == Side::Client;
+        if is_pong_of_client && let Some(latency) = latency {
             self.round_trips.insert(frame.connection, latency);
         }
-        let Some(topic) = decoded.topic.filter(|_| !decoded.is_heartbeat) else { return };
+
+        if decoded.is_heartbeat {
+            return;
+        }
+        let Some(topic) = decoded.topic else { return };
         if self.topics.len() >= MAX_TOPICS && !self.topics.contains_key(&topic) {
             return;
         }
@@ -188,15 +203,15 @@ impl TopicStatistics {
     fn count(&mut self, at: Timestamp) {
         self.messages += 1;
         let second = at.micros() / 1_000_000;
-        if second > self.seconds[0].0 {
-            self.seconds = [(second, 0), self.seconds[0]];
+        if second > self.seconds[0].second {
+            self.seconds = [MessagesInSecond { second, messages: 0 }, self.seconds[0]];
         }
-        self.seconds[0].1 += 1;
+        self.seconds[0].messages += 1;
     }
 
     /// The messages in the last complete second.
     fn per_second(&self, now: Timestamp) -> u64 {
         let last = now.micros() / 1_000_000 - 1;
-        self.seconds.iter().find(|(second, _)| *second == last).map_or(0, |(_, messages)| *messages)
+        self.seconds.iter().find(|counted| counted.second == last).map_or(0, |counted| counted.messages)
     }
 }

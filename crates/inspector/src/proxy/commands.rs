@@ -115,8 +115,8 @@ impl ProxyCommands {
 
     fn push(&self, from: Side, command: InjectedBytes) -> Result<(), RemoteError> {
         let mut queue = self.0.lock();
-        let speaks = matches!(command, InjectedBytes::Message(_)) && queue.has_closed[from as usize];
-        if queue.is_gone || speaks {
+        let is_after_close = matches!(command, InjectedBytes::Message(_)) && queue.has_closed[from as usize];
+        if queue.is_gone || is_after_close {
             return Err(RemoteError::Closed);
         }
         let waiting_bytes = queue.waiting_bytes + command.bytes().len();

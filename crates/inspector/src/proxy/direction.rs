@@ -89,9 +89,8 @@ impl TunnelDirection {
     /// Creates a direction. `early` is the bytes that were already read from the sender during the handshake.
     pub(super) fn new(observer: FrameObserver, shaper: Option<Box<Shaper>>, early: &[u8]) -> Self {
         let rules = shaper.map(|shaper| ActiveRules { shaper, timer: None });
-        let stage = DirectionStage::Open;
-        let output = Vec::new();
-        let mut direction = Self { stage, observer, output, written: 0, is_flushed: true, rules };
+        let mut direction =
+            Self { stage: DirectionStage::Open, observer, output: Vec::new(), written: 0, is_flushed: true, rules };
         direction.handle_input(early);
         direction
     }
@@ -224,9 +223,14 @@ impl TunnelDirection {
             }
             FaultStep::Drop(bytes) => self.observer.observe(&bytes, Origin::Dropped),
             // Ignore an error of `close`: it means that the connection is already closing.
-            FaultStep::Close(code, reason) => drop(self.observer.commands.close(code, &reason)),
+            FaultStep::Close(code, reason) => {
+                let _ = self.observer.commands.close(code, &reason);
+            }
             FaultStep::Cut => return Err(DirectionEnd::Cut),
-            FaultStep::Stall => (self.stage, self.rules) = (DirectionStage::Stalled, None),
+            FaultStep::Stall => {
+                self.stage = DirectionStage::Stalled;
+                self.rules = None;
+            }
         }
         Ok(())
     }

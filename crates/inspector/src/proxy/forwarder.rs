@@ -84,7 +84,11 @@ impl Forwarder {
                         wingbeat inspect --name HOST.\n";
             (StatusCode::MISDIRECTED_REQUEST, text)
         } else {
-            let origin = origin.as_deref().filter(|_| !added.is_empty())?;
+            // The origin matters only if the proxy adds headers, which may identify a user.
+            if added.is_empty() {
+                return None;
+            }
+            let origin = origin.as_deref()?;
             if target.is_allowed_origin(origin, host.as_deref().unwrap_or_default(), names) {
                 return None;
             }

@@ -112,7 +112,9 @@ impl Proxy {
             tokio::select! {
                 () = &mut stop => return clients.shutdown().await,
                 accepted = listener.accept(), if has_space => match accepted {
-                    Ok((stream, client)) => drop(clients.spawn(serving::serve(context.clone(), stream, client))),
+                    Ok((stream, client)) => {
+                        clients.spawn(serving::serve(context.clone(), stream, client));
+                    }
                     Err(error) => {
                         warn_throttled!(%error, "the proxy cannot accept a connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;

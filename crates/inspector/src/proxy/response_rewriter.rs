@@ -22,8 +22,8 @@ impl ResponseRewriter<'_> {
     pub(super) fn rewrite(&self, headers: &mut HeaderMap) {
         for (name, value) in headers.iter_mut() {
             let Ok(text) = std::str::from_utf8(value.as_bytes()) else { continue };
-            if let Some(directed) = self.field(name, text).and_then(|text| HeaderValue::try_from(text).ok()) {
-                *value = directed;
+            if let Some(rewritten) = self.field(name, text).and_then(|text| HeaderValue::try_from(text).ok()) {
+                *value = rewritten;
             }
         }
     }
@@ -47,7 +47,10 @@ impl ResponseRewriter<'_> {
             "https:" | "wss:" => true,
             _ => return None,
         };
-        let authority: Authority = authority.parse().ok().filter(|_| !authority.contains('@'))?;
+        if authority.contains('@') {
+            return None;
+        }
+        let authority: Authority = authority.parse().ok()?;
         let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
         let leads_here = (is_secure, port) == (self.target.is_secure(), self.target.port());
         let scheme = match (scheme.get(..1), self.is_secure) {
@@ -65,7 +68,7 @@ impl ResponseRewriter<'_> {
     /// URL of the target.
     fn urls(&self, value: &str) -> Option<String> {
         let is_between = |letter: char| letter.is_whitespace() || matches!(letter, ',' | ';' | '<' | '>' | '"' | '\'');
-        let mut directed = String::new();
+        let mut rewritten = String::new();
         let mut has_changed = false;
         for piece in value.split_inclusive(is_between) {
             let (word, between) = piece.split_at(piece.trim_end_matches(is_between).len());
@@ -76,17 +79,17 @@ impl ResponseRewriter<'_> {
             let url = Some(&word[name.len()..]).filter(|url| !url.starts_with("//"));
             let url = url.and_then(|url| self.url(url));
             has_changed |= url.is_some();
-            directed.extend([name, url.as_deref().unwrap_or(&word[name.len()..]), between]);
+            rewritten.extend([name, url.as_deref().unwrap_or(&word[name.len()..]), between]);
         }
-        has_changed.then_some(directed)
+        has_changed.then_some(rewritten)
     }
 
     /// Removes the `Domain` of a cookie if it belongs to the target, because browsers would reject it from the proxy.
     fn cookie(&self, cookie: &str) -> Option<String> {
         let host = self.proxy.parse::<Authority>().ok()?.host().to_ascii_lowercase();
         let covers = |domain: &str, host: &str| {
-            let rest = host.strip_suffix(domain);
-            rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('.') && host.parse::<IpAddr>().is_err())
+            let Some(subdomain) = host.strip_suffix(domain) else { return false };
+            subdomain.is_empty() || (subdomain.ends_with('.') && host.parse::<IpAddr>().is_err())
         };
         let is_kept = |attribute: &&str| {
             let Some((name, domain)) = attribute.split_once('=') else { return true };
@@ -106,10 +109,10 @@ impl ResponseRewriter<'_> {
 /// Whether both names are the same host. `localhost` and all loopback addresses count as the same host.
 fn is_same_host(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(|host| host.trim_matches(['[', ']']));
-    let is_own = |host: &str| {
+    let is_loopback = |host: &str| {
         host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     };
-    one.eq_ignore_ascii_case(other) || is_own(one) && is_own(other)
+    one.eq_ignore_ascii_case(other) || (is_loopback(one) && is_loopback(other))
 }
 
 #[cfg(test)]

@@ -116,8 +116,8 @@ impl Target {
         let address = host.as_deref().unwrap_or_default().trim_matches(['[', ']']).parse::<IpAddr>();
         // `is_allowed_host` accepts every IP address, but any website can have one as its origin. So accept only
         // loopback addresses and the proxy's own address.
-        let is_far = address.is_ok_and(|address| !address.is_loopback());
-        authority.eq_ignore_ascii_case(proxy_host) || !is_far && self.is_allowed_host(authority, names)
+        let is_remote_address = address.is_ok_and(|address| !address.is_loopback());
+        authority.eq_ignore_ascii_case(proxy_host) || (!is_remote_address && self.is_allowed_host(authority, names))
     }
 
     /// Replaces the target's address in response headers by that of the proxy, which the client calls `proxy_host`. If
@@ -146,9 +146,9 @@ impl Target {
         let Some((_, rest)) = url else { return };
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         if authority.eq_ignore_ascii_case(proxy_host)
-            && let Ok(directed) = HeaderValue::try_from(format!("{}{path}", self.origin()))
+            && let Ok(rewritten) = HeaderValue::try_from(format!("{}{path}", self.origin()))
         {
-            *value = directed;
+            *value = rewritten;
         }
     }
 }

@@ -1,5 +1,8 @@
 //! The keys of filters, as a table for the parser, the help and the completion. URLs of the page contain filters, and
 //! users keep them: keys and their values must keep their names and meanings.
+//!
+//! In the table, each closure gets the frame to test as `c`, a `Candidate`. `wanted` is the pattern that the user typed
+//! after the key.
 
 use super::{Candidate, number::Unit, pattern::Pattern};
 use crate::problem;
@@ -208,7 +211,10 @@ fn close_code(candidate: &Candidate<'_>) -> Option<u16> {
         };
     }
     let is_last = frame.number >= connection.from_client.frames + connection.from_server.frames;
-    let end = connection.end.as_ref().filter(|_| is_last)?;
+    if !is_last {
+        return None;
+    }
+    let end = connection.end.as_ref()?;
     (end.code == 1006).then_some(end.code)
 }
 

@@ -74,7 +74,11 @@ impl Unit {
         match self {
             Self::Count => {
                 let (digits, radix) = text.strip_prefix("0x").map_or((text, 10), |digits| (digits, 16));
-                u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))
+                // `from_str_radix` would accept a sign.
+                if digits.starts_with('+') {
+                    return None;
+                }
+                u64::from_str_radix(digits, radix).ok()
             }
             Self::Bytes => setting::size(text),
             Self::Time => {

@@ -70,7 +70,9 @@ impl<'t> Parser<'t> {
     /// Reads `sign` if it comes next.
     fn take(&mut self, sign: &str) -> bool {
         let comes = self.rest().starts_with(sign);
-        self.at += if comes { sign.len() } else { 0 };
+        if comes {
+            self.at += sign.len();
+        }
         comes
     }
 
@@ -79,18 +81,23 @@ impl<'t> Parser<'t> {
         let rest = self.rest();
         let word = &rest[..rest.find(|c: char| c.is_whitespace() || c == '(' || c == ')').unwrap_or(rest.len())];
         let comes = names.iter().any(|name| name.eq_ignore_ascii_case(word));
-        self.at += if comes { word.len() } else { 0 };
+        if comes {
+            self.at += word.len();
+        }
         comes
     }
 
     /// Reads the negation `-`, `!` or `not` if a term follows it. Without a term, it is text to search for.
     fn take_negation(&mut self) -> bool {
         let start = self.at;
-        let is_negated = match self.take("-") || self.take("!") {
-            true => !self.is_at_end(),
-            false => self.take_operator(&["not"]) && !is_end(self.rest().trim_start()),
+        let is_negated = if self.take("-") || self.take("!") {
+            !self.is_at_end()
+        } else {
+            self.take_operator(&["not"]) && !is_end(self.rest().trim_start())
         };
-        self.at = if is_negated { self.at } else { start };
+        if !is_negated {
+            self.at = start;
+        }
         is_negated
     }
 
@@ -155,13 +162,16 @@ impl<'t> Parser<'t> {
             self.at += name.len() + 1;
             return self.field(key);
         }
-        let (form, length) = regex(rest)
-            .or_else(|| {
-                quoted(rest)
-                    .filter(|(_, length)| is_end(&rest[*length..]))
-                    .map(|(text, n)| (PatternSyntax::Plain(text), n))
-            })
-            .unwrap_or_else(|| (PatternSyntax::Plain(word(rest).to_owned()), word(rest).len()));
+        let (form, length) = if let Some(regex) = regex(rest) {
+            regex
+        } else if let Some((text, length)) = quoted(rest)
+            && is_end(&rest[length..])
+        {
+            (PatternSyntax::Plain(text), length)
+        } else {
+            let text = word(rest);
+            (PatternSyntax::Plain(text.to_owned()), text.len())
+        };
         let pattern = self.pattern(form)?;
         self.at += length;
         Ok(QueryTerm::Test(Test::Text(pattern)))
@@ -169,10 +179,10 @@ impl<'t> Parser<'t> {
 
     fn count_test(&mut self) -> Result<(), QueryError> {
         self.tests += 1;
-        match self.tests <= MAX_TESTS {
-            true => Ok(()),
-            false => Err(self.error(format!("at most {MAX_TESTS} things to look for"), "one more")),
+        if self.tests > MAX_TESTS {
+            return Err(self.error(format!("at most {MAX_TESTS} things to look for"), "one more"));
         }
+        Ok(())
     }
 
     fn pattern(&self, form: PatternSyntax) -> Result<Pattern, QueryError> {
@@ -194,7 +204,7 @@ impl<'t> Parser<'t> {
             KeyValueKind::Whole(words) => self.words(key, *words, PatternSyntax::Whole),
             KeyValueKind::Part(words) => self.words(key, *words, PatternSyntax::Part),
             KeyValueKind::Choice => self.choices(key, None),
-            KeyValueKind::Number(figure) => self.choices(key, Some(*figure)),
+            KeyValueKind::Number(property) => self.choices(key, Some(*property)),
         }
     }
 
@@ -215,7 +225,7 @@ impl<'t> Parser<'t> {
 
     /// Reads the values of a key, separated by commas, such as `ping,pong` or numbers. The resulting term matches a
     /// frame that has any of them.
-    fn choices(&mut self, key: &'static Key, figure: Option<NumberProperty>) -> Result<QueryTerm, QueryError> {
+    fn choices(&mut self, key: &'static Key, property: Option<NumberProperty>) -> Result<QueryTerm, QueryError> {
         let mut terms = Vec::new();
         for value in word(self.rest()).split(',') {
             if !terms.is_empty() {
@@ -223,9 +233,9 @@ impl<'t> Parser<'t> {
                 self.count_test()?;
             }
             let choice = key.choices.iter().find(|choice| choice.name.eq_ignore_ascii_case(value));
-            terms.push(match (choice, figure) {
+            terms.push(match (choice, property) {
                 (Some(choice), _) => QueryTerm::Test(Test::Choice(key, choice)),
-                (None, Some(figure)) => self.number(key, figure, value)?,
+                (None, Some(property)) => self.number(key, property, value)?,
                 (None, None) => return Err(self.error(one_of(key), value)),
             });
             self.at += value.len();
@@ -233,22 +243,23 @@ impl<'t> Parser<'t> {
         Ok(QueryTerm::any(terms))
     }
 
-    fn number(&self, key: &'static Key, figure: NumberProperty, text: &str) -> Result<QueryTerm, QueryError> {
-        let test = |operator, value| QueryTerm::Test(Test::Number(key, figure, operator, value));
+    fn number(&self, key: &'static Key, property: NumberProperty, text: &str) -> Result<QueryTerm, QueryError> {
+        let test = |operator, value| QueryTerm::Test(Test::Number(key, property, operator, value));
         let term = match (Operator::split(text), text.split_once("..")) {
-            (Some((operator, value)), _) => figure.unit.parse(value).map(|value| test(operator, value)),
-            (None, Some((from, to))) => figure
-                .unit
-                .parse(from)
-                .zip(figure.unit.parse(to))
-                .map(|(from, to)| QueryTerm::All(vec![test(Operator::AtLeast, from), test(Operator::AtMost, to)])),
+            (Some((operator, value)), _) => property.unit.parse(value).map(|value| test(operator, value)),
+            (None, Some((from, to))) => match (property.unit.parse(from), property.unit.parse(to)) {
+                (Some(from), Some(to)) => {
+                    Some(QueryTerm::All(vec![test(Operator::AtLeast, from), test(Operator::AtMost, to)]))
+                }
+                _ => None,
+            },
             // Reject a time without a comparison or a range, because hardly any frame would have exactly that time.
-            (None, None) if figure.unit == Unit::Time => None,
-            (None, None) => figure.unit.parse(text).map(|value| test(Operator::Equal, value)),
+            (None, None) if property.unit == Unit::Time => None,
+            (None, None) => property.unit.parse(text).map(|value| test(Operator::Equal, value)),
         };
         let expected = || match key.choices {
-            [] => Cow::Borrowed(figure.unit.example()),
-            _ => format!("{} or {}", one_of(key), figure.unit.example()).into(),
+            [] => Cow::Borrowed(property.unit.example()),
+            _ => format!("{} or {}", one_of(key), property.unit.example()).into(),
         };
         term.ok_or_else(|| self.error(expected(), text))
     }
@@ -311,10 +322,10 @@ impl<'t> Parser<'t> {
         };
         let step = step.ok_or_else(|| self.error("a number, `*` or a name in quotes", word(rest)))?;
         self.at += length;
-        match self.take("]") {
-            true => Ok(step),
-            false => Err(self.error("a `]`", word(self.rest()))),
+        if !self.take("]") {
+            return Err(self.error("a `]`", word(self.rest())));
         }
+        Ok(step)
     }
 
     fn equal(&mut self) -> Result<ExpectedValue, QueryError> {

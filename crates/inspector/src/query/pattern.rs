@@ -78,13 +78,15 @@ impl fmt::Display for Pattern {
                 if pieces.is_empty() {
                     f.write_str("\"\"")?;
                 }
-                pieces.iter().try_for_each(|piece| match piece {
-                    Piece::Text(text) if text.contains(|c: char| c.is_whitespace() || "\"*()".contains(c)) => {
-                        quoted(f, text)
+                let needs_quotes = |c: char| c.is_whitespace() || "\"*()".contains(c);
+                for piece in pieces {
+                    match piece {
+                        Piece::Text(text) if text.contains(needs_quotes) => quoted(f, text)?,
+                        Piece::Text(text) => f.write_str(text)?,
+                        Piece::Anything => f.write_str("*")?,
                     }
-                    Piece::Text(text) => f.write_str(text),
-                    Piece::Anything => f.write_str("*"),
-                })
+                }
+                Ok(())
             }
         }
     }

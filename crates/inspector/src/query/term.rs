@@ -78,8 +78,8 @@ impl Test {
         match self {
             Self::Text(pattern) => candidate.frame.content().is_some_and(|content| pattern.matches(content)),
             Self::Choice(_, choice) => (choice.holds)(candidate),
-            Self::Number(_, figure, operator, operand) => {
-                (figure.read)(candidate).is_some_and(|value| operator.holds(value, *operand))
+            Self::Number(_, property, operator, operand) => {
+                (property.read)(candidate).is_some_and(|value| operator.holds(value, *operand))
             }
             Self::Words(_, words, pattern) => (words.find)(candidate, pattern),
             Self::Path(path) => candidate.decoded.body.as_ref().is_some_and(|body| path.matches_body(body)),
@@ -125,8 +125,8 @@ impl fmt::Display for Test {
         match self {
             Self::Text(pattern) => pattern.fmt(f),
             Self::Choice(key, choice) => write!(f, "{}:{}", key.name, choice.name),
-            Self::Number(key, figure, operator, operand) => {
-                write!(f, "{}:{}{}", key.name, operator.sign(), figure.unit.format(*operand))
+            Self::Number(key, property, operator, operand) => {
+                write!(f, "{}:{}{}", key.name, operator.sign(), property.unit.format(*operand))
             }
             Self::Words(key, _, pattern) => write!(f, "{}:{pattern}", key.name),
             Self::Path(path) => path.fmt(f),

@@ -48,11 +48,12 @@ pub(super) fn regex(text: &str) -> Option<(PatternSyntax, usize)> {
     let mut is_escaped = false;
     for (at, next) in inside.char_indices() {
         let behind = &inside[at + next.len_utf8()..];
-        let flag = usize::from(behind.starts_with('i'));
-        if next == '/' && !is_escaped && at > 0 && (is_end(behind) || flag > 0 && is_end(&behind[flag..])) {
-            let ignores_case = !is_end(behind);
+        let may_close = next == '/' && !is_escaped && at > 0;
+        let ignores_case = behind.strip_prefix('i').is_some_and(is_end);
+        if may_close && (ignores_case || is_end(behind)) {
             let form = PatternSyntax::Regex { source: inside[..at].to_owned(), ignores_case };
-            return Some((form, at + 2 + usize::from(ignores_case)));
+            let delimiters = if ignores_case { "//i" } else { "//" };
+            return Some((form, at + delimiters.len()));
         }
         is_escaped = next == '\\' && !is_escaped;
     }

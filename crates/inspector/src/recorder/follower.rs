@@ -1,4 +1,6 @@
 //! Reads a recording while it grows.
+//!
+//! The recorder keeps one `Tape` for each connection. A follower remembers how far it has read each of them.
 
 use std::collections::HashMap;
 
@@ -96,10 +98,13 @@ impl Follower {
         position.next = position.next.max(first);
         let copied: Vec<_> = content.ring.copy(id, position.next, max).collect();
         position.next += copied.len() as u64;
-        let is_through = position.next > content.ring.last();
-        let violations = if is_through { content.violations[position.violations..].to_vec() } else { Vec::new() };
+
+        // Violations and the end are reported only after all frames have been read.
+        let has_read_all_frames = position.next > content.ring.last();
+        let violations =
+            if has_read_all_frames { content.violations[position.violations..].to_vec() } else { Vec::new() };
         position.violations += violations.len();
-        let end = content.connection.end.clone().filter(|_| is_through && !position.has_ended);
+        let end = if has_read_all_frames && !position.has_ended { content.connection.end.clone() } else { None };
         position.has_ended |= end.is_some();
         drop(content);
         entries.extend(
@@ -107,7 +112,9 @@ impl Follower {
         );
         let violation = |(at, from, what)| Entry::Violation { connection: id, at, from, what };
         entries.extend(violations.into_iter().map(violation));
-        entries.extend(end.map(|end| Entry::End { connection: id, end }));
+        if let Some(end) = end {
+            entries.push(Entry::End { connection: id, end });
+        }
     }
 
     /// The number of frames that were removed before they were read.

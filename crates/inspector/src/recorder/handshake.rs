@@ -45,12 +45,13 @@ fn field(name: &str, value: &str, agreed: Option<&HeaderValue>, redaction: &Reda
     if name == ":path" {
         return url(value, redaction);
     }
-    let (Ok(known), Ok(said)) = (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_bytes(value.as_bytes()))
-    else {
+    let header_name = HeaderName::from_bytes(name.as_bytes());
+    let header_value = HeaderValue::from_bytes(value.as_bytes());
+    let (Ok(header_name), Ok(header_value)) = (header_name, header_value) else {
         return if redaction.is_secret(name) { MASK } else { value }.to_owned();
     };
-    let shown = redaction.headers(&HeaderMap::from_iter([(known.clone(), said)]), agreed);
-    String::from_utf8_lossy(shown[known].as_bytes()).into_owned()
+    let shown = redaction.headers(&HeaderMap::from_iter([(header_name.clone(), header_value)]), agreed);
+    String::from_utf8_lossy(shown[header_name].as_bytes()).into_owned()
 }
 
 /// Masks the password and the secrets in the query of a URL.

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
-use wingbeat_websocket::RawFrame;
+use wingbeat_websocket::{Opcode, RawFrame};
 
 use crate::record::Side;
 
@@ -20,8 +20,16 @@ const MAX_NAME_BYTES: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct JoinedTopics {
     topics: Vec<String>,
-    /// The joins and leaves that have no reply yet: the ref, the topic, and whether the request is a join.
-    asked: Vec<(String, String, bool)>,
+    /// The joins and leaves that have no reply yet.
+    asked: Vec<PendingRequest>,
+}
+
+/// A join or a leave that the server has not answered yet.
+#[derive(Debug)]
+struct PendingRequest {
+    message_ref: String,
+    topic: String,
+    is_join: bool,
 }
 
 /// The fields of a Phoenix message that are needed to track topics, in version 1 or 2 of the protocol.
@@ -67,7 +75,7 @@ impl JoinedTopics {
 
     /// Handles a frame if it is a complete, uncompressed text message. Other frames are ignored.
     pub(super) fn handle_frame(&mut self, from: Side, frame: &RawFrame<'_>) {
-        if (frame.fin, frame.reserved, frame.opcode) == (true, 0, 1) {
+        if frame.fin && frame.reserved == 0 && frame.opcode == Opcode::Text as u8 {
             self.handle_message(from, frame.payload);
         }
     }
@@ -88,14 +96,18 @@ impl JoinedTopics {
                 if self.asked.len() >= MAX_TOPICS {
                     self.asked.remove(0);
                 }
-                self.asked.push((message_ref.into_owned(), topic.into_owned(), event == "phx_join"));
+                self.asked.push(PendingRequest {
+                    message_ref: message_ref.into_owned(),
+                    topic: topic.into_owned(),
+                    is_join: event == "phx_join",
+                });
             }
             (Side::Server, "phx_reply") => {
-                let asked = |(asked, about, _): &(String, String, bool)| {
-                    message_ref.as_deref() == Some(asked) && *about == topic
+                let is_answered = |request: &PendingRequest| {
+                    message_ref.as_deref() == Some(request.message_ref.as_str()) && request.topic == topic
                 };
-                let Some(index) = self.asked.iter().position(asked) else { return };
-                let (_, topic, is_join) = self.asked.remove(index);
+                let Some(index) = self.asked.iter().position(is_answered) else { return };
+                let PendingRequest { topic, is_join, .. } = self.asked.remove(index);
                 let is_ok =
                     serde_json::from_str::<StatusOfReply<'_>>(payload.get()).is_ok_and(|reply| reply.status == "ok");
                 self.topics.retain(|known| *known != topic);

@@ -64,16 +64,15 @@ impl MessageReader {
             .with_max_message_bytes(max_message_bytes)
             .with_max_fragments(u32::MAX);
         let reads_all = checks_protocol || deflate.is_some();
-        let has_failed = false;
-        let is_skipping = false;
+
         Self {
             from,
             deflate,
             limits,
             reads_all,
             checks_protocol,
-            has_failed,
-            is_skipping,
+            has_failed: false,
+            is_skipping: false,
             reader: None,
             incomplete: None,
         }
@@ -118,11 +117,11 @@ impl MessageReader {
             }
             Ok(None) => return ReadResult::Nothing,
             Err(error) => {
-                let is_ours = is_limit(&error);
-                self.has_failed = self.reads_all || !is_ours;
+                let exceeds_limit = is_limit(&error);
+                self.has_failed = self.reads_all || !exceeds_limit;
                 self.is_skipping = !self.has_failed && !frame.fin;
                 self.incomplete = None;
-                if is_ours || !self.checks_protocol { ReadResult::Nothing } else { ReadResult::Violation(error) }
+                if exceeds_limit || !self.checks_protocol { ReadResult::Nothing } else { ReadResult::Violation(error) }
             }
         };
         if !self.reads_all || self.has_failed {

@@ -24,6 +24,7 @@ use std::time::Instant;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use wingbeat_transport::Redaction;
+use wingbeat_websocket::Opcode;
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::follower::Follower;
@@ -132,7 +133,8 @@ impl Recorder {
         let recorder = &self.0;
         let options = &recorder.resources.options;
         let offered = recorder.offered.fetch_add(1, Ordering::Relaxed);
-        if !offered.is_multiple_of(options.sample.max(1).into()) || !recorder.has_space() {
+        let is_sampled = offered.is_multiple_of(options.sample.max(1).into());
+        if !is_sampled || !recorder.has_space() {
             recorder.unrecorded.fetch_add(1, Ordering::Relaxed);
             return None;
         }
@@ -144,10 +146,14 @@ impl Recorder {
         recorder.resources.connection_bytes.fetch_add(connection_bytes, Ordering::Relaxed);
         while recorder.resources.is_full() && recorder.free_largest(id, 0) {}
         let content = TapeContent::new(Connection { id, ..connection }, options.max_message_bytes, checks_protocol);
-        let resources = recorder.resources.clone();
-        let bytes = AtomicUsize::new(0);
-        let content = Mutex::new(content);
-        let tape = Tape(Arc::new(TapeInner { id, resources, bytes, connection_bytes, content, remote }));
+        let tape = Tape(Arc::new(TapeInner {
+            id,
+            resources: recorder.resources.clone(),
+            bytes: AtomicUsize::new(0),
+            connection_bytes,
+            content: Mutex::new(content),
+            remote,
+        }));
         recorder.tapes.write().insert(id, tape.clone());
         recorder.resources.wake();
         Some(tape)
@@ -230,13 +236,16 @@ impl Recorder {
     /// Adds another recording, for example from a file, and returns the number of its connections. They and their
     /// frames get new numbers.
     pub fn load(&self, entries: impl IntoIterator<Item = Entry>) -> usize {
+        // For each connection id in `entries`: its new tape, and a map from its frames' old numbers to the new ones.
         let mut loading = HashMap::new();
         for entry in entries {
             let id = entry.connection();
             if let Entry::Open(connection) = entry {
                 let connection =
                     Connection { from_client: Tally::default(), from_server: Tally::default(), ..*connection };
-                loading.extend(self.open(connection, false, None).map(|tape| (id, (tape, HashMap::new()))));
+                if let Some(tape) = self.open(connection, false, None) {
+                    loading.insert(id, (tape, HashMap::new()));
+                }
                 continue;
             }
             // Skip the entry if its connection has no `Open` entry, or if `open` did not record the connection.
@@ -372,11 +381,15 @@ impl Resources {
         let ring::CopiedFrame { mut frame, payload } = copied;
         frame.payload = payload.map(|mut payload| {
             // The first two bytes of a Close are its code, not text.
-            let code_bytes = if frame.opcode == 8 { payload.len().min(2) } else { 0 };
+            let code_bytes = if frame.opcode == Opcode::Close as u8 { payload.len().min(2) } else { 0 };
             self.mask(&mut payload[code_bytes..]);
             payload.into()
         });
-        if let (None, Some(kind), Some(payload)) = (&frame.message, ring::unfragmented_kind(&frame), &frame.payload) {
+        // The ring stores no separate message for a frame that is a whole message by itself.
+        if frame.message.is_none()
+            && let Some(kind) = ring::unfragmented_kind(&frame)
+            && let Some(payload) = &frame.payload
+        {
             frame.message = Some(crate::record::Message {
                 kind,
                 first: frame.number,

@@ -174,7 +174,9 @@ impl Ring {
             frame.is_withheld = frame.payload.is_empty() && frame.payload_bytes > 0;
             let Some(shown) = rest else { continue };
             let Some(at) = shown.len().checked_sub(frame.payload_bytes as usize) else { return };
-            self.payloads.get_mut(frame.payload).iter_mut().zip(&shown[at..]).for_each(|(kept, shown)| *kept = *shown);
+            for (stored, masked) in self.payloads.get_mut(frame.payload).iter_mut().zip(&shown[at..]) {
+                *stored = *masked;
+            }
             rest = Some(&shown[..at]);
         }
     }

@@ -22,9 +22,9 @@ pub(super) fn mask(payload: &mut [u8], names: &SecretNames) -> bool {
     let mut at = 0;
     while let Some(found) = payload[at..].iter().position(|byte| matches!(byte, b':' | b'=')) {
         at += found;
-        if let Some((value, quote)) = value_of_secret(payload, at, names) {
+        if let Some((value, json_slashes)) = value_of_secret(payload, at, names) {
             at = at.max(value.end.saturating_sub(1));
-            has_found |= match quote {
+            has_found |= match json_slashes {
                 Some(slashes) => mask_tree(&mut payload[value], slashes),
                 None => star(&mut payload[value]),
             };
@@ -39,6 +39,7 @@ pub(super) fn mask(payload: &mut [u8], names: &SecretNames) -> bool {
     has_found
 }
 
+/// Overwrites `secret` with `*`. Returns whether that has changed anything.
 fn star(secret: &mut [u8]) -> bool {
     let is_new = secret.iter().any(|byte| *byte != STAR);
     secret.fill(STAR);
@@ -84,11 +85,11 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     let quote = quote_at_end(before);
     let before = &before[..before.len() - quote.len()];
     let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-.[]%".contains(byte) || *byte >= 0x80;
-    let name = before.iter().rev().take(MAX_NAME_BYTES).take_while(|byte| is_of_name(byte)).count();
-    let (before, name) = before.split_at(before.len() - name);
+    let name_bytes = before.iter().rev().take(MAX_NAME_BYTES).take_while(|byte| is_of_name(byte)).count();
+    let (before, name) = before.split_at(before.len() - name_bytes);
     // If the name is not valid UTF-8, use only its ASCII end: a name may directly follow binary data.
-    let text = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
-    let name = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[text..])).ok()?;
+    let ascii_start = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
+    let name = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[ascii_start..])).ok()?;
     // A name with an escape such as `\u0074` is always treated as secret, because the escape could disguise a secret
     // name.
     let is_escaped = quote == b"\"" && before.ends_with(b"\\");
@@ -101,7 +102,8 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     // Also recognise an argument of a GraphQL query in a JSON string: `login(password: \"abc\")`.
     let is_argument = matches!(before.last(), Some(b'(' | b'{' | b',' | b' ')) && payload[start..].starts_with(b"\\\"");
     let is_named = !quote.is_empty() || payload[sign] == b'=' || begins_line || is_argument;
-    if !(is_escaped || is_named && !name.is_empty() && names.is_secret(name)) {
+    let is_secret = is_escaped || (is_named && !name.is_empty() && names.is_secret(name));
+    if !is_secret {
         return None;
     }
     if quote.is_empty() && payload[sign] == b':' && begins_line {

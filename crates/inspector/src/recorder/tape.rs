@@ -1,4 +1,8 @@
 //! Records one connection.
+//!
+//! A `Tape` holds the connection's handshake, a `Ring` with its latest frames, and a `MessageReader` for each side,
+//! which joins fragments and inflates compressed messages. If secrets are masked, the payload of a fragment or of a
+//! compressed frame is *withheld* from readers until its whole message has been searched for secrets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +16,7 @@ use super::membership::JoinedTopics;
 use super::message_reader::{JoinedMessage, MessageReader, ReadResult, explains};
 use super::remote::Remote;
 use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
-use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Tally, Timestamp};
+use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Timestamp};
 
 /// The likely cause if a client that offered a subprotocol leaves without a frame.
 const NO_SUBPROTOCOL: &str = "the server selected no subprotocol, and a browser that has offered one then gives up";
@@ -72,13 +76,17 @@ impl TapeContent {
         let readers = [Side::Client, Side::Server]
             .map(|from| MessageReader::new(from, extensions, max_message_bytes, checks_protocol));
         let membership = checks_protocol.then(JoinedTopics::default);
-        let ring = Ring::default();
-        let violations = Vec::new();
-        let close = None;
-        let cause = None;
-        let is_clean = false;
-        let is_loaded = false;
-        Self { connection, ring, readers, membership, violations, close, is_clean, cause, is_loaded }
+        Self {
+            connection,
+            ring: Ring::default(),
+            readers,
+            membership,
+            violations: Vec::new(),
+            close: None,
+            is_clean: false,
+            cause: None,
+            is_loaded: false,
+        }
     }
 
     /// Whether the recording of the connection is complete, so that it may be removed.
@@ -105,10 +113,18 @@ impl TapeContent {
         handshake.is_accepted() && has_offered && handshake.subprotocol().is_none() && from_client.frames == 0
     }
 
-    fn tally(&mut self, from: Side) -> &mut Tally {
-        match from {
+    /// Adds a frame to the counters of its sender.
+    fn count_frame(&mut self, from: Side, frame: &RawFrame<'_>) {
+        let tally = match from {
             Side::Client => &mut self.connection.from_client,
             Side::Server => &mut self.connection.from_server,
+        };
+        tally.frames += 1;
+        // Saturate, because a frame header can announce a length that would overflow the sum.
+        tally.wire_bytes = tally.wire_bytes.saturating_add(frame.wire_bytes());
+        let is_data = frame.opcode & 8 == 0;
+        if is_data && frame.fin {
+            tally.messages += 1;
         }
     }
 
@@ -146,11 +162,7 @@ impl Tape {
         record.origin = origin;
         record.is_withheld = resources.options.redaction.is_some() && MessageReader::is_piece(frame);
         content.ring.push(record, stored);
-        let tally = content.tally(from);
-        tally.frames += 1;
-        // Saturate, because a frame header can announce a length that would overflow the sum.
-        tally.wire_bytes = tally.wire_bytes.saturating_add(frame.wire_bytes());
-        tally.messages += u64::from(frame.fin && frame.opcode & 8 == 0);
+        content.count_frame(from, frame);
         // The receiver never got a dropped frame, so leave it out when joining fragments, checking the protocol and
         // tracking topics.
         if origin != Origin::Dropped {
@@ -167,6 +179,7 @@ impl Tape {
         content.readers[from as usize].rejects_header(frame, &mut self.0.resources.pool.lock())
     }
 
+    /// Interprets the newest stored frame: notes a Close, joins fragments, checks the protocol and tracks topics.
     fn join(&self, content: &mut TapeContent, from: Side, frame: &RawFrame<'_>) {
         // Stray bytes can look like a Close. The receiver fails at such a header, and reads no code.
         if frame.known_opcode() == Some(Opcode::Close)
@@ -236,8 +249,10 @@ impl Tape {
     pub fn violation(&self, from: Side, at: Timestamp, error: &ProtocolError) {
         let mut content = self.0.content.lock();
         let last = content.ring.last();
-        let last = content.ring.copy(self.0.id, last.saturating_sub(63), 64).filter(|copied| copied.frame.from == from);
-        let culprit = last.last().filter(|copied| {
+        // Only the latest frame of `from` can be the cause. Look for it among the last 64 frames of both sides.
+        let recent =
+            content.ring.copy(self.0.id, last.saturating_sub(63), 64).filter(|copied| copied.frame.from == from);
+        let culprit = recent.last().filter(|copied| {
             let payload = copied.payload.as_deref().unwrap_or_default();
             let frame = RawFrame { payload, ..copied.frame.header() };
             explains(&frame, from, error)
@@ -281,21 +296,26 @@ impl Tape {
         let max = resources.options.max_payload_bytes;
         let mut content = self.0.content.lock();
         let payload = frame.payload.clone().unwrap_or_default();
-        let mut stored = StoredFrame::new(frame.from, frame.at, &frame.header());
-        let is_piece = resources.options.redaction.is_some() && MessageReader::is_piece(&frame.header());
+        let header = frame.header();
+        let mut stored = StoredFrame::new(frame.from, frame.at, &header);
+        let is_piece = resources.options.redaction.is_some() && MessageReader::is_piece(&header);
         stored.origin = frame.origin;
         stored.is_withheld = frame.payload.is_none() || is_piece;
         let is_whole = unfragmented_kind(&frame).is_some();
-        let wire_bytes = frame.wire_bytes();
+
         // Show the payloads of a message's fragments only if the whole message was recorded and contains no secret.
         let mut released = None;
-        let message = frame.message.filter(|_| !is_whole).map(|message| {
-            let mut payload = message.payload.to_vec();
-            if !resources.mask(&mut payload) && payload.len() as u64 == message.message_bytes {
-                released = Some(message.first);
+        let message = match frame.message {
+            Some(message) if !is_whole => {
+                let mut payload = message.payload.to_vec();
+                let has_secret = resources.mask(&mut payload);
+                if !has_secret && payload.len() as u64 == message.message_bytes {
+                    released = Some(message.first);
+                }
+                Some(Message { payload: cut(payload, max), ..message })
             }
-            Message { payload: cut(payload, max), ..message }
-        });
+            _ => None,
+        };
         if message.is_some() || frame.violation.is_some() {
             stored.extra = Some(Box::new(Extra { message, violation: frame.violation }));
         }
@@ -303,10 +323,7 @@ impl Tape {
         if let Some(first) = released {
             content.ring.release(frame.from, first, None);
         }
-        let tally = content.tally(frame.from);
-        tally.frames += 1;
-        tally.wire_bytes = tally.wire_bytes.saturating_add(wire_bytes);
-        tally.messages += u64::from(frame.fin && frame.opcode & 8 == 0);
+        content.count_frame(frame.from, &header);
         self.enforce_limits(&mut content);
     }
 
@@ -321,8 +338,12 @@ impl Tape {
             ..end
         });
         let mut content = self.0.content.lock();
-        content.violations.extend(violation);
-        content.connection.end = end.or(content.connection.end.take());
+        if let Some(violation) = violation {
+            content.violations.push(violation);
+        }
+        if end.is_some() {
+            content.connection.end = end;
+        }
     }
 
     /// Sets why the connection is about to end, if more is known than its frames tell.
@@ -348,7 +369,9 @@ impl Tape {
         content.connection.end = Some(End { at, by, code, reason, is_clean: content.is_clean, cause });
         content.connection.topics = Vec::new();
         content.membership = None;
-        content.readers.iter_mut().for_each(MessageReader::end);
+        for reader in &mut content.readers {
+            reader.end();
+        }
         drop(content);
         self.0.resources.wake();
     }

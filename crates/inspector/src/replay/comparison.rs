@@ -120,45 +120,59 @@ fn compare_side(from: Side, sessions: [&Session; 2], ignored: &Ignored, differen
     let [first, second] = sessions.map(|session| session.messages_from(from).collect::<Vec<_>>());
     let [was, is] = [&first, &second]
         .map(|messages| messages.iter().map(|message| ComparedMessage::of(message, ignored)).collect::<Vec<_>>());
-    let mut a = 0;
-    let mut b = 0;
-    while a < was.len() || b < is.len() {
-        let (skipped, added, alike) = next_alike(&was[a..], &is[b..]);
+    let mut was_at = 0;
+    let mut is_at = 0;
+    while was_at < was.len() || is_at < is.len() {
+        let Alignment { skipped, added, alike } = next_alike(&was[was_at..], &is[is_at..]);
         // Pair up the unmatched messages of both sessions, and report each pair as a changed message. The remaining
         // messages are missing or new.
         for index in 0..skipped.max(added) {
-            let number = a + index;
-            let new_number = b + index;
-            differences.push(match (index < skipped, index < added) {
-                (true, true) => {
-                    let changes = was[number].changes(&is[new_number]);
-                    Difference::Changed { from, number: new_number + 1, changes }
-                }
-                (true, false) => Difference::Missing { from, number: number + 1, said: first[number].clone() },
-                (false, _) => Difference::New { from, number: new_number + 1, said: second[new_number].clone() },
-            });
+            let number = was_at + index;
+            let new_number = is_at + index;
+            let difference = if index >= skipped {
+                Difference::New { from, number: new_number + 1, said: second[new_number].clone() }
+            } else if index >= added {
+                Difference::Missing { from, number: number + 1, said: first[number].clone() }
+            } else {
+                let changes = was[number].changes(&is[new_number]);
+                Difference::Changed { from, number: new_number + 1, changes }
+            };
+            differences.push(difference);
         }
-        a = a + skipped + alike;
-        b = b + added + alike;
+        was_at += skipped + alike;
+        is_at += added + alike;
     }
 }
 
-/// Finds the next message that both sessions have. Returns how many messages to skip in `was` and in `is` to reach it,
-/// and 1 if there is such a message or else 0.
-fn next_alike(was: &[ComparedMessage], is: &[ComparedMessage]) -> (usize, usize, usize) {
+/// How far the comparison advances in each session.
+struct Alignment {
+    /// The number of unmatched messages in the first session.
+    skipped: usize,
+    /// The number of unmatched messages in the second session.
+    added: usize,
+    /// The number of equal messages that follow them: 1, or 0 if the search has found none.
+    alike: usize,
+}
+
+/// Finds the next message that both sessions have. `was` is the rest of the first session, and `is` that of the second.
+fn next_alike(was: &[ComparedMessage], is: &[ComparedMessage]) -> Alignment {
     for distance in 0..=MAX_SEARCH {
         for skipped in 0..=distance {
             let added = distance - skipped;
             if let (Some(was), Some(is)) = (was.get(skipped), is.get(added))
                 && was == is
             {
-                return (skipped, added, 1);
+                return Alignment { skipped, added, alike: 1 };
             }
         }
     }
     // No match within the search range. Skip one message in each session, or all remaining messages if one session is
     // near its end.
-    if was.len().min(is.len()) > MAX_SEARCH { (1, 1, 0) } else { (was.len(), is.len(), 0) }
+    if was.len().min(is.len()) > MAX_SEARCH {
+        Alignment { skipped: 1, added: 1, alike: 0 }
+    } else {
+        Alignment { skipped: was.len(), added: is.len(), alike: 0 }
+    }
 }
 
 /// The compared form of a message.
@@ -229,7 +243,11 @@ fn remove_ignored(value: &mut Value, ignored: &Ignored) {
                 remove_ignored(member, ignored);
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| remove_ignored(item, ignored)),
+        Value::Array(items) => {
+            for item in items {
+                remove_ignored(item, ignored);
+            }
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
@@ -257,18 +275,18 @@ fn find_changes(path: &str, was: Option<&Value>, is: Option<&Value>, changes: &m
 
 /// Shortens a text to one line.
 fn shorten(text: &str) -> String {
-    let mut shorten: String = text
-        .chars()
-        .take(MAX_SHOWN_CHARS)
-        .flat_map(|char| match char {
-            char if char.is_control() => char.escape_default().collect::<Vec<_>>(),
-            char => vec![char],
-        })
-        .collect();
-    if text.chars().nth(MAX_SHOWN_CHARS).is_some() {
-        shorten.push_str("..");
+    let mut shortened = String::new();
+    for letter in text.chars().take(MAX_SHOWN_CHARS) {
+        if letter.is_control() {
+            shortened.extend(letter.escape_default());
+        } else {
+            shortened.push(letter);
+        }
     }
-    shorten
+    if text.chars().nth(MAX_SHOWN_CHARS).is_some() {
+        shortened.push_str("..");
+    }
+    shortened
 }
 
 impl fmt::Display for Difference {
@@ -282,10 +300,11 @@ impl fmt::Display for Difference {
             Self::New { from, number, said: message } => write!(f, "+ {} {number}: {}", from.name(), format(message)),
             Self::Changed { from, number, changes } => {
                 write!(f, "~ {} {number}:", from.name())?;
-                changes
-                    .iter()
-                    .enumerate()
-                    .try_for_each(|(index, change)| write!(f, "{} {change}", if index == 0 { "" } else { "," }))
+                for (index, change) in changes.iter().enumerate() {
+                    let separator = if index == 0 { "" } else { "," };
+                    write!(f, "{separator} {change}")?;
+                }
+                Ok(())
             }
             Self::End { was, is } => write!(f, "the connection was closed with {was}, now with {is}"),
         }

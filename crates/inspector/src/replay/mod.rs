@@ -198,15 +198,17 @@ struct Replaying {
     socket: WebSocket,
     began: Instant,
     timeout: Duration,
+    /// The new session, as far as it has happened.
     now: Session,
+    /// The number of messages that the server has sent.
     answers: usize,
-    heard_bytes: usize,
+    received_bytes: usize,
 }
 
 impl Replaying {
     fn new(socket: WebSocket, url: String, timeout: Duration) -> Self {
         let now = Session::of_response(url, socket.response());
-        Self { socket, began: Instant::now(), timeout: timeout.min(MAX_TIMEOUT), now, answers: 0, heard_bytes: 0 }
+        Self { socket, began: Instant::now(), timeout: timeout.min(MAX_TIMEOUT), now, answers: 0, received_bytes: 0 }
     }
 
     /// Receives until the server has sent this number of messages in total, or the timeout is over.
@@ -230,8 +232,8 @@ impl Replaying {
             OwnedMessage::Binary(bytes) => (MessageKind::Binary, bytes),
         };
         self.answers += 1;
-        self.heard_bytes += payload.len();
-        if self.heard_bytes > MAX_RECEIVED_BYTES {
+        self.received_bytes += payload.len();
+        if self.received_bytes > MAX_RECEIVED_BYTES {
             return Err(ReplayError::TooMuch);
         }
         self.record(Side::Server, kind, payload);
@@ -278,12 +280,14 @@ impl Replaying {
             wingbeat_client::EndCause::Local => Some(Side::Client),
             _ => None,
         };
-        let at = Timestamp::now();
-        let cause = Some(closed.to_string());
-        let code = closed.code.value();
-        let reason = closed.reason.clone();
-        let is_clean = by.is_some();
-        self.now.end = Some(End { at, by, code, reason, is_clean, cause });
+        self.now.end = Some(End {
+            at: Timestamp::now(),
+            by,
+            code: closed.code.value(),
+            reason: closed.reason.clone(),
+            is_clean: by.is_some(),
+            cause: Some(closed.to_string()),
+        });
         Ok(self.now)
     }
 }

@@ -103,7 +103,10 @@ impl Session {
 /// The message that ends with a frame. `None` for control frames, if the message continues, or if the inspector dropped
 /// the frame.
 fn session_message(frame: &Frame, opened_at: Timestamp) -> Option<SessionMessage> {
-    let message = frame.message.as_ref().filter(|_| frame.origin != Origin::Dropped)?;
+    if frame.origin == Origin::Dropped {
+        return None;
+    }
+    let message = frame.message.as_ref()?;
     Some(SessionMessage {
         from: frame.from,
         at: frame.at.since(opened_at),

@@ -97,9 +97,12 @@ impl<'v> VariableValues<'v> {
         for (was, is) in pairs.skip(self.seen) {
             self.seen += 1;
             let read = |message: &SessionMessage| serde_json::from_slice::<Value>(&message.payload).ok();
-            let (Some(was), Some(is)) = (read(was), read(is)) else { continue };
+            let Some(was) = read(was) else { continue };
+            let Some(is) = read(is) else { continue };
             for name in names.clone() {
-                if let (Some(Value::String(was)), Some(Value::String(is))) = (find(&was, name), find(&is, name)) {
+                if let Some(Value::String(was)) = find(&was, name)
+                    && let Some(Value::String(is)) = find(&is, name)
+                {
                     let known = Value::from(was.as_str()).to_string();
                     self.learned.retain(|(earlier, _)| *earlier != known);
                     self.learned.push((known, Value::from(is.as_str()).to_string()));
@@ -110,11 +113,10 @@ impl<'v> VariableValues<'v> {
 
     /// The payload to send instead of that of the recorded `message`.
     pub(super) fn fill(&self, message: &SessionMessage) -> Vec<u8> {
-        let Some(text) = std::str::from_utf8(&message.payload).ok().filter(|_| message.kind == MessageKind::Text)
-        else {
-            return message.payload.to_vec();
+        let mut text = match std::str::from_utf8(&message.payload) {
+            Ok(text) if message.kind == MessageKind::Text => text.to_owned(),
+            _ => return message.payload.to_vec(),
         };
-        let mut text = text.to_owned();
         for (was, is) in &self.learned {
             text = text.replace(was, is);
         }

@@ -145,15 +145,20 @@ pub fn drawing(fields: &[Field]) -> Vec<String> {
     let mut lines = vec![tens.trim_end().to_owned(), ones];
     for start in (0..bits).step_by(LINE as usize) {
         let pieces: Vec<_> = fields.iter().filter_map(|field| piece(field, start)).collect();
-        let border = |piece: &(String, String)| "-".repeat(piece.0.len()) + "+";
-        let line =
-            |cells: &mut dyn Iterator<Item = &String>| cells.fold("|".to_owned(), |line, cell| line + cell + "|");
-        if start == 0 {
-            lines.push(pieces.iter().fold("+".to_owned(), |line, piece| line + &border(piece)));
+        let mut border = "+".to_owned();
+        let mut bits_line = "|".to_owned();
+        let mut names_line = "|".to_owned();
+        for (bits, name) in &pieces {
+            border.extend(std::iter::repeat_n('-', bits.len()));
+            border.push('+');
+            bits_line.extend([bits.as_str(), "|"]);
+            names_line.extend([name.as_str(), "|"]);
         }
-        lines.push(line(&mut pieces.iter().map(|(bits, _)| bits)));
-        lines.push(line(&mut pieces.iter().map(|(_, name)| name)));
-        lines.push(pieces.iter().fold("+".to_owned(), |line, piece| line + &border(piece)));
+
+        if start == 0 {
+            lines.push(border.clone());
+        }
+        lines.extend([bits_line, names_line, border]);
     }
     lines
 }

@@ -33,7 +33,7 @@ pub fn meaning(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
 /// Whether a fragment is readable text: it has no control characters except whitespace, and no invalid UTF-8 except a
 /// split character at either end. Compressed data fails this check.
 fn is_readable(piece: &str) -> bool {
-    let is_strange = |letter: char| letter == '\u{fffd}' || letter.is_control() && !letter.is_whitespace();
+    let is_strange = |letter: char| letter == '\u{fffd}' || (letter.is_control() && !letter.is_whitespace());
     !piece.trim_matches('\u{fffd}').contains(is_strange)
 }
 

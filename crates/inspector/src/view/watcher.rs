@@ -92,10 +92,11 @@ impl Watcher {
         let has_ended = matches!(entry, Entry::End { .. });
         let row = match entry {
             Entry::Frame(frame) => row_of_frame(watched, &mut self.latencies, &self.query, is_wanted, &frame),
-            Entry::Open(connection) => Some(Row::of_open(&connection)).filter(|_| takes_everything),
+            Entry::Open(connection) if takes_everything => Some(Row::of_open(&connection)),
             // Show this violation whatever the filter is: filters check frames, and this violation belongs to no frame.
             Entry::Violation { from, what, .. } => Some(Row::of_violation(id, at, from, what)),
-            Entry::End { end, .. } => Some(Row::of_end(&watched.connection, &end)).filter(|_| takes_everything),
+            Entry::End { end, .. } if takes_everything => Some(Row::of_end(&watched.connection, &end)),
+            Entry::Open(_) | Entry::End { .. } => None,
         };
         let since_previous = at.since(watched.previous).as_secs_f64();
         let since_open = at.since(watched.connection.opened_at).as_secs_f64();
@@ -104,7 +105,10 @@ impl Watcher {
             self.connections.remove(&id);
             self.latencies.forget(id);
         }
-        row.filter(|_| is_wanted).map(|row| Row { since_open, since_previous, ..row })
+        if !is_wanted {
+            return None;
+        }
+        row.map(|row| Row { since_open, since_previous, ..row })
     }
 }
 
@@ -117,7 +121,9 @@ fn row_of_frame(
 ) -> Option<Row> {
     // Guess the protocol only until it is known. A later guess could be wrong, because some messages look like several
     // protocols.
-    if let (None, Some(message)) = (watched.protocol, &frame.message) {
+    if watched.protocol.is_none()
+        && let Some(message) = &frame.message
+    {
         watched.protocol = Protocol::sniff(frame.from, message);
     }
     let protocol = watched.protocol;
@@ -125,10 +131,11 @@ fn row_of_frame(
     // Latencies need all requests, even if they do not match the filter.
     let latency = latencies.observe(frame, Some(&decoded));
     let candidate = Candidate { connection: &watched.connection, frame, decoded: &decoded };
-    (is_wanted && query.matches(&candidate)).then(|| {
-        let latency = latency.map(|latency| latency.as_secs_f64());
-        Row { latency, ..Row::of_frame(frame, &decoded) }
-    })
+    if !is_wanted || !query.matches(&candidate) {
+        return None;
+    }
+    let latency = latency.map(|latency| latency.as_secs_f64());
+    Some(Row { latency, ..Row::of_frame(frame, &decoded) })
 }
 
 impl std::fmt::Debug for Watcher {

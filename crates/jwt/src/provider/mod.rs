@@ -92,7 +92,9 @@ impl Provider {
             FetchDecision::Share => {}
             // A failed send can be ignored: if the thread has ended, the caller learns that when it waits for the
             // result.
-            FetchDecision::Fetch => _ = self.wake.send(()),
+            FetchDecision::Fetch => {
+                let _ = self.wake.send(());
+            }
             FetchDecision::TooSoon(wait) => return Err(wait),
         }
         Ok(())
@@ -132,7 +134,7 @@ impl FetchThread {
         let mut demand = self.demand.lock();
         // Another thread may have requested a fetch just after this thread stopped waiting. The fetch that begins now
         // serves that request, so this line discards it.
-        _ = self.woken.try_recv();
+        let _ = self.woken.try_recv();
         demand.handle_begin()
     }
 

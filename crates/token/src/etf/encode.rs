@@ -28,7 +28,9 @@ fn put(term: &Term, output: &mut Vec<u8>) {
                 Ok(count) => output.extend([tag::SMALL_TUPLE, count]),
                 Err(_) => put_count(tag::LARGE_TUPLE, items.len(), output),
             }
-            items.iter().for_each(|item| put(item, output));
+            for item in items {
+                put(item, output);
+            }
         }
         Term::Map(entries) => put_map(entries, output),
         Term::Opaque(bytes) => output.extend(bytes),
@@ -81,14 +83,18 @@ fn put_list(items: &[Term], output: &mut Vec<u8>) {
         return;
     }
     let byte = |item: &Term| if let Term::Integer(value) = item { u8::try_from(*value).ok() } else { None };
-    if let (Ok(len), Some(bytes)) = (u16::try_from(items.len()), items.iter().map(byte).collect::<Option<Vec<u8>>>()) {
+    if let Ok(len) = u16::try_from(items.len())
+        && let Some(bytes) = items.iter().map(byte).collect::<Option<Vec<u8>>>()
+    {
         output.push(tag::STRING);
         output.extend(len.to_be_bytes());
         output.extend(bytes);
         return;
     }
     put_count(tag::LIST, items.len(), output);
-    items.iter().for_each(|item| put(item, output));
+    for item in items {
+        put(item, output);
+    }
     output.push(tag::NIL);
 }
 

@@ -96,7 +96,8 @@ impl SuiteLogReader<'_> {
                 expect_eq("the next offset in the shared log, also after a repeated `append`", self.after, read.offset);
                 match String::from_utf8_lossy(&read.entry).strip_prefix(PREFIX) {
                     Some(END) => return texts,
-                    text => texts.extend(text.map(str::to_owned)),
+                    Some(text) => texts.push(text.to_owned()),
+                    None => {}
                 }
             }
         }

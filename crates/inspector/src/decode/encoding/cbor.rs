@@ -7,6 +7,16 @@ use super::tree::{float, key};
 use super::{MAX_DEPTH, opaque};
 use crate::decode::cursor::ByteCursor;
 
+// The major types (§3.1).
+const UNSIGNED: u8 = 0;
+const NEGATIVE: u8 = 1;
+const BYTES: u8 = 2;
+const TEXT: u8 = 3;
+const ARRAY: u8 = 4;
+const MAP: u8 = 5;
+const TAG: u8 = 6;
+const SIMPLE: u8 = 7;
+
 /// Ends an item of indefinite length (§3.2.1).
 const BREAK: u8 = 0xff;
 
@@ -23,28 +33,32 @@ fn item(input: &mut ByteCursor<'_>, depth: usize) -> Option<Value> {
     if depth > MAX_DEPTH {
         return None;
     }
+    // The first byte has the major type in its upper three bits. Its lower five bits hold the item's argument (a
+    // value or a length), or say in how many further bytes the argument follows (§3).
     let first = input.byte()?;
-    let argument = match first & 0x1f {
+    let major = first >> 5;
+    let additional = first & 0x1f;
+    let argument = match additional {
         small @ 0..=23 => Some(small.into()),
         size @ 24..=27 => Some(input.number(1 << (size - 24))?),
         // An item of indefinite length, which ends at the byte `BREAK`.
-        31 if matches!(first >> 5, 2..=5) => None,
+        31 if matches!(major, BYTES | TEXT | ARRAY | MAP) => None,
         _ => return None,
     };
-    match (first >> 5, argument) {
-        (0, Some(number)) => Some(number.into()),
+    match (major, argument) {
+        (UNSIGNED, Some(number)) => Some(number.into()),
         // A negative integer. Its value is -1 minus the encoded number, which may not fit into an `i64`.
-        (1, Some(number)) => {
+        (NEGATIVE, Some(number)) => {
             let number = -1 - i128::from(number);
             Some(i64::try_from(number).map_or_else(|_| number.to_string().into(), Value::from))
         }
-        (2, _) => string(input, 2, argument).map(|bytes| opaque(&bytes)),
-        (3, _) => string(input, 3, argument).and_then(|bytes| String::from_utf8(bytes).ok()).map(Value::String),
-        (4, _) => list(input, argument, depth),
-        (5, _) => map(input, argument, depth),
-        (6, Some(SELF_DESCRIBED)) => item(input, depth + 1),
-        (6, Some(tag)) => item(input, depth + 1).map(|value| json!({ "$tag": tag, "$value": value })),
-        (7, Some(value)) => simple(first & 0x1f, value),
+        (BYTES, _) => string(input, BYTES, argument).map(|bytes| opaque(&bytes)),
+        (TEXT, _) => string(input, TEXT, argument).and_then(|bytes| String::from_utf8(bytes).ok()).map(Value::String),
+        (ARRAY, _) => list(input, argument, depth),
+        (MAP, _) => map(input, argument, depth),
+        (TAG, Some(SELF_DESCRIBED)) => item(input, depth + 1),
+        (TAG, Some(tag)) => item(input, depth + 1).map(|value| json!({ "$tag": tag, "$value": value })),
+        (SIMPLE, Some(value)) => simple(additional, value),
         _ => None,
     }
 }

@@ -85,7 +85,10 @@ impl Encoding {
     /// many other bytes look like them.
     #[must_use]
     pub fn guess(bytes: &[u8]) -> Option<(Self, Value)> {
-        let first = *bytes.trim_ascii_start().first().filter(|_| bytes.len() > 1)?;
+        if bytes.len() < 2 {
+            return None;
+        }
+        let first = *bytes.trim_ascii_start().first()?;
         if !matches!(first, b'{' | b'[') && std::str::from_utf8(bytes).is_ok() {
             return None;
         }

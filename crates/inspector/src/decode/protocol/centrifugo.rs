@@ -34,7 +34,7 @@ fn decode_one(from: Side, line: &[u8]) -> Option<Decoded> {
     let status = reply_to.as_ref().map(|_| if is_error { "error" } else { "ok" }.to_owned());
     let code = if is_error { name(body.get("code")) } else { None };
     let decoded = Decoded { topic, status, request, reply_to, body: Some(body), ..Decoded::default() };
-    let event = Some(event).filter(|_| !is_error);
+    let event = if is_error { None } else { Some(event) };
     Some(Decoded { protocol: PROTOCOL, event, ..decoded }.part("code", code).summed_up_from(line))
 }
 

@@ -24,7 +24,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     let is_answer = status.is_some() || event.as_deref().is_some_and(|event| event.ends_with("/status"));
     let (request, reply_to) = match raw.from {
         Side::Client => (reference, None),
-        Side::Server => (None, reference.filter(|_| is_answer)),
+        Side::Server if is_answer => (None, reference),
+        Side::Server => (None, None),
     };
     let body = object.remove("payload").or_else(|| object.remove("error"));
     let decoded = Decoded {

@@ -28,6 +28,22 @@ const NAMES: [&str; 16] = [
     "AUTH",
 ];
 
+// The numbers of the packet types that the decoder treats specially.
+const RESERVED: u8 = 0;
+const CONNECT: u8 = 1;
+const CONNACK: u8 = 2;
+const PUBLISH: u8 = 3;
+const PUBACK: u8 = 4;
+const PUBREC: u8 = 5;
+const PUBREL: u8 = 6;
+const PUBCOMP: u8 = 7;
+const SUBSCRIBE: u8 = 8;
+const SUBACK: u8 = 9;
+const UNSUBSCRIBE: u8 = 10;
+const UNSUBACK: u8 = 11;
+const PINGREQ: u8 = 12;
+const PINGRESP: u8 = 13;
+
 /// Reason codes from this one on are failures (version 5, §2.4).
 const FAILURE: u8 = 0x80;
 
@@ -58,7 +74,9 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
 /// Whether the message begins with a CONNECT, which is the first packet of a client.
 pub(super) fn is_connect(raw: RawMessage<'_>) -> bool {
     let mut input = ByteCursor(raw.bytes);
-    input.byte() == Some(0x10) && input.varint(4).is_some() && matches!(long_text(&mut input), Some("MQTT" | "MQIsdp"))
+    input.byte() == Some(CONNECT << 4)
+        && input.varint(4).is_some()
+        && matches!(long_text(&mut input), Some("MQTT" | "MQIsdp"))
 }
 
 fn packet(input: &mut ByteCursor<'_>) -> Option<Decoded> {
@@ -69,30 +87,30 @@ fn packet(input: &mut ByteCursor<'_>) -> Option<Decoded> {
     let mut body = ByteCursor(input.take(usize::try_from(length).ok()?)?);
     // Every type except PUBLISH has fixed flags (§2.1.3). Checking them rejects bytes from the middle of a packet that
     // began in an earlier WebSocket message.
-    let expected = if matches!(kind, 6 | 8 | 10) { 2 } else { 0 };
-    if kind == 0 || (kind != 3 && flags != expected) {
+    let expected = if matches!(kind, PUBREL | SUBSCRIBE | UNSUBSCRIBE) { 2 } else { 0 };
+    if kind == RESERVED || (kind != PUBLISH && flags != expected) {
         return None;
     }
     let decoded = Decoded::of(PROTOCOL, NAMES[usize::from(kind)]);
     let decoded = match kind {
-        1 => connect(decoded, &mut body)?,
-        2 => {
+        CONNECT => connect(decoded, &mut body)?,
+        CONNACK => {
             body.byte()?;
             answer(decoded, "connection", body.byte()?)
         }
-        3 => return publish(decoded, flags, body),
-        4 | 5 | 7 => {
+        PUBLISH => return publish(decoded, flags, body),
+        PUBACK | PUBREC | PUBCOMP => {
             let id = body.number(2)?.to_string();
             answer(decoded, &id, body.byte().unwrap_or(0)).part("packet_id", Some(id))
         }
-        6 => with_request_id(decoded, &mut body)?,
-        8 | 10 => filters(with_request_id(decoded, &mut body)?, kind == 8, body)?,
-        9 | 11 => {
+        PUBREL => with_request_id(decoded, &mut body)?,
+        SUBSCRIBE | UNSUBSCRIBE => filters(with_request_id(decoded, &mut body)?, kind == SUBSCRIBE, body)?,
+        SUBACK | UNSUBACK => {
             let id = body.number(2)?.to_string();
             answer(decoded, &id, codes(body).iter().copied().max().unwrap_or(0)).part("packet_id", Some(id))
         }
-        12 => Decoded { is_heartbeat: true, request: Some("ping".to_owned()), ..decoded },
-        13 => Decoded { is_heartbeat: true, reply_to: Some("ping".to_owned()), ..decoded },
+        PINGREQ => Decoded { is_heartbeat: true, request: Some("ping".to_owned()), ..decoded },
+        PINGRESP => Decoded { is_heartbeat: true, reply_to: Some("ping".to_owned()), ..decoded },
         _ => decoded.part("reason", body.byte().map(|reason| format!("{reason:#04x}"))),
     };
     Some(decoded.summed_up())
@@ -114,11 +132,13 @@ fn codes(body: ByteCursor<'_>) -> &[u8] {
         let mut properties = ByteCursor(body.take(usize::try_from(length).ok()?)?);
         while !properties.is_empty() {
             let texts = match properties.byte()? {
-                31 => 1,
-                38 => 2,
+                31 => 1, // a reason string
+                38 => 2, // a user property: its name and its value
                 _ => return None,
             };
-            (0..texts).try_for_each(|_| long_text(&mut properties).map(drop))?;
+            for _ in 0..texts {
+                long_text(&mut properties)?;
+            }
         }
         Some(body.0)
     }
@@ -154,9 +174,14 @@ fn connect(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decoded> {
 }
 
 fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Decoded> {
-    let qos = flags >> 1 & 3;
-    let topic = long_text(&mut body).filter(|_| qos < 3)?;
+    let qos = (flags >> 1) & 3;
+    if qos > 2 {
+        return None;
+    }
+    let topic = long_text(&mut body)?;
     let id = if qos > 0 { Some(body.number(2)?.to_string()) } else { None };
+
+    // Only version 5 has properties before the payload, and the version is unknown here. So try to read them.
     let mut ahead = body;
     let mut parts = Vec::new();
     if properties(&mut ahead, &mut parts).is_some() {
@@ -169,13 +194,11 @@ fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Deco
     let decoded = Decoded { topic, request: id.clone(), body: content, ..decoded };
     let flag = |mask, name: &str| (flags & mask != 0).then(|| name.to_owned());
     let decoded = decoded.part("qos", Some(qos.to_string())).part("packet_id", id);
-    let decoded = decoded.part("retain", flag(1, "true")).part("dup", flag(8, "true"));
-    Some(
-        parts
-            .into_iter()
-            .fold(decoded, |decoded, (name, value)| decoded.part(name, Some(value)))
-            .summed_up_from(body.0),
-    )
+    let mut decoded = decoded.part("retain", flag(1, "true")).part("dup", flag(8, "true"));
+    for (name, value) in parts {
+        decoded = decoded.part(name, Some(value));
+    }
+    Some(decoded.summed_up_from(body.0))
 }
 
 /// Reads the properties of a PUBLISH in version 5 (§3.3.2.3), if there are any.

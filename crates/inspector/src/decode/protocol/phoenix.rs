@@ -73,8 +73,8 @@ impl PhoenixFields {
             is_heartbeat,
             topic: Some(self.topic),
             status: self.status,
-            request: self.message_ref.clone().filter(|_| from == Side::Client),
-            reply_to: self.message_ref.clone().filter(|_| is_reply),
+            request: if from == Side::Client { self.message_ref.clone() } else { None },
+            reply_to: if is_reply { self.message_ref.clone() } else { None },
             body: self.body,
             ..Decoded::of("Phoenix", self.event)
         };
@@ -127,6 +127,7 @@ fn of_server(incoming: Incoming<'_>, bytes: &[u8]) -> Option<Decoded> {
     Some(fields.decoded(Side::Server, source))
 }
 
+/// Decodes one of Supabase's two binary messages, whose layouts are at the top of this file.
 fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     let mut input = ByteCursor(raw.bytes);
     let of_client = input.byte()? == 3;
@@ -139,9 +140,14 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     let event = names.next()?;
     let metadata = names.next()?;
     let body = if is_json { serde_json::from_slice(input.0).ok()? } else { encoding::content(input.0) };
-    let topic = topic.to_owned();
-    let body = Some(body);
-    let parts = PhoenixFields { join_ref, message_ref, topic, event: "broadcast".to_owned(), status: None, body };
+    let parts = PhoenixFields {
+        join_ref,
+        message_ref,
+        topic: topic.to_owned(),
+        event: "broadcast".to_owned(),
+        status: None,
+        body: Some(body),
+    };
     let metadata = Some(metadata.to_owned()).filter(|metadata| !metadata.is_empty());
     Some(parts.decoded(raw.from, input.0).part("user_event", Some(event.to_owned())).part("metadata", metadata))
 }

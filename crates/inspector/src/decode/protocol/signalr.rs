@@ -65,15 +65,17 @@ fn message(from: Side, mut record: JsonObject, source: &[u8]) -> Option<Decoded>
     let Some(kind) = record.get("type") else { return handshake(from, record, source) };
     let id = name(record.get("invocationId"));
     let is_failed = record.get("error").is_some_and(|error| !error.is_null());
+    // Type 1 calls a method, and type 4 calls one that returns a stream. The arms name the other types.
     let (event, body, request, reply_to) = match kind.as_u64()? {
         1 | 4 => (name(record.get("target"))?, record.remove("arguments"), id, None),
-        2 => ("StreamItem".to_owned(), record.remove("item"), None, id.filter(|_| from == Side::Server)),
-        3 => (
-            "Completion".to_owned(),
-            record.remove("error").filter(|_| is_failed).or(record.remove("result")),
-            None,
-            id,
-        ),
+        2 => {
+            let reply_to = if from == Side::Server { id } else { None };
+            ("StreamItem".to_owned(), record.remove("item"), None, reply_to)
+        }
+        3 => {
+            let body = record.remove(if is_failed { "error" } else { "result" });
+            ("Completion".to_owned(), body, None, id)
+        }
         5 => ("CancelInvocation".to_owned(), None, None, None),
         6 => ("Ping".to_owned(), None, None, None),
         7 => ("Close".to_owned(), record.remove("error"), None, None),

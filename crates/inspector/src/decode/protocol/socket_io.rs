@@ -54,10 +54,10 @@ pub(super) fn decode_older(raw: RawMessage<'_>) -> Option<Decoded> {
 /// Whether the message is probably Socket.IO. A bare number such as `42` is a valid packet too, but does not count,
 /// because any protocol could send it.
 pub(super) fn is_likely(raw: RawMessage<'_>) -> bool {
-    let looks_so = raw
-        .text()
-        .is_some_and(|text| text.starts_with("0{\"sid\"") || text.starts_with('4') && text.ends_with([']', '}']));
-    looks_so && decode(raw).is_some()
+    let Some(text) = raw.text() else { return false };
+    let is_open_packet = text.starts_with("0{\"sid\"");
+    let is_message_with_json = text.starts_with('4') && text.ends_with([']', '}']);
+    (is_open_packet || is_message_with_json) && decode(raw).is_some()
 }
 
 /// Decodes a Socket.IO packet.
@@ -108,8 +108,16 @@ pub fn join_attachments(body: &mut Value, attachments: &[impl AsRef<[u8]>]) {
         return;
     }
     match body {
-        Value::Array(items) => items.iter_mut().for_each(|item| join_attachments(item, attachments)),
-        Value::Object(members) => members.values_mut().for_each(|member| join_attachments(member, attachments)),
+        Value::Array(items) => {
+            for item in items {
+                join_attachments(item, attachments);
+            }
+        }
+        Value::Object(members) => {
+            for member in members.values_mut() {
+                join_attachments(member, attachments);
+            }
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -17,8 +17,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         (Side::Server, ("o", "")) => Some(frame("open").summed_up()),
         (Side::Server, ("h", "")) => Some(Decoded { is_heartbeat: true, ..frame("heartbeat") }.summed_up()),
         (Side::Server, ("c", reason)) => {
-            let reason: (u16, String) = serde_json::from_str(reason).ok()?;
-            let body = Some(Value::from(vec![reason.0.into(), Value::from(reason.1)]));
+            let (code, reason): (u16, String) = serde_json::from_str(reason).ok()?;
+            let body = Some(Value::from(vec![code.into(), Value::from(reason)]));
             Some(Decoded { body, ..frame("close") }.summed_up())
         }
         (Side::Server, ("a", messages)) => within(raw.from, serde_json::from_str(messages).ok()?),

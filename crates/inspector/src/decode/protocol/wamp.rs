@@ -91,8 +91,9 @@ fn messages(raw: RawMessage<'_>) -> Option<Vec<(Value, &[u8])>> {
 fn decode_one(message: Value, source: &[u8]) -> Option<Decoded> {
     let Value::Array(mut items) = message else { return None };
     let number = items.first()?.as_u64()?;
-    let WampMessageType(_, event, pairing, uri, rest) = KINDS.into_iter().find(|kind| kind.0 == number)?;
-    let uri = uri.and_then(|at| name(items.get(at)));
+    let WampMessageType(_, event, pairing, uri_index, payload_index) =
+        KINDS.into_iter().find(|kind| kind.0 == number)?;
+    let uri = uri_index.and_then(|at| name(items.get(at)));
     // A PUBLISH gets an answer only if it has the option `acknowledge`.
     let is_asking = event != "PUBLISH" || items.get(2)?.get("acknowledge") == Some(&Value::Bool(true));
     let session = Some("session".to_owned());
@@ -100,15 +101,16 @@ fn decode_one(message: Value, source: &[u8]) -> Option<Decoded> {
         Pairing::None => (None, None),
         Opens => (session, None),
         Opened => (None, session),
-        Asks => (name(items.get(1)).filter(|_| is_asking), None),
+        Asks if is_asking => (name(items.get(1)), None),
+        Asks => (None, None),
         Answers(at) => (None, name(items.get(at))),
     };
-    let subscription = name(items.get(1)).filter(|_| event == "EVENT");
+    let subscription = if event == "EVENT" { name(items.get(1)) } else { None };
     let status = match event {
         "ERROR" | "ABORT" => Some("error"),
         _ => reply_to.as_ref().map(|_| "ok"),
     };
-    items.drain(..rest.min(items.len()));
+    items.drain(..payload_index.min(items.len()));
     let body = if items.len() > 1 { Some(items.into()) } else { items.pop() };
     // In these three message types, the URI is the reason for an error or a close. In the others, it is a topic or
     // procedure.

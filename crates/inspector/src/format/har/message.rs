@@ -115,10 +115,11 @@ impl<'m> HarMessage<'m> {
         let bits = bits.ok_or_else(|| format!("expected an opcode of at most 15, found {opcode}"))?;
         let mut details = self.details.unwrap_or_default();
         details.fin = details.fin.or(self.fin);
-        let message = match Opcode::from_bits(bits).filter(|_| details.fin != Some(false)) {
-            Some(Opcode::Text) => Some(MessageKind::Text),
-            Some(Opcode::Binary) => Some(MessageKind::Binary),
-            Some(Opcode::Continuation | Opcode::Close | Opcode::Ping | Opcode::Pong) | None => None,
+        let is_fin = details.fin.unwrap_or(true);
+        let message = match Opcode::from_bits(bits) {
+            Some(Opcode::Text) if is_fin => Some(MessageKind::Text),
+            Some(Opcode::Binary) if is_fin => Some(MessageKind::Binary),
+            _ => None,
         };
         let text = || Bytes::from(data.clone().into_owned());
         // Some programs write binary data as text instead of base64.

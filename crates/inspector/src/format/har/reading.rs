@@ -146,16 +146,19 @@ pub(in crate::format) fn entries(websockets: Vec<HarEntry>) -> Result<Vec<Entry>
     let has_ids = ids.len() == websockets.len();
     let mut entries = Vec::new();
     for (index, websocket) in websockets.into_iter().enumerate() {
-        let id = websocket.id().filter(|_| has_ids).unwrap_or(index as u64 + 1);
-        let of_one =
+        let id = match websocket.id() {
+            Some(id) if has_ids => id,
+            _ => index as u64 + 1,
+        };
+        let own_entries =
             websocket.entries(id).map_err(|what| ReadError::Har(format!("WebSocket {}: {what}", index + 1)))?;
         // As the sort key of an entry, use the latest time that its connection has had up to that entry. The entries of
         // one connection then keep their order even if their times go backwards.
         let mut latest = Timestamp::default();
-        entries.extend(of_one.into_iter().map(|entry| {
+        for entry in own_entries {
             latest = latest.max(entry.at());
-            (latest, entry)
-        }));
+            entries.push((latest, entry));
+        }
     }
     entries.sort_by_key(|(at, _)| *at);
     Ok(entries.into_iter().map(|(_, entry)| entry).collect())
@@ -205,7 +208,9 @@ impl HarEntry {
         });
         let mut entries = vec![Entry::Open(Box::new(state.connection(id, opened_at, handshake)))];
         entries.append(&mut recorded);
-        entries.extend(self.close.map(|close| Entry::End { connection: id, end: close.end() }));
+        if let Some(close) = self.close {
+            entries.push(Entry::End { connection: id, end: close.end() });
+        }
         Ok(entries)
     }
 }
@@ -244,7 +249,10 @@ fn numbered(id: u64, opened_at: Timestamp, messages: Vec<HarMessage<'_>>, last: 
     let entries = messages.into_iter().map(|(index, message)| {
         let at = at(&message);
         let number = message.number().unwrap_or_else(|| {
-            last = last.saturating_add(u64::from(!message.is_error()));
+            // An error is no frame, so it uses up no number.
+            if !message.is_error() {
+                last = last.saturating_add(1);
+            }
             last
         });
         message.entry(id, number, at).map_err(|what| format!("message {}: {what}", index + 1))
