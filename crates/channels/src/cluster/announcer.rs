@@ -41,17 +41,21 @@ impl Cluster {
     /// Announces this node to the other nodes. If they may not know this node yet, also asks for their announcements.
     pub(crate) fn announce(&self) {
         let nodes = self.nodes();
-        if !nodes.has_left.load(Ordering::Relaxed) {
-            let own = nodes.own();
-            let is_known = nodes.is_known.swap(true, Ordering::Relaxed);
-            if !is_known {
-                nodes.handle_connected();
-            }
-            let is_sent = self
-                .send_announcement(None, &if is_known { Announcement::Alive(own) } else { Announcement::Hello(own) });
-            nodes.is_known.fetch_and(is_sent, Ordering::Relaxed);
-            self.offer_removals(false);
+        if nodes.has_left.load(Ordering::Relaxed) {
+            return;
         }
+
+        let own = nodes.own();
+        let was_known = nodes.is_known.swap(true, Ordering::Relaxed);
+        let announcement = if was_known {
+            Announcement::Alive(own)
+        } else {
+            nodes.handle_connected();
+            Announcement::Hello(own)
+        };
+        let is_sent = self.send_announcement(None, &announcement);
+        nodes.is_known.fetch_and(is_sent, Ordering::Relaxed);
+        self.offer_removals(false);
     }
 
     /// Tells the other nodes that this one shuts down.
@@ -116,7 +120,8 @@ impl Cluster {
 
     /// Sends `announcement` to the node `to`, or to all nodes. Returns whether the adapter has accepted it.
     pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
-        // The topic is random, because an older release would deliver the envelope to any client that joins this topic.
+        // The topic is random, because the first builds of 0.1.0 would deliver the envelope to any client that joins
+        // this topic.
         let topic = format!("phx_node:{:016x}", random_u64());
         let payload = Payload::json(announcement).expect("strings and numbers");
         self.send(Subsystem::Nodes, to, &topic, payload.borrow()).is_ok()

@@ -30,11 +30,17 @@ pub(crate) fn start(workers: &Workers, thread: Option<&str>, mut work: BoxFuture
         let thread = Builder::new().name(name.into()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             // The work is a task, because tokio makes a system call each time that a task wakes the future of `block_on`.
-            receiver.into_iter().for_each(|work| drop(runtime.block_on(runtime.spawn(work))));
+            for work in receiver {
+                let _ = runtime.block_on(runtime.spawn(work));
+            }
             Ok(())
         });
         let Err(SendError(returned)) = sender.send(work) else { return thread.ok() };
-        let error = thread.and_then(|thread| thread.join().unwrap_or(Ok(()))).err().map(tracing::field::display);
+        let error = match thread {
+            Ok(thread) => thread.join().unwrap_or(Ok(())).err(),
+            Err(error) => Some(error),
+        };
+        let error = error.map(tracing::field::display);
         tracing::warn!(error, name, "cannot start a thread; a worker does its work, and busy clients can delay that");
         work = returned;
     }
@@ -67,6 +73,8 @@ impl Drop for WorkGuard {
     fn drop(&mut self) {
         self.stop = None;
         // Ignore a panic of the thread: the panic hook has already printed its message.
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }

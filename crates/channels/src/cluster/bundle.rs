@@ -16,8 +16,8 @@ use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 const TOPIC: &str = "phx_bundle";
 
 /// The event of an envelope that holds a whole batch. It reuses the event of presence messages, which no application
-/// can broadcast. An older release drops such an envelope with a warning; with a new event, it would deliver the
-/// envelope to the clients of the topic.
+/// can broadcast. The first builds of 0.1.0 drop such an envelope with a warning; with a new event, they would deliver
+/// the envelope to the clients of the topic.
 const EVENT: &str = Subsystem::Presence.event();
 
 /// One broadcast of a batch.
@@ -59,11 +59,11 @@ pub(super) fn is_bundle(envelope: &Envelope) -> bool {
 /// Reads the messages of a bundle; none of them if one is malformed.
 pub(super) fn decode(envelope: &Envelope) -> Result<Vec<BatchMessage>, EnvelopeError> {
     let Bundle { messages } = envelope.payload().parse().map_err(|_| EnvelopeError::Payload)?;
-    let message = |(topic, event, payload): (Cow<'_, str>, Cow<'_, str>, &RawValue)| match payload.get() {
-        json if json.starts_with('{') => {
-            Ok(BatchMessage { topic: Topic::from(&*topic), event: event.into_owned(), payload: payload.to_owned() })
+    let message = |(topic, event, payload): (Cow<'_, str>, Cow<'_, str>, &RawValue)| {
+        if !payload.get().starts_with('{') {
+            return Err(EnvelopeError::Payload);
         }
-        _ => Err(EnvelopeError::Payload),
+        Ok(BatchMessage { topic: Topic::from(&*topic), event: event.into_owned(), payload: payload.to_owned() })
     };
     messages.into_iter().map(message).collect()
 }

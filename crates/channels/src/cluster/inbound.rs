@@ -81,9 +81,10 @@ impl Inbound {
             return Ok(());
         }
         if bundle::is_bundle(&envelope) {
-            let messages = bundle::decode(&envelope)?.into_iter();
-            broadcasts
-                .extend(messages.map(|it| self.broadcast(&envelope, it.topic, &it.event, Payload::Json(it.payload))));
+            for message in bundle::decode(&envelope)? {
+                let payload = Payload::Json(message.payload);
+                broadcasts.push(self.broadcast(&envelope, message.topic, &message.event, payload));
+            }
             return Ok(());
         }
         if let Some(subsystem) = Subsystem::of(envelope.event()) {

@@ -29,12 +29,13 @@ pub(crate) struct InboxSender {
 impl Inbox {
     /// Waits for the next envelope; `None` once no more can come. Cancel-safe.
     pub async fn recv(&mut self) -> Option<Envelope> {
-        Some(self.0.recv().await?.0)
+        let (envelope, _) = self.0.recv().await?;
+        Some(envelope)
     }
 
     /// Takes the envelopes that wait now, and no later ones.
     pub(crate) fn take_waiting(&mut self) -> impl Iterator<Item = Envelope> {
-        (0..self.0.len()).map_while(|_| Some(self.0.try_recv().ok()?.0))
+        (0..self.0.len()).map_while(|_| self.0.try_recv().ok()).map(|(envelope, _)| envelope)
     }
 }
 

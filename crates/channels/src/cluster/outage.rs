@@ -42,10 +42,14 @@ impl SharedLogOutage {
         now: Instant,
     ) -> bool {
         let since = &mut self.failing_since[call as usize];
-        *since = is_connected.then(|| since.unwrap_or(now));
-        if since.is_none_or(|since| now < since + PATIENCE) {
+        if !is_connected {
+            *since = None;
             return false;
         }
+        if now < *since.get_or_insert(now) + PATIENCE {
+            return false;
+        }
+
         let (reported, causes) = self.reported.get_or_insert_with(|| (call, OutageCauses::default()));
         if self.failing_since[*reported as usize].is_none() {
             *reported = call;

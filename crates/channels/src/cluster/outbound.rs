@@ -88,7 +88,9 @@ impl Cluster {
     pub(crate) fn open_inbox(&self, subsystem: Subsystem) -> Inbox {
         let mut sender = InboxSender::new(subsystem, &self.local.context.memory);
         let inbox = sender.add_inbox();
-        self.register(subsystem, move |envelope| _ = sender.send(0, envelope));
+        self.register(subsystem, move |envelope| {
+            sender.send(0, envelope);
+        });
         inbox
     }
 
@@ -125,9 +127,11 @@ impl Cluster {
         let _ = self.forward(topic, event, payload);
         for node in self.nodes.without_log() {
             let copy = Envelope::encode(COPY_ORIGIN, topic, event, payload, self.adapter.max_envelope_bytes());
-            if let Err(error) =
-                copy.map_err(Into::into).and_then(|copy| self.adapter.direct_broadcast(&node, topic, copy))
-            {
+            let sent = match copy {
+                Ok(copy) => self.adapter.direct_broadcast(&node, topic, copy),
+                Err(too_large) => Err(too_large.into()),
+            };
+            if let Err(error) = sent {
                 warn_throttled!(node, topic, error = error.to_string(), "a node without histories misses a broadcast");
             }
         }

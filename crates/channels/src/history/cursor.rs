@@ -69,7 +69,7 @@ impl LogCursor {
 
     /// The offset after which the node must read next.
     pub(crate) fn after(&self) -> u64 {
-        self.last - u64::from(self.verifies)
+        if self.verifies { self.last - 1 } else { self.last }
     }
 
     /// Continues at `offset` if the log has dropped unread entries before it. Returns whether any entries were skipped.

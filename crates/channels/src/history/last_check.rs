@@ -1,5 +1,5 @@
-//! What a node that shuts down must still find out about the shared log. It may be the last node that has what the log
-//! has lost. This file does no IO.
+//! The last check of the shared log, with which a node that shuts down finds out whether the log has lost entries. It
+//! may be the last node that has their content. This file does no IO.
 //!
 //! Every node asks for the log's bounds once more. But bounds cannot tell the log from another one of the same length.
 //! So a node with revocations also appends an empty entry, and waits until it has read any entry: a read never continues

@@ -74,9 +74,9 @@ impl Marks {
             (_, Some(known)) if known == mark => PositionCheck::Known,
             (Self::Each { last, .. }, None) if offset > *last => PositionCheck::Later,
             (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => PositionCheck::Known,
-            // The position comes from a node of an older release that had not read this entry, and so did not know its
-            // mark (its identifier). Accept the position: this node has read all later entries, which are all that the
-            // client can have missed.
+            // The position comes from a node that had not read this entry, and so did not know its mark (its
+            // identifier), as in the first builds of 0.1.0. Accept the position: this node has read all later entries,
+            // which are all that the client can have missed.
             (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
                 PositionCheck::Known
             }
@@ -89,7 +89,8 @@ impl Marks {
     pub(super) fn has_lost(&self, position: Position, is_suspected: bool) -> bool {
         let offset = position.place.offset;
         let has_runs = matches!(self, Self::Each { runs, .. } if runs.newest().any(|run| run.last_offset < offset));
-        (is_suspected || has_runs || self.get(offset).is_some()) && self.check(position) != PositionCheck::Known
+        let can_tell = has_runs || self.get(offset).is_some();
+        (is_suspected || can_tell) && self.check(position) != PositionCheck::Known
     }
 
     /// The position of `place`: the place in the log, together with the mark (the random identifier) of its entry.

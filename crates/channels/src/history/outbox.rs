@@ -191,12 +191,15 @@ impl<C> Outbox<C> {
         let count = messages.as_ref().len();
         let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
         let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
-        if (id.is_some() && self.with_id == MAX_WITH_ID) || (is_full && !self.waiting.is_empty()) {
+        let has_too_many_ids = id.is_some() && self.with_id == MAX_WITH_ID;
+        if has_too_many_ids || (is_full && !self.waiting.is_empty()) {
             return Err(SendError::Busy);
         }
         self.account.add(bytes + count * MESSAGE_OVERHEAD);
         self.added += count as u64;
-        self.with_id += usize::from(id.is_some() && count > 0);
+        if id.is_some() && count > 0 {
+            self.with_id += 1;
+        }
         let mut group_bytes = Some(bytes);
         for (message, confirm) in messages {
             self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: group_bytes.take(), id });
@@ -235,7 +238,7 @@ impl<C> Outbox<C> {
         self.batch_bytes = batch_bytes.min(MAX_BATCH_BYTES);
     }
 
-    /// What the task that appends to the log must do next. `random` returns the id of a new entry.
+    /// Returns the next step of the task that appends to the log. `random` returns the id of a new entry.
     pub(crate) fn poll_step(&mut self, now: Instant, mut random: impl FnMut() -> u64) -> SendStep<C> {
         let expired = self.take_expired(now);
         if !expired.is_empty() {
@@ -244,18 +247,23 @@ impl<C> Outbox<C> {
         let has_note = self.note.is_some() || !self.notes.entries.is_empty();
         let note_at = has_note.then(|| self.notes.retry_at.unwrap_or(now));
         let broadcasts_at = self.broadcasts_due_at(now);
-        if note_at.is_some_and(|at| at <= now) && (now < broadcasts_at || !self.has_sent_note) {
+        let is_note_due = note_at.is_some_and(|at| at <= now);
+        let are_broadcasts_due = broadcasts_at <= now;
+        // If both are due, notes and broadcasts take turns.
+        if is_note_due && (!are_broadcasts_due || !self.has_sent_note) {
             self.has_sent_note = true;
             self.fill_notes(now, random);
-        } else if broadcasts_at <= now {
+        } else if are_broadcasts_due {
             self.has_sent_note = false;
             self.fill_broadcasts(now, &mut random);
         } else {
             return SendStep::Wait(note_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
         }
+
         let entries = Vec::from_iter(self.last_call().entries.iter().map(|pending| pending.entry.clone()));
-        let bytes: usize = entries.iter().map(|it| it.entry.len()).sum();
-        SendStep::Append { entries, timeout: ANSWER_TIMEOUT + Duration::from_secs((bytes / BYTES_PER_SECOND) as u64) }
+        let bytes: usize = entries.iter().map(|new| new.entry.len()).sum();
+        let transfer_time = Duration::from_secs((bytes / BYTES_PER_SECOND) as u64);
+        SendStep::Append { entries, timeout: ANSWER_TIMEOUT + transfer_time }
     }
 
     /// The broker has confirmed the first entries of the call. `are_new` has `false` for each that it may have ignored
@@ -267,11 +275,14 @@ impl<C> Outbox<C> {
         for is_new in are_new {
             let Some(pending) = self.last_call().entries.pop_front() else { break };
             // The entry that the broker knows may have another mark, so the node cannot expect to read this one.
-            match pending.has_senders_id && !is_new {
-                true => self.unread.lock().forget_unconfirmed(pending.mark),
-                false => self.unread.lock().handle_confirmed(pending.mark, now),
+            if pending.has_senders_id && !is_new {
+                self.unread.lock().forget_unconfirmed(pending.mark);
+            } else {
+                self.unread.lock().handle_confirmed(pending.mark, now);
             }
-            self.notice.take_if(|id| pending.entry.id == *id);
+            if self.notice == Some(pending.entry.id) {
+                self.notice = None;
+            }
             confirms.extend(pending.confirms);
         }
         confirms
@@ -291,8 +302,10 @@ impl<C> Outbox<C> {
     /// The broker has confirmed no entry of the call.
     pub(crate) fn handle_failure(&mut self, now: Instant) {
         // A note can be large, so it backs off.
-        let note = self.notes.entries.front().filter(|_| self.has_sent_note);
-        let waited = note.map_or(Duration::ZERO, |note| now.saturating_duration_since(note.since));
+        let waited = match self.notes.entries.front() {
+            Some(note) if self.has_sent_note => now.saturating_duration_since(note.since),
+            _ => Duration::ZERO,
+        };
         self.last_call().retry_at = Some(now + (waited / 4).clamp(RETRY_DELAY, ANSWER_TIMEOUT));
         // Keep appending entries even if no message waits, to notice whether the broker accepts broadcasts.
         self.broadcasts.retry_at.get_or_insert(now);
@@ -314,9 +327,14 @@ impl<C> Outbox<C> {
     }
 
     fn broadcasts_due_at(&self, now: Instant) -> Instant {
+        // A notice, and a call that has begun, need no permit.
+        if self.notice.is_some() || !self.broadcasts.entries.is_empty() {
+            return self.broadcasts.retry_at.unwrap_or(now);
+        }
+        if self.permit < WritePermit::Broadcasts {
+            return now + RETRY_DELAY;
+        }
         match self.broadcasts.retry_at {
-            at if self.notice.is_some() || !self.broadcasts.entries.is_empty() => at.unwrap_or(now),
-            _ if self.permit < WritePermit::Broadcasts => now + RETRY_DELAY,
             Some(at) => at,
             None if self.waiting.is_empty() && !self.owes_empty_entry => self.entry_due_at,
             None => now,
@@ -333,8 +351,10 @@ impl<C> Outbox<C> {
                 expired.extend(pending.confirms);
             }
         }
-        while self.waiting.front().is_some_and(|next| is_expired(next.since)) {
-            expired.extend(self.pop_waiting().map(|next| next.confirm));
+        while self.waiting.front().is_some_and(|next| is_expired(next.since))
+            && let Some(next) = self.pop_waiting()
+        {
+            expired.push(next.confirm);
         }
         expired
     }
@@ -342,12 +362,17 @@ impl<C> Outbox<C> {
     fn pop_waiting(&mut self) -> Option<OutboxMessage<C>> {
         let next = self.waiting.pop_front()?;
         self.account.remove(next.message.len() + MESSAGE_OVERHEAD);
-        self.with_id -= usize::from(next.id.is_some() && next.group_bytes.is_some());
+        let is_first_of_group = next.group_bytes.is_some();
+        if is_first_of_group && next.id.is_some() {
+            self.with_id -= 1;
+        }
         Some(next)
     }
 
     fn fill_notes(&mut self, now: Instant, random: impl FnOnce() -> u64) {
-        if let Some(messages) = self.note.take_if(|_| self.notes.entries.is_empty()) {
+        if self.notes.entries.is_empty()
+            && let Some(messages) = self.note.take()
+        {
             let mut note = self.new_entry(None, messages, now, random());
             // In a full broker, nodes need their notes to get ready, to keep revocations, and to compact the log.
             note.entry.frees_space = true;
@@ -366,8 +391,12 @@ impl<C> Outbox<C> {
                 self.broadcasts.entries.push_back(witness);
             }
         } else if self.notice.is_some() || self.waiting.is_empty() {
-            let messages = Vec::from_iter(self.notice.map(|_| LogMessage::notice()));
-            self.owes_empty_entry &= self.notice.is_some();
+            let messages = if self.notice.is_some() {
+                vec![LogMessage::notice()]
+            } else {
+                self.owes_empty_entry = false;
+                Vec::new()
+            };
             let entry = self.new_entry(self.notice, messages, now, random());
             self.broadcasts.entries.push_back(entry);
         } else {
@@ -388,14 +417,19 @@ impl<C> Outbox<C> {
         let mut current = 0;
         while let Some(&OutboxMessage { since, group_bytes, id, .. }) = self.waiting.front() {
             if let Some(group_bytes) = group_bytes {
-                let joins = shared.filter(|index| id.is_none() && since <= drafts[*index].first + MAX_ENTRY_SPAN);
-                let is_further_entry = joins.is_none() && !drafts.is_empty();
-                bytes += group_bytes + if is_further_entry { HEAD_BYTES + ENTRY_OVERHEAD } else { 0 };
-                if !drafts.is_empty() && (bytes > self.batch_bytes || drafts.len() == MAX_CALL_ENTRIES) {
+                // A new group begins. It joins the shared entry if it can, and otherwise gets an entry of its own.
+                let joined = shared.filter(|index| id.is_none() && since <= drafts[*index].first + MAX_ENTRY_SPAN);
+                bytes += group_bytes;
+                if joined.is_none() && !drafts.is_empty() {
+                    bytes += HEAD_BYTES + ENTRY_OVERHEAD;
+                }
+                let is_call_full = bytes > self.batch_bytes || drafts.len() == MAX_CALL_ENTRIES;
+                if is_call_full && !drafts.is_empty() {
                     break;
                 }
-                current = joins.unwrap_or(drafts.len());
-                if joins.is_none() {
+
+                current = joined.unwrap_or(drafts.len());
+                if joined.is_none() {
                     drafts.push(EntryDraft {
                         id,
                         messages: Vec::new(),
@@ -426,7 +460,11 @@ impl<C> Outbox<C> {
         since: Instant,
         random: u64,
     ) -> PendingEntry<C> {
-        let mark = *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)));
+        let mark = match self.mark {
+            Some(last) => to_mark(u64::from(last) + 1),
+            None => to_mark(random),
+        };
+        self.mark = Some(mark);
         let mut entry = NewEntry::new(id.unwrap_or(random), EntryContent { mark, messages }.encode());
         entry.has_private_id = id.is_none();
         PendingEntry { entry, mark, has_senders_id: false, since, confirms: Vec::new() }

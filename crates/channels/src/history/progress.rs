@@ -64,6 +64,14 @@ pub(super) enum Standing {
     Paused,
 }
 
+/// A member whose standing is `Standing::Ahead`, with the fields of that standing.
+struct AheadMember {
+    topic: Topic,
+    member: Member,
+    heard: Position,
+    check_at: Option<Instant>,
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 enum AheadTimer {
     #[default]
@@ -83,7 +91,8 @@ impl WorkerProgress {
     pub(crate) fn position(&self, feed: &Feed, members: impl Iterator<Item = (Topic, MemberId)>) -> Option<Position> {
         let mut members = members.peekable();
         members.peek()?;
-        members.all(|(topic, member)| self.standing(&topic, member).is_none()).then(|| self.delivered(feed))?
+        let are_in_step = members.all(|(topic, member)| self.standing(&topic, member).is_none());
+        if are_in_step { self.delivered(feed) } else { None }
     }
 
     /// Whether all members are at the position that the worker has delivered.
@@ -130,7 +139,7 @@ impl WorkerProgress {
     pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl MemberSink, now: Instant) {
         self.timer.set(AheadTimer::Off);
         let delivered = self.delivered(feed);
-        for (topic, member, heard, check_at) in self.ahead() {
+        for AheadMember { topic, member, heard, check_at } in self.ahead() {
             let standing = match delivered {
                 _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
                 None => Some(Standing::Paused),
@@ -160,13 +169,16 @@ impl WorkerProgress {
     /// The state of a member that is behind, ahead or paused; `None` if the member is at the position that the worker
     /// has delivered.
     pub(super) fn standing(&self, topic: &Topic, member: MemberId) -> Option<Standing> {
-        Some(self.out_of_step.borrow().get(topic)?.get(&member)?.1)
+        let topics = self.out_of_step.borrow();
+        let (_, standing) = topics.get(topic)?.get(&member)?;
+        Some(*standing)
     }
 
     pub(super) fn set(&self, topic: &Topic, member: Member, standing: Option<Standing>) {
         let Some(standing) = standing else { return self.forget(topic, member.id) };
         if let Standing::Ahead { heard, check_at } = standing {
-            self.nearest_ahead.set(Some(self.nearest_ahead.get().map_or(heard.place, |place| place.min(heard.place))));
+            let nearest = self.nearest_ahead.get().map_or(heard.place, |place| place.min(heard.place));
+            self.nearest_ahead.set(Some(nearest));
             match (self.timer.get(), check_at) {
                 (AheadTimer::Off, Some(at)) => self.timer.set(AheadTimer::Wanted(at)),
                 (AheadTimer::Wanted(other), Some(at)) => self.timer.set(AheadTimer::Wanted(at.min(other))),
@@ -207,11 +219,12 @@ impl WorkerProgress {
 
     fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl MemberSink) {
         let Some(Stamp { position, author, .. }) = broadcast.stamp() else {
-            return drop(members.send(broadcast, None));
+            members.send(broadcast, None);
+            return;
         };
         self.pass(position, feed, members);
         let excluded = self.excluded(broadcast.topic(), position.place, author);
-        let congested = members.send(broadcast, Some(&excluded).filter(|excluded| !excluded.is_empty()));
+        let congested = members.send(broadcast, if excluded.is_empty() { None } else { Some(&excluded) });
         drop(excluded);
         for member in congested {
             let behind = self.reached(feed).map(|heard| Standing::Behind { heard, author: None });
@@ -237,9 +250,10 @@ impl WorkerProgress {
         if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
             return;
         }
-        let (passed, still_ahead): (Vec<_>, _) = self.ahead().into_iter().partition(|ahead| ahead.2.place < next.place);
-        self.nearest_ahead.set(still_ahead.iter().map(|ahead| ahead.2.place).min());
-        for (topic, member, heard, _) in passed {
+        let (passed, still_ahead): (Vec<_>, _) =
+            self.ahead().into_iter().partition(|ahead| ahead.heard.place < next.place);
+        self.nearest_ahead.set(still_ahead.iter().map(|ahead| ahead.heard.place).min());
+        for AheadMember { topic, member, heard, .. } in passed {
             self.forget(&topic, member.id);
             let state = feed.state();
             let is_same_log = state.knows(next) && state.marks.check(heard) == PositionCheck::Known;
@@ -251,12 +265,17 @@ impl WorkerProgress {
     }
 
     /// The members that are [ahead](Standing::Ahead).
-    fn ahead(&self) -> Vec<(Topic, Member, Position, Option<Instant>)> {
+    fn ahead(&self) -> Vec<AheadMember> {
         let mut ahead = Vec::new();
         for (topic, members) in &*self.out_of_step.borrow() {
             for (member, standing) in members.values() {
                 if let Standing::Ahead { heard, check_at } = standing {
-                    ahead.push((topic.clone(), *member, *heard, *check_at));
+                    ahead.push(AheadMember {
+                        topic: topic.clone(),
+                        member: *member,
+                        heard: *heard,
+                        check_at: *check_at,
+                    });
                 }
             }
         }
@@ -278,8 +297,10 @@ pub(crate) struct Excluded<'a> {
 
 impl Excluded<'_> {
     pub(crate) fn contains(&self, member: MemberId) -> bool {
+        if self.returned == Some(member) {
+            return true;
+        }
         match self.out_of_step.as_ref().and_then(|members| members.get(&member)) {
-            _ if self.returned == Some(member) => true,
             Some((_, Standing::Ahead { heard, .. })) => heard.place >= self.place,
             standing => standing.is_some(),
         }

@@ -70,11 +70,15 @@ impl FeedQueues {
         for worker in (0..self.by_worker.len()).filter(|worker| to.contains(*worker)) {
             let queue = &mut self.by_worker[worker];
             if queue.items.is_empty() {
-                queue.items.extend(self.last.map(|last| (self.newest, FeedItem::Passed(last))));
+                if let Some(last) = self.last {
+                    queue.items.push_back((self.newest, FeedItem::Passed(last)));
+                }
                 self.busy.push(worker);
             }
         }
-        self.busy.iter().for_each(|worker| self.by_worker[*worker].push(self.newest, item.clone()));
+        for &worker in &self.busy {
+            self.by_worker[worker].push(self.newest, item.clone());
+        }
         self.last = item.position();
         self.update_account();
     }
@@ -118,7 +122,10 @@ impl FeedQueue {
     fn push(&mut self, serial: Serial, item: FeedItem) {
         match (self.items.back_mut(), &item) {
             // Merge consecutive gaps into one, because each gap is sent to all members.
-            (Some((_, FeedItem::Gap(last))), FeedItem::Gap(upto)) => return *last = *upto,
+            (Some((_, FeedItem::Gap(last))), FeedItem::Gap(upto)) => {
+                *last = *upto;
+                return;
+            }
             (_, FeedItem::Message(broadcast)) => self.bytes += broadcast.memory_bytes(),
             _ => {}
         }

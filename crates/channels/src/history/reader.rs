@@ -170,12 +170,10 @@ impl SharedLogReader {
         self.is_live && self.phase != ReaderPhase::Interrupted && self.cursor.is_some_and(|cursor| cursor.is_ready())
     }
 
-    /// What the task that reads the log must do next.
+    /// Returns the next step of the task that reads the log.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
-        let has_lost = |last: &Position| feed.state().marks.has_lost(*last, std::mem::take(&mut self.has_untold_loss));
-        if let Some(last) = self.former.take_if(|_| self.is_live).filter(has_lost) {
-            // Nodes that have lost the same entries choose the same id, so the broker appends only one notice.
-            return ReadStep::Notice { id: (u64::from(last.mark) << 32) ^ last.place.offset };
+        if let Some(id) = self.check_former(feed) {
+            return ReadStep::Notice { id };
         }
         if let Some(id) = self.check_unread(now) {
             return ReadStep::Notice { id };
@@ -209,7 +207,9 @@ impl SharedLogReader {
         // If the log ends earlier than before, it was replaced. The node then needs only the entries after the new end.
         self.needs_after = Some(self.needs_after.map_or(bounds.last, |offset| offset.min(bounds.last)));
         let is_behind = self.check_first(bounds.first, feed);
-        if self.cursor.as_mut().is_some_and(|cursor| (is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds)) {
+        if let Some(cursor) = &mut self.cursor
+            && ((is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds))
+        {
             self.due = Some(bounds.last);
             return;
         }
@@ -256,23 +256,27 @@ impl SharedLogReader {
                 EntryMatch::Next(entry, mark) => {
                     let mut messages = entry.iter().flat_map(|entry| &entry.messages);
                     let sent_at = messages.find(|message| !message.is_notice()).map(|message| message.sent_at);
-                    // A node serves clients before it first reaches the broker. In that time, the log may have dropped
-                    // broadcasts or logouts for these clients.
-                    if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept())
-                        && sent_at.map_or(now.instant > started_at + MAX_OUTAGE, |at| feed.is_new_unkept(at))
+                    if let Some(started_at) = self.started_at.take()
+                        && has_missed_since_start(feed, offset, sent_at, started_at, now.instant)
                     {
                         self.losses.push(Loss::Behind);
                     }
+
                     // A log that has begun after the loss accepts no position from before it, and needs no notice.
                     let is_new = sent_at > self.newest_sent_at || (self.was_empty && sent_at.is_none());
-                    self.has_untold_loss |= self.former.take_if(|_| offset == 1 && is_new).is_some();
+                    if offset == 1 && is_new && self.former.is_some() {
+                        self.former = None;
+                        self.has_untold_loss = true;
+                    }
+
                     self.newest_sent_at = self.newest_sent_at.max(sent_at);
                     self.needs_after = self.needs_after.max(Some(offset));
                     self.unread.lock().handle_read(mark);
                     let is_first = std::mem::take(&mut self.was_empty);
                     self.is_live |= is_first;
-                    let unreadable = feed.add_entry(entry, mark, is_first, self.is_live, now, &publish);
-                    self.losses.extend(unreadable.map(Loss::Unreadable));
+                    if let Some(unreadable) = feed.add_entry(entry, mark, is_first, self.is_live, now, &publish) {
+                        self.losses.push(Loss::Unreadable(unreadable));
+                    }
                 }
                 EntryMatch::Known => {}
                 EntryMatch::Lost => return self.forget_log(feed, is_behind, now.instant),
@@ -290,10 +294,25 @@ impl SharedLogReader {
         self.not_before = now + RETRY_DELAY;
     }
 
+    /// Once the node has read the log from the start again, checks whether the log has lost the last entry that the
+    /// node had read before. If so, returns the id for an entry that reports the loss.
+    fn check_former(&mut self, feed: &Feed) -> Option<u64> {
+        if !self.is_live {
+            return None;
+        }
+        let last = self.former.take()?;
+        let is_suspected = std::mem::take(&mut self.has_untold_loss);
+        let has_lost = feed.state().marks.has_lost(last, is_suspected);
+        has_lost.then(|| notice_id(last.mark, last.place.offset))
+    }
+
     /// Checks whether the log has lost an entry of this node that the node had not read back. If so, returns the id for
     /// an entry that reports the loss.
     fn check_unread(&mut self, now: Instant) -> Option<u64> {
-        let cursor = self.cursor.as_ref().filter(|_| self.phase != ReaderPhase::Interrupted)?;
+        if self.phase == ReaderPhase::Interrupted {
+            return None;
+        }
+        let cursor = self.cursor.as_ref()?;
         let mut unread = self.unread.lock();
         if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.asked_at)
@@ -301,9 +320,12 @@ impl SharedLogReader {
             // Forget all unread entries: the notice of this loss is appended after them, so it covers their loss, too.
             unread.clear();
             self.losses.push(Loss::Confirmed);
-            return Some((u64::from(mark) << 32) ^ last);
+            return Some(notice_id(mark, last));
         }
-        if self.due.is_none() && now.checked_sub(MAX_UNREAD).and_then(|time| unread.confirmed_before(time)).is_some() {
+        if self.due.is_none()
+            && let Some(late_before) = now.checked_sub(MAX_UNREAD)
+            && unread.confirmed_before(late_before).is_some()
+        {
             self.phase = ReaderPhase::Quiet;
         }
         None
@@ -330,10 +352,36 @@ impl SharedLogReader {
         if std::mem::take(&mut self.is_live) {
             // After so long, the former log would have dropped what this node has missed. The new log cannot show that.
             let is_late = feed.has_unkept() && now > self.read_at + MAX_OUTAGE;
-            self.losses.extend((!is_behind).then_some(if is_late { Loss::Behind } else { Loss::OtherLog }));
+            if !is_behind {
+                self.losses.push(if is_late { Loss::Behind } else { Loss::OtherLog });
+            }
             feed.restart(0);
         }
     }
+}
+
+/// Whether the log may have dropped broadcasts or logouts for the clients that a node has served before it first
+/// reached the broker. `offset` and `sent_at` describe the first entry that the node reads.
+fn has_missed_since_start(
+    feed: &Feed,
+    offset: u64,
+    sent_at: Option<SystemTime>,
+    started_at: Instant,
+    now: Instant,
+) -> bool {
+    if offset <= 1 || !feed.has_unkept() {
+        return false;
+    }
+    match sent_at {
+        Some(sent_at) => feed.is_new_unkept(sent_at),
+        None => now > started_at + MAX_OUTAGE,
+    }
+}
+
+/// The id of the entry that reports a loss. Nodes that have lost the same entries choose the same id, so the broker
+/// appends only one notice.
+fn notice_id(mark: u32, offset: u64) -> u64 {
+    (u64::from(mark) << 32) ^ offset
 }
 
 #[cfg(test)]

@@ -98,14 +98,11 @@ impl HistoryRequest {
     /// A copy of the request that is answered with a gap, unless the client is new. For a client that may have missed
     /// messages which no history has.
     pub(super) fn with_gap(&self) -> Self {
-        Self {
-            heard: if self.heard == ClientPosition::Nothing {
-                ClientPosition::Nothing
-            } else {
-                ClientPosition::Unknown
-            },
-            ..*self
-        }
+        let heard = match self.heard {
+            ClientPosition::Nothing => ClientPosition::Nothing,
+            ClientPosition::Upto(_) | ClientPosition::Unknown => ClientPosition::Unknown,
+        };
+        Self { heard, ..*self }
     }
 
     fn state_without_recovery(&self) -> RecoveryState {

@@ -14,8 +14,8 @@ const MAX_LENGTH: u32 = 1 << 14;
 /// its next entry continues.
 const MAX_OPEN: usize = 256;
 
-/// The number of [`MarkRun`]s that are kept. Older releases give each log entry a random identifier instead of
-/// consecutive ones, so each of their entries takes a whole `MarkRun`.
+/// The number of [`MarkRun`]s that are kept. The first builds of 0.1.0 give each log entry a random identifier
+/// instead of consecutive ones, so each of their entries takes a whole `MarkRun`.
 const MAX_RUNS: usize = 1 << 16;
 
 /// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie

@@ -1,6 +1,6 @@
-//! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
-//! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be
-//! read. This file does no IO.
+//! The part of the log that a node has read: the recent messages of all topics with history, and their order. Offsets
+//! are counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot
+//! be read. This file does no IO.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -70,8 +70,10 @@ impl Patterns {
 
     /// The history that keeps broadcasts of `event` to `topic`, if there is one. No history keeps a `disconnect`.
     pub(crate) fn find_keeping(&self, topic: &str, event: &str) -> Option<HistoryId> {
-        let keeps = |HistoryId(index): &HistoryId| !self.histories[*index].1.without_events.contains(&event);
-        self.find(topic).filter(|history| keeps(history) && event != events::DISCONNECT)
+        let HistoryId(index) = self.find(topic)?;
+        let (_, history) = &self.histories[index];
+        let is_kept = !history.without_events.contains(&event) && event != events::DISCONNECT;
+        is_kept.then_some(HistoryId(index))
     }
 }
 
@@ -157,12 +159,15 @@ impl LogState {
     pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: ReadContext) {
         self.last = reading.place;
         let Self { marks, memories, checkpoints, revocations, of_revocations, .. } = self;
-        let revocations = of_revocations.map(|_| revocations);
-        match note.zip(marks.runs()) {
-            Some((Note::Histories(holdings), _)) => checkpoints.handle_histories(&holdings, reading),
-            Some((Note::Claim { id, seen, of }, _)) => checkpoints.handle_claim(id, seen, of, memories, reading),
-            Some((Note::Part(part), runs)) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
-            Some((Note::Strays { broadcasts, patterns: of_strays, .. }, _)) => {
+        let Some(note) = note else { return };
+        // Only a shared log has runs, and only a shared log has notes.
+        let Some(runs) = marks.runs() else { return };
+        let revocations = if of_revocations.is_some() { Some(revocations) } else { None };
+        match note {
+            Note::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
+            Note::Claim { id, seen, of } => checkpoints.handle_claim(id, seen, of, memories, reading),
+            Note::Part(part) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
+            Note::Strays { broadcasts, patterns: of_strays, .. } => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
                     if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
                         memory.bypassed.raise_floor(reading.place);
@@ -173,7 +178,6 @@ impl LogState {
                     memory.shrink();
                 }
             }
-            None => {}
         }
     }
 
@@ -191,9 +195,10 @@ impl LogState {
         let describe = |(index, memory): (usize, &mut HistoryMemory)| {
             memory.expire(now.instant);
             let has_revocations = Some(index) == self.of_revocations;
-            let (bytes, oldest, runs) = match has_revocations {
-                true => (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs),
-                false => (memory.bytes(), memory.oldest_offset(), runs),
+            let (bytes, oldest, runs) = if has_revocations {
+                (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs)
+            } else {
+                (memory.bytes(), memory.oldest_offset(), runs)
             };
             let bytes = bytes as u64 + self.checkpoints.overhead_bytes(index, runs);
             LiveContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
@@ -207,11 +212,16 @@ impl LogState {
         let window = self.checkpoints.small_window().unwrap_or(usize::MAX);
         let max_bytes = window - self.revocations.bytes().min(self.checkpoints.max_revocation_bytes());
         let count = self.memories.len();
-        self.memories.iter_mut().for_each(|memory| memory.limit_losses(max_bytes / count));
+        for memory in &mut self.memories {
+            memory.limit_losses(max_bytes / count);
+        }
+
         let mut has_shortened = false;
-        while self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() > max_bytes
-            && self.memories.iter_mut().max_by_key(|memory| memory.bytes()).is_some_and(HistoryMemory::shorten)
-        {
+        while self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() > max_bytes {
+            let Some(largest) = self.memories.iter_mut().max_by_key(|memory| memory.bytes()) else { break };
+            if !largest.shorten() {
+                break;
+            }
             has_shortened = true;
         }
         has_shortened
@@ -221,7 +231,9 @@ impl LogState {
     /// so every client that was away has a gap. The revocations stay.
     pub(crate) fn skip(&mut self, place: LogPlace) {
         self.last = place;
-        self.memories.iter_mut().for_each(|memory| memory.clear(place));
+        for memory in &mut self.memories {
+            memory.clear(place);
+        }
     }
 
     /// The approximate size of all kept messages and revocations, in bytes.
@@ -263,11 +275,16 @@ impl LogState {
         if after >= delivered.place {
             return Some(Vec::new());
         }
-        let records = self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))?;
+        let records = self.memories[index].between(topic, after, delivered.place)?;
+        if !self.knows(delivered) {
+            return None;
+        }
+
         let mut bytes = 0;
         let fits = |record: &&KeptRecord| {
+            let has_space = bytes < BYTES_PER_STEP;
             bytes += record.len();
-            bytes - record.len() < BYTES_PER_STEP
+            has_space
         };
         let records = records.filter(|record| hears(record)).take(MESSAGES_PER_STEP).take_while(fits);
         Some(records.map(|record| self.replayed.broadcast(topic, record)).collect())

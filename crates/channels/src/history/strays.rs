@@ -57,7 +57,9 @@ impl BypassReports {
                 events.entry(topic.clone()).or_default().insert(event.to_owned());
             }
             _ if patterns.contains(pattern) => {}
-            _ => _ = patterns.insert(pattern.to_owned()),
+            _ => {
+                patterns.insert(pattern.to_owned());
+            }
         }
     }
 
@@ -69,7 +71,8 @@ impl BypassReports {
     }
 
     pub(super) fn contains(&self, topic: &str, pattern: &str) -> bool {
-        self.waiting.contains(topic, pattern) || self.sent.iter().any(|(_, batch)| batch.contains(topic, pattern))
+        self.waiting.contains(topic, pattern)
+            || self.sent.as_ref().is_some_and(|(_, batch)| batch.contains(topic, pattern))
     }
 
     pub(super) fn is_empty(&self) -> bool {

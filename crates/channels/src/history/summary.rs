@@ -56,9 +56,14 @@ impl HistorySummary {
 
     /// Describes the `records` that this history has of one topic.
     pub(super) fn describe(&self, records: &mut dyn Iterator<Item = &KeptRecord>) -> KeptMessages {
-        let (count, last) = (1..).zip(records).last().unzip();
+        let mut messages = 0;
+        let mut last = None;
+        for record in records {
+            messages += 1;
+            last = Some(record);
+        }
         KeptMessages {
-            messages: count.unwrap_or(0),
+            messages,
             last_event: last.map(|last| last.event().to_owned()),
             last_at_ms: last.map(|last| to_millis(last.sent_at().duration_since(UNIX_EPOCH).unwrap_or_default())),
             max_messages: self.max_messages,
@@ -110,7 +115,10 @@ impl HistorySummary {
 
 /// Whether `pattern` matches `other`: a topic, or all topics of another pattern.
 fn includes(pattern: &str, other: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == other, |prefix| other.starts_with(prefix))
+    match pattern.strip_suffix('*') {
+        Some(prefix) => other.starts_with(prefix),
+        None => pattern == other,
+    }
 }
 
 impl fmt::Display for HistorySummary {

@@ -41,6 +41,7 @@ pub(crate) enum UpkeepStep {
 pub(crate) struct LogUpkeep {
     capacity_at: Instant,
     bounds_at: Instant,
+    /// The time of the next *look*: the check whether the log has entries to trim.
     look_at: Instant,
     /// The size of the entries that the node has read since its last look.
     read_bytes: usize,
@@ -72,7 +73,7 @@ impl LogUpkeep {
         }
     }
 
-    /// What the task must do next. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
+    /// Returns the task's next step. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
     /// offsets may belong to another log, so the task waits. `running` has the histories of the other nodes.
     pub(crate) fn poll_step(
         &mut self,
@@ -95,6 +96,7 @@ impl LogUpkeep {
             self.last_check.interrupt_at = None;
             return UpkeepStep::Interrupt;
         }
+
         if may_trim && let Some(first) = feed.trim_offset(running, now) {
             return UpkeepStep::Trim { first };
         }
@@ -105,11 +107,14 @@ impl LogUpkeep {
         if now.instant < self.look_at {
             return UpkeepStep::Wait(self.look_at);
         }
+
         self.look_at = now.instant + TRIM_INTERVAL;
         self.read_bytes = 0;
         let checkpoint = feed.state().checkpoints.newest_checkpoint();
         let is_due = self.bounds_at <= now.instant || self.last_check.needs_bounds();
-        if feed.trim_offset(running, now).is_none() && checkpoint == self.checkpoint && !is_due {
+        let has_entries_to_trim = feed.trim_offset(running, now).is_some();
+        let has_new_checkpoint = checkpoint != self.checkpoint;
+        if !(is_due || has_entries_to_trim || has_new_checkpoint) {
             return UpkeepStep::Wait(self.look_at);
         }
         self.bounds_at = now.instant + BOUNDS_INTERVAL;

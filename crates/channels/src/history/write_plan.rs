@@ -45,9 +45,10 @@ impl WritePlan {
         let batch_bytes = of_share.max(MIN_BATCH_BYTES).min(view.max_entry_bytes);
         if !view.knows_log {
             // The node knows neither the needs of the other nodes, nor where the log has the revocations.
-            return match feed.has_revocations() {
-                true => Self { permit: WritePermit::Revocations, limits: None, batch_bytes },
-                false => Self { permit: WritePermit::Broadcasts, limits, batch_bytes },
+            return if feed.has_revocations() {
+                Self { permit: WritePermit::Revocations, limits: None, batch_bytes }
+            } else {
+                Self { permit: WritePermit::Broadcasts, limits, batch_bytes }
             };
         }
         let permit = feed.poll_permit(view.nodes, batch_bytes, view.unread_bytes, now.instant);

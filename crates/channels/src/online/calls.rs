@@ -65,7 +65,9 @@ impl ReporterCalls {
             let attempt = self.take_due(max_calls / 2, now)?;
             let Some(change) = ledger.queued(&attempt.id).first() else { continue };
             self.running += 1;
-            self.running_retries += usize::from(attempt.failures > 0);
+            if attempt.failures > 0 {
+                self.running_retries += 1;
+            }
             return Some((attempt, Change(change.clone())));
         }
         None
@@ -80,9 +82,12 @@ impl ReporterCalls {
         now: Instant,
     ) -> Option<PresenceKey> {
         self.running -= 1;
-        self.running_retries -= usize::from(failures > 0);
+        if failures > 0 {
+            self.running_retries -= 1;
+        }
         let Err(Retry { after }) = result else {
-            (self.fresh_pace, self.retry_pace) = Default::default();
+            self.fresh_pace = CallPace::default();
+            self.retry_pace = CallPace::default();
             return Some(id);
         };
         let pace = if failures == 0 { &mut self.fresh_pace } else { &mut self.retry_pace };

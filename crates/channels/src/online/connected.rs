@@ -87,13 +87,17 @@ impl ConnectedUsers {
     ) -> Vec<UserMovement> {
         let topic = Topic::from(TOPIC);
         let mut movements = Vec::new();
-        self.visitors.drain(..).for_each(|id| _ = changes.entry(id).or_insert(false));
+        for id in self.visitors.drain(..) {
+            changes.entry(id).or_insert(false);
+        }
         for (id, is_connected) in changes {
             let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
-            match (is_connected, has_come) {
-                (true, _) => {}
-                (false, true) => self.visitors.push(id.clone()),
-                (false, false) => _ = self.state.leave(TOPIC, OWNER, &id),
+            if !is_connected {
+                if has_come {
+                    self.visitors.push(id.clone());
+                } else {
+                    self.state.leave(TOPIC, OWNER, &id);
+                }
             }
             movements.push(UserMovement { id, has_come });
         }

@@ -182,7 +182,9 @@ impl LedgerReplica {
             }
             LedgerMessage::Update { from, to, entries } if from == self.version || planted!(IgnoresLostUpdate) => {
                 let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
-                entries.into_iter().for_each(|entry| self.ledger.apply(entry));
+                for entry in entries {
+                    self.ledger.apply(entry);
+                }
                 self.version = to;
                 return effect;
             }
@@ -192,10 +194,14 @@ impl LedgerReplica {
                 if part == 0 {
                     peer.incoming = Some(PartialCopy { ledger: ReportLedger::default(), version, next_part: 0 });
                 }
-                let is_next = |copy: &PartialCopy| (copy.version, copy.next_part) == (version, part);
-                let copy = peer.incoming.take().filter(|copy| is_next(copy) && version > self.version);
-                let Some(mut copy) = copy else { return LedgerEffect::None };
-                entries.into_iter().for_each(|entry| copy.ledger.apply(entry));
+                let Some(mut copy) = peer.incoming.take() else { return LedgerEffect::None };
+                let is_next_part = copy.version == version && copy.next_part == part;
+                if !is_next_part || version <= self.version {
+                    return LedgerEffect::None;
+                }
+                for entry in entries {
+                    copy.ledger.apply(entry);
+                }
                 if is_last {
                     return self.replace(copy.ledger, version, output);
                 }
@@ -206,7 +212,9 @@ impl LedgerReplica {
                 return LedgerEffect::Arrived(entries.iter().filter_map(LedgerEntry::online_id).collect());
             }
             LedgerMessage::Arrivals { .. } => {}
-            LedgerMessage::Goodbye(()) => drop(self.peers.remove(node)),
+            LedgerMessage::Goodbye(()) => {
+                self.peers.remove(node);
+            }
         }
         LedgerEffect::None
     }
@@ -246,10 +254,10 @@ impl LedgerReplica {
     }
 
     fn send_copy(&self, to: Option<&str>, output: &mut OnlineOutput) {
-        let mut rest = self.ledger.entries().peekable();
+        let mut unsent = self.ledger.entries().peekable();
         for part in 0.. {
-            let entries = output.take_part(&mut rest);
-            let is_last = rest.peek().is_none();
+            let entries = output.take_part(&mut unsent);
+            let is_last = unsent.peek().is_none();
             output.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries });
             if is_last {
                 return;
@@ -260,9 +268,9 @@ impl LedgerReplica {
 
 impl OnlineOutput {
     fn send_arrivals(&mut self, version: Option<LedgerVersion>, ids: impl Iterator<Item = PresenceKey>) {
-        let mut rest = ids.map(|id| LedgerEntry::Online((*id).into())).peekable();
-        while rest.peek().is_some() {
-            self.send(None, &LedgerMessage::Arrivals { version, entries: self.take_part(&mut rest) });
+        let mut unsent = ids.map(|id| LedgerEntry::Online((*id).into())).peekable();
+        while unsent.peek().is_some() {
+            self.send(None, &LedgerMessage::Arrivals { version, entries: self.take_part(&mut unsent) });
         }
     }
 

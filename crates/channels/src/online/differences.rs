@@ -64,7 +64,11 @@ impl Differences {
     pub(super) fn handle_effect(&mut self, effect: &LedgerEffect) {
         match effect {
             LedgerEffect::None | LedgerEffect::Arrived(_) | LedgerEffect::Replaced { is_first: true, .. } => {}
-            LedgerEffect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(id)),
+            LedgerEffect::Updated(online) => {
+                for id in online {
+                    self.arrivals.remove(id);
+                }
+            }
             LedgerEffect::Replaced { is_first: false, .. } => self.arrivals.clear(),
         }
     }
@@ -104,13 +108,17 @@ impl Differences {
                 left_out += 1;
                 return false;
             }
-            first.extend(ledger.queued(id).is_empty().then(|| id.clone()));
+            if ledger.queued(id).is_empty() {
+                first.push(id.clone());
+            }
             copies.write(LedgerEntry::Queued(change(id, is_online)));
             true
         };
         self.arrivals.retain(|id, _| !queue(id, true));
         self.departures.retain(|id, from| *from > due || !queue(id, false));
-        output.notices.extend((left_out > 0).then_some(OnlineNotice::QueueFull(left_out)));
+        if left_out > 0 {
+            output.notices.push(OnlineNotice::QueueFull(left_out));
+        }
         first
     }
 }

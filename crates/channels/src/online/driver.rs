@@ -138,7 +138,9 @@ impl OnlineDriver {
         // A drain sends the users to the next server, which may be running already. Without a broker, this node cannot
         // see them arrive, and its "offline" would overwrite the "online" of that server.
         if self.service.link.get().is_none() && self.telemetry.is_draining() {
-            changes.values_mut().for_each(|is_connected| *is_connected = true);
+            for is_connected in changes.values_mut() {
+                *is_connected = true;
+            }
         }
         self.node.handle_tick(changes, self.standing(), now());
         if self.node.term() != term {
@@ -163,7 +165,9 @@ impl OnlineDriver {
 
     fn send(&mut self) {
         for (to, message) in self.node.take_messages() {
-            self.service.link.get().inspect(|link| link.send(to.as_deref(), message.borrow()));
+            if let Some(link) = self.service.link.get() {
+                link.send(to.as_deref(), message.borrow());
+            }
         }
         for notice in self.node.output.notices.drain(..) {
             match notice {
@@ -212,6 +216,9 @@ impl OnlineDriver {
 
     /// Without an adapter, this node has always won the election.
     fn standing(&self) -> Standing {
-        self.service.link.get().map_or(Standing { lease: Some(0), generation: Some(1) }, OnlineLink::standing)
+        match self.service.link.get() {
+            Some(link) => link.standing(),
+            None => Standing { lease: Some(0), generation: Some(1) },
+        }
     }
 }

@@ -40,6 +40,15 @@ impl Election {
         (lease.serves() && lease.renewed_at().elapsed() < ONLINE_PAUSES_AFTER).then_some(lease)
     }
 
+    /// The lease with which this node must claim the topic now; `None` if it is no candidate, or has won already.
+    fn lease_to_claim_with(&self) -> Option<Arc<Lease>> {
+        let candidate = match *self.candidate.lock() {
+            Some(candidate) if self.generation().is_none() => candidate,
+            _ => return None,
+        };
+        self.sound_lease().filter(|lease| lease.id == candidate && lease.may_claim())
+    }
+
     /// Claims the topic again and again while this node is a candidate.
     pub(super) async fn run(&self) -> Infallible {
         // The topic is longer than any that a client can join, so no client can make a room claim it.
@@ -47,10 +56,7 @@ impl Election {
         let mut causes = OutageCauses::default();
         loop {
             sleep(LEASE_RENEWAL_INTERVAL).await;
-            let candidate = self.candidate.lock().filter(|_| self.generation().is_none());
-            let Some(lease) = self.sound_lease().filter(|it| candidate == Some(it.id) && it.may_claim()) else {
-                continue;
-            };
+            let Some(lease) = self.lease_to_claim_with() else { continue };
             match self.keeper.claim(&lease, &topic).await {
                 Ok(Claim::Granted { generation }) => *self.won.lock() = Some((lease, generation)),
                 Err(error) if causes.admit(&error, Instant::now().into()) => {

@@ -67,7 +67,9 @@ impl ReportLedger {
 
     pub(super) fn apply(&mut self, entry: LedgerEntry) {
         match entry {
-            LedgerEntry::Online(id) => _ = self.online.insert(id.into()),
+            LedgerEntry::Online(id) => {
+                self.online.insert(id.into());
+            }
             LedgerEntry::Queued(change) => {
                 let id = PresenceKey::from(&*change.id);
                 if change.is_online {

@@ -20,8 +20,8 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection to the other nodes. A node without an adapter has none.
 pub(super) struct OnlineLink {
     cluster: Arc<Cluster>,
-    /// The topic of this node's envelopes. It is random, because an older release would deliver the envelopes to any
-    /// client that joins this topic.
+    /// The topic of this node's envelopes. It is random, because the first builds of 0.1.0 would deliver the envelopes
+    /// to any client that joins this topic.
     topic: String,
     pub(super) inbox: Mutex<Inbox>,
     pub(super) election: Election,
@@ -40,8 +40,11 @@ impl OnlineLink {
     }
 
     pub(super) fn standing(&self) -> Standing {
-        let lease = self.election.sound_lease().filter(|_| self.is_connected());
-        Standing { lease: lease.map(|lease| lease.id), generation: self.election.generation() }
+        let lease = match self.election.sound_lease() {
+            Some(lease) if self.is_connected() => Some(lease.id),
+            _ => None,
+        };
+        Standing { lease, generation: self.election.generation() }
     }
 
     pub(super) fn max_message_bytes(&self) -> usize {

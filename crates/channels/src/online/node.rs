@@ -127,7 +127,8 @@ impl OnlineNode {
     /// The lease with which this node runs for election, if it does.
     pub(super) fn candidate(&self) -> Option<u64> {
         let wait = if self.copies.has_begun() { Duration::ZERO } else { LISTEN_WITHOUT_LEDGER };
-        self.lease.filter(|_| self.now >= self.settled_from + wait && !self.copies.is_another_reporting())
+        let may_run = self.now >= self.settled_from + wait && !self.copies.is_another_reporting();
+        if may_run { self.lease } else { None }
     }
 
     /// The first `count` users after the id `after` who are online, in the order of their bytes. `None` while this node
@@ -176,22 +177,27 @@ impl OnlineNode {
         self.note_movements(movements);
         self.account.set(self.copies.ledger().queued_bytes());
         self.differences.prune(&self.connected, self.copies.ledger(), self.now);
+
         self.watch_broker(standing.lease);
         let complete_until = self.lease.and(self.connected.complete_until(self.now));
         let complete_until = if planted!(IgnoresLateNodes) { Some(self.now) } else { complete_until };
         self.update_role(standing.generation, complete_until);
-        if let (ReportingRole::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
+
+        if let ReportingRole::Reporting(reporting) = &mut self.role
+            && let Some(complete_until) = complete_until
+        {
             let heard_before = std::mem::replace(&mut self.heard_until, complete_until);
-            let due = if complete_until >= heard_before + BACKLOG_AFTER { heard_before } else { complete_until };
-            let due = if self.now >= self.settled_from { due } else { Duration::ZERO };
+            // Only the users who count as offline by this time are reported offline.
+            let due = if self.now < self.settled_from {
+                Duration::ZERO
+            } else if complete_until >= heard_before + BACKLOG_AFTER {
+                heard_before
+            } else {
+                complete_until
+            };
             let change = |id: &str, is_online| ChangeRecord::new(id, is_online, moment.wall, self.random);
-            reporting.unconfirmed.extend(self.differences.queue(
-                &mut self.copies,
-                &self.account,
-                due,
-                change,
-                &mut self.output,
-            ));
+            let queued = self.differences.queue(&mut self.copies, &self.account, due, change, &mut self.output);
+            reporting.unconfirmed.extend(queued);
         }
         self.copies.handle_tick(self.term().is_some(), self.now, &mut self.output);
     }
@@ -219,7 +225,9 @@ impl OnlineNode {
     /// Returns a call of the reporter that must start now.
     pub(super) fn poll_call(&mut self, standing: Standing, max_calls: usize, moment: Moment) -> Option<ReportCall> {
         let ReportingRole::Reporting(reporting) = &mut self.role else { return None };
-        standing.lease.and(standing.generation)?;
+        if standing.lease.is_none() || standing.generation.is_none() {
+            return None;
+        }
         reporting.calls.poll_call(self.copies.ledger(), max_calls, moment.instant)
     }
 
@@ -236,7 +244,9 @@ impl OnlineNode {
     /// Hands over to the other nodes. Call this last, when no call runs any more.
     pub(super) fn say_goodbye(&mut self) {
         let users = self.copies.ledger().waiting().len();
-        self.output.notices.extend((users > 0 && self.is_alone()).then_some(OnlineNotice::QueueLost(users)));
+        if users > 0 && self.is_alone() {
+            self.output.notices.push(OnlineNotice::QueueLost(users));
+        }
         self.copies.say_goodbye(self.differences.arrivals.keys().cloned(), &mut self.output);
         self.connected.say_goodbye(&mut self.output);
     }
@@ -263,9 +273,12 @@ impl OnlineNode {
     }
 
     fn update_role(&mut self, generation: Option<u64>, complete_until: Option<Duration>) {
-        let Some(generation) = generation.filter(|_| !self.copies.is_behind()) else {
-            self.role = ReportingRole::Following;
-            return;
+        let generation = match generation {
+            Some(generation) if !self.copies.is_behind() => generation,
+            _ => {
+                self.role = ReportingRole::Following;
+                return;
+            }
         };
         if matches!(self.role, ReportingRole::Following) {
             self.role = ReportingRole::Elected(self.now);

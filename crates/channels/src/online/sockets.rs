@@ -35,7 +35,9 @@ impl Sockets {
         }
         let id = PresenceKey::from(id);
         let mut counts = self.0.lock();
-        if *counts.open.entry(id.clone()).and_modify(|count| *count += 1).or_insert(1) == 1 {
+        let count = counts.open.entry(id.clone()).or_insert(0);
+        *count += 1;
+        if *count == 1 {
             counts.changes.insert(id.clone(), true);
         }
         Some(OnlineSocket(Box::new((self.clone(), id))))
@@ -50,7 +52,9 @@ impl Drop for OnlineSocket {
     fn drop(&mut self) {
         let (sockets, id) = &*self.0;
         let mut counts = sockets.0.lock();
-        if let Some(count @ 2..) = counts.open.get_mut(id) {
+        if let Some(count) = counts.open.get_mut(id)
+            && *count > 1
+        {
             *count -= 1;
         } else {
             counts.open.remove(id);

@@ -47,13 +47,19 @@ impl ShardAgenda {
 
     /// The next topic that is due at `now`.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<Topic> {
-        self.next().filter(|next| *next <= now)?;
+        if self.next()? > now {
+            return None;
+        }
         self.due.pop_first().map(|(_, topic)| topic)
     }
 
     /// Whether the caller has to start a timer: there is something to wait for, and no timer runs.
     pub(super) fn begin_timer(&mut self) -> bool {
-        !self.due.is_empty() && !std::mem::replace(&mut self.has_timer, true)
+        if self.due.is_empty() || self.has_timer {
+            return false;
+        }
+        self.has_timer = true;
+        true
     }
 
     pub(super) fn end_timer(&mut self) {

@@ -105,9 +105,10 @@ impl SeenDots {
             from = from.min(before);
             to = to.max(last);
         }
-        match from <= self.context {
-            true => self.context = to,
-            false => _ = self.cloud.insert(from, to),
+        if from <= self.context {
+            self.context = to;
+        } else {
+            self.cloud.insert(from, to);
         }
     }
 }

@@ -74,8 +74,14 @@ impl<M> ShardDiff<M> {
             return;
         }
         let mut balance: HashMap<N, i32> = HashMap::new();
-        self.joins.iter().for_each(|change| *balance.entry(name(&change.meta)).or_default() += 1);
-        self.leaves.iter().for_each(|change| *balance.entry(name(&change.meta)).or_default() -= 1);
+        for change in &self.joins {
+            *balance.entry(name(&change.meta)).or_default() += 1;
+        }
+        for change in &self.leaves {
+            *balance.entry(name(&change.meta)).or_default() -= 1;
+        }
+
+        // Keep the first join of a presence with one more join than leaves, and the first leave in the opposite case.
         for (changes, sign) in [(&mut self.joins, 1), (&mut self.leaves, -1)] {
             changes.retain(|change| {
                 let name = name(&change.meta);

@@ -80,7 +80,9 @@ impl Lingering {
 
     /// Removes one presence whose linger time is over at `now`, and returns its key and owner.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(PresenceKey, u64)> {
-        self.next().filter(|next| *next <= now)?;
+        if self.next()? > now {
+            return None;
+        }
         let (_, key, owner) = self.ends.pop_front()?;
         self.take(&key, |other| other == owner)
     }

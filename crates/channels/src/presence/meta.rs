@@ -52,8 +52,11 @@ impl PhxRef {
 
     /// Reads 16 characters of base64url.
     fn read(text: &str) -> Option<Self> {
-        let is_ref = |text: &&str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        Some(Self(Some(text).filter(is_ref)?.as_bytes().try_into().ok()?))
+        let is_base64url = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        if !is_base64url {
+            return None;
+        }
+        text.as_bytes().try_into().ok().map(Self)
     }
 }
 

@@ -19,7 +19,7 @@ use super::meta::Meta;
 use super::publishing::CallSite;
 use super::replication::{MessageTarget, Replication, ReplicationOptions, ReplicationOutput, WireMeta};
 use super::service::PresenceService;
-use crate::cluster::{Cluster, Envelope, Health, Inbox, InboxSender, Subsystem};
+use crate::cluster::{Cluster, Health, Inbox, InboxSender, Subsystem};
 use crate::pubsub::PubSub;
 
 /// Presence messages between nodes have this prefix as their topic, followed by the number of the shard.
@@ -92,7 +92,9 @@ impl PresenceService {
         if let Some(bridge) = cluster.adapter().bridge() {
             self.start_sharing(bridge);
         }
-        nodes.into_iter().for_each(|node| self.spawn(node.index, node.run()));
+        for node in nodes {
+            self.spawn(node.index, node.run());
+        }
     }
 
     /// Ends the replication. When this returns, each shard has passed its goodbye message for the other nodes to the
@@ -109,11 +111,15 @@ impl PresenceService {
         let too_many_shards = LogThrottle::new(WARN_EVERY);
         cluster.register(Subsystem::Presence, move |envelope| {
             let shard = envelope.topic().strip_prefix(TOPIC_PREFIX).and_then(|shard| shard.parse::<usize>().ok());
-            let (Some(shard), Payload::Binary(_)) = (shard, envelope.payload()) else {
-                return warn_throttled!(
-                    node = envelope.origin(),
-                    "ignoring a malformed presence message from another node"
-                );
+            let shard = match shard {
+                Some(shard) if matches!(envelope.payload(), Payload::Binary(_)) => shard,
+                _ => {
+                    warn_throttled!(
+                        node = envelope.origin(),
+                        "ignoring a malformed presence message from another node"
+                    );
+                    return;
+                }
             };
             if shard >= shards
                 && let Some(suppressed) = too_many_shards.admit()
@@ -172,28 +178,30 @@ impl ReplicationTask {
             if let Some(cluster) = self.pubsub.cluster() {
                 self.replication.set_max_message_bytes(max_message_bytes(cluster, service.shard_count()));
             }
-            self.handle(
-                &service,
-                envelope.as_ref().map(Envelope::payload).and_then(Payload::as_binary).map(|it| &it[..]),
-            );
+            let message = envelope.as_ref().and_then(|envelope| envelope.payload().as_binary());
+            self.handle(&service, message.map(|bytes| &bytes[..]));
             if self.greet_at.is_some_and(|at| at <= Instant::now()) {
                 self.greet(&service);
             }
         }
     }
 
+    /// Continues the *greeting*, in which a starting node asks the other nodes for their presences.
     fn greet(&mut self, service: &PresenceService) {
         let is_connected = self.pubsub.is_connected();
         let now = self.begun.elapsed();
         let travel_time = self.pubsub.cluster().map_or(Duration::ZERO, |cluster| cluster.nodes().travel_time());
         let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, travel_time, now);
-        output.messages.iter().for_each(|(to, message)| self.send(to, message));
+        for (to, message) in &output.messages {
+            self.send(to, message);
+        }
         self.greet_at = (!is_done).then(|| Instant::now() + GREET_EVERY);
         if is_done {
             service.greeting_shards.send_modify(|shards| *shards = shards.map(|shards| shards - 1));
         }
     }
 
+    /// Handles a message of another node, or the timeout if `message` is `None`.
     fn handle(&mut self, service: &Arc<PresenceService>, message: Option<&[u8]>) {
         let now = self.begun.elapsed();
         let mut topics = Vec::new();
@@ -238,7 +246,8 @@ impl ReplicationTask {
     }
 
     fn send(&self, to: &MessageTarget, message: &[u8]) {
-        let (Some(cluster), topic) = (self.pubsub.cluster(), format!("{TOPIC_PREFIX}{}", self.index)) else { return };
+        let Some(cluster) = self.pubsub.cluster() else { return };
+        let topic = format!("{TOPIC_PREFIX}{}", self.index);
         if let Err(error) = cluster.send(Subsystem::Presence, to.node(), &topic, PayloadRef::Binary(message)) {
             // A failed send is like a lost message: the other nodes request the missing changes later.
             tracing::debug!(%error, "presence changes were not sent to other nodes");
@@ -254,7 +263,9 @@ impl Drop for ReplicationTask {
         // changes.
         if let Some(service) = self.service.upgrade().filter(|service| service.rules.has_linger()) {
             let output = self.replication.flush(&service.lock(self.index).state);
-            output.messages.iter().for_each(|(to, message)| self.send(to, message));
+            for (to, message) in &output.messages {
+                self.send(to, message);
+            }
         }
         if self.says_goodbye {
             self.send(&MessageTarget::All, &self.goodbye.clone());

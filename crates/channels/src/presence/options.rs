@@ -21,7 +21,7 @@ use crate::cluster::BoxFuture;
 /// The longest time that an option can have, 30 years. Adding it to the current time cannot overflow.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
-/// What clients get about the presences of a topic.
+/// Selects what clients get about the presences of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PresenceMode {
@@ -226,7 +226,7 @@ struct LimitedFetch {
     diffs: Semaphore,
 }
 
-/// What a call of `fetch` adds data to.
+/// Whether a call of `fetch` adds data to a list or to a diff.
 #[derive(Clone, Copy)]
 pub(super) enum FetchFor {
     List,
@@ -322,7 +322,10 @@ impl PresenceRule {
     }
 
     async fn fetch_in_time(&self, purpose: FetchFor, topic: &Topic, presences: Presences) -> Presences {
-        let Some(fetcher) = self.presence.as_ref().filter(|_| !presences.is_empty()) else { return presences };
+        let Some(fetcher) = &self.presence else { return presences };
+        if presences.is_empty() {
+            return presences;
+        }
         let calls = match purpose {
             FetchFor::List => &fetcher.lists,
             FetchFor::Diff => &fetcher.diffs,

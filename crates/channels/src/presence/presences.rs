@@ -93,13 +93,16 @@ impl Presences {
         let list = Arc::make_mut(&mut self.0);
         // `make_mut` does not clone a list that has only one owner. If that list was pushed to clients before, its
         // cached encodings are now outdated.
-        (list.encoded, list.pushes) = Default::default();
+        list.encoded = OnceLock::new();
+        list.pushes = SharedPush::default();
         for listed in &mut list.listed {
             let Some(value) = value(listed) else { continue };
             // Raw JSON in a value may contain half of a surrogate pair, from text that was cut inside an emoji.
             // `to_value` refuses that, but `from_json` accepts it.
             match serde_json::to_value(&value).or_else(|_| from_json(&serde_json::to_string(&value)?)) {
-                Ok(value) => drop(listed.added.get_or_insert_default().insert(name.to_owned(), value)),
+                Ok(value) => {
+                    listed.added.get_or_insert_default().insert(name.to_owned(), value);
+                }
                 Err(error) => panic!("{name:?} of {:?} cannot be serialized: {error}", listed.key),
             }
         }
@@ -122,7 +125,9 @@ impl Presences {
         for entry in entries {
             let place = *places.entry(entry.key.clone()).or_insert(listed.len());
             if let Some(first) = listed.get_mut(place) {
-                entry.metas().iter().for_each(|meta| first.push(meta.clone()));
+                for meta in entry.metas() {
+                    first.push(meta.clone());
+                }
                 first.added = entry.added;
             } else {
                 listed.push(entry);
@@ -210,11 +215,12 @@ impl Listed {
 
 impl Serialize for Listed {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let added = self.added.iter().flat_map(|added| added.iter());
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry(METAS, self.metas())?;
-        for (name, value) in added {
-            map.serialize_entry(name, value)?;
+        if let Some(added) = self.added.as_deref() {
+            for (name, value) in added {
+                map.serialize_entry(name, value)?;
+            }
         }
         map.end()
     }

@@ -67,7 +67,9 @@ impl PresenceService {
             service.is_ending.store(true, Ordering::Relaxed);
             for index in 0..service.shard_count() {
                 let topics = service.lock(index).stop_waiting(service.moment());
-                topics.iter().for_each(|topic| service.publish_now(index, topic, CallSite::Worker));
+                for topic in &topics {
+                    service.publish_now(index, topic, CallSite::Worker);
+                }
             }
         });
     }
@@ -133,7 +135,10 @@ fn announce(service: &PresenceService, index: usize, topic: Topic, due: DueChang
     let DueChanges { rule, consumers, changes, presences, count } = due;
     let diff = PresenceDiff { topic, joins: changes.joins, leaves: changes.leaves };
     send_to_clients(service, &rule, count, &diff);
-    for consumer in consumers.iter().filter(|_| !diff.is_empty()) {
+    if diff.is_empty() {
+        return;
+    }
+    for consumer in consumers.iter() {
         if let Some(task) = consumer.notify(&diff, &presences, rule.options.callback_timeout) {
             service.spawn_guarded(index, task);
         }

@@ -37,7 +37,9 @@ impl<M> Rosters<M> {
     }
 
     pub(super) fn get(&self, topic: &str) -> Option<&TopicRoster<M>> {
-        self.topics.get(topic).map(|index| &self.rosters[*index as usize].as_ref().expect("a topic has a roster").1)
+        let index = *self.topics.get(topic)?;
+        let (_, roster) = self.rosters[index as usize].as_ref().expect("a topic has a roster");
+        Some(roster)
     }
 
     /// The presences of a key, the oldest first. Empty if the topic does not have the key.

@@ -32,7 +32,7 @@ use crate::worker::post;
 
 /// The default number of shards: groups of topics with a lock each. Most machines have fewer cores than this, and the
 /// heartbeats that 16 shards send to other nodes cost very little. Nodes with different numbers of shards ignore each
-/// other's presences, so a release with another default could not share a cluster with older releases.
+/// other's presences, so a release with another default could not share a cluster with the releases before it.
 const DEFAULT_SHARDS: usize = 16;
 
 /// When a change is published to clients and trackers.
@@ -151,8 +151,11 @@ impl PresenceService {
                 }
             }
         };
+        if !must_publish {
+            self.ensure_timer(index);
+            return changed;
+        }
         match when {
-            _ if !must_publish => self.ensure_timer(index),
             PublishWhen::Now => self.publish_now(index, topic, CallSite::Elsewhere),
             PublishWhen::AfterCallback(worker) => self.publish_later(index, topic, worker),
         }
@@ -163,9 +166,10 @@ impl PresenceService {
     /// timer publishes changes that are due later.
     pub(super) fn publish_now(self: &Arc<Self>, index: usize, topic: &Topic, call_site: CallSite) {
         let begins = self.lock(index).begin_publishing(topic, Instant::now());
-        match begins {
-            true => self.publish(index, topic.clone(), call_site),
-            false => self.ensure_timer(index),
+        if begins {
+            self.publish(index, topic.clone(), call_site);
+        } else {
+            self.ensure_timer(index);
         }
     }
 
@@ -177,16 +181,19 @@ impl PresenceService {
             let guard = self.pubsub.workers().map(|workers| workers.task_guard(worker));
             move |_: &mut Turn| {
                 let begins = service.lock(index).handle_job(&topic, worker.index(), Instant::now());
-                match begins {
-                    true => service.publish(index, topic, CallSite::Worker),
-                    false => service.ensure_timer(index),
+                if begins {
+                    service.publish(index, topic, CallSite::Worker);
+                } else {
+                    service.ensure_timer(index);
                 }
                 drop(guard);
             }
         };
         // A topic has at most one scheduled job for publishing, so the job need not count towards the limit of the
         // worker's inbox.
-        if self.pubsub.workers().is_none_or(|workers| post::job_between_callbacks(workers, worker, publish).is_err()) {
+        let is_posted =
+            self.pubsub.workers().is_some_and(|workers| post::job_between_callbacks(workers, worker, publish).is_ok());
+        if !is_posted {
             self.publish_now(index, topic, CallSite::Elsewhere);
         }
     }
@@ -419,7 +426,9 @@ impl DueTimer {
 
 impl Drop for DueTimer {
     fn drop(&mut self) {
-        if let Some(service) = self.service.upgrade().filter(|_| !self.is_done) {
+        if let Some(service) = self.service.upgrade()
+            && !self.is_done
+        {
             service.lock(self.index).agenda.end_timer();
         }
     }

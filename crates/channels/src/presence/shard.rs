@@ -47,6 +47,7 @@ type HasSubscribers = dyn Fn(&str) -> bool + Send;
 /// when nothing is left to do and the topic's `PresenceOptions::window` has passed.
 struct ActiveTopic {
     rule: Arc<PresenceRule>,
+    /// The trackers of the topic.
     consumers: Arc<[Arc<TrackerRunner>]>,
     window: DiffWindow,
     /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
@@ -176,10 +177,8 @@ impl PresenceShard {
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,
     /// because a key stands for one user: a new presence with the key means that the user has reconnected.
     fn take_lingering(&mut self, topic: &Topic, key: &str, object: &MetaObject) -> Option<(PresenceKey, u64)> {
-        let active_topics = &mut self.active_topics;
-        let state = &self.state;
-        let has_same_data = |owner| state.meta(topic, owner, key).is_some_and(|meta| meta.object() == *object);
-        active_topics.get_mut(topic)?.lingering.take(key, has_same_data)
+        let has_same_data = |owner| self.state.meta(topic, owner, key).is_some_and(|meta| meta.object() == *object);
+        self.active_topics.get_mut(topic)?.lingering.take(key, has_same_data)
     }
 
     /// Updates a presence. `None` if it is not tracked.
@@ -209,7 +208,8 @@ impl PresenceShard {
         moment: ShardContext<'_>,
     ) {
         let linger = moment.rules.of(topic).options.linger;
-        if lingers && !linger.is_zero() && moment.can_wait && self.state.meta(topic, owner, key).is_some() {
+        let may_linger = lingers && !linger.is_zero() && moment.can_wait;
+        if may_linger && self.state.meta(topic, owner, key).is_some() {
             self.active_topic(topic, moment).lingering.add(key, owner, moment.now + linger);
             return self.update_agenda(topic, moment.now);
         }
@@ -306,11 +306,8 @@ impl PresenceShard {
         if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
         }
-        let listing = self
-            .active_topics
-            .get(topic)
-            .and_then(|active| active.listing.clone())
-            .unwrap_or_else(|| self.listed(topic));
+        let cached = self.active_topics.get(topic).and_then(|active| active.listing.clone());
+        let listing = cached.unwrap_or_else(|| self.listed(topic));
         let is_new = !self.active_topics.contains_key(topic);
         let active = self.active_topic(topic, moment);
         active.window.note_list();
@@ -358,8 +355,8 @@ impl PresenceShard {
     pub(super) fn begin_publishing(&mut self, topic: &Topic, now: Instant) -> bool {
         let Some(active) = self.active_topics.get_mut(topic) else { return false };
         let begins = active.is_due(now);
-        active.is_publishing |= begins;
         if begins {
+            active.is_publishing = true;
             active.scheduled_on = None;
         }
         begins
@@ -384,7 +381,11 @@ impl PresenceShard {
     /// out.
     pub(super) fn handle_job(&mut self, topic: &Topic, worker: usize, now: Instant) -> bool {
         let Some(active) = self.active_topics.get_mut(topic) else { return false };
-        active.scheduled_on.take_if(|scheduled| *scheduled == worker).is_some() && self.begin_publishing(topic, now)
+        if active.scheduled_on != Some(worker) {
+            return false;
+        }
+        active.scheduled_on = None;
+        self.begin_publishing(topic, now)
     }
 
     /// The next changes to publish. `None` if there are none for now; publishing has then ended.
@@ -397,11 +398,18 @@ impl PresenceShard {
             self.end_publishing(topic, moment.now);
             return None;
         }
-        let listing = || active.listing.clone().unwrap_or_else(|| self.listed(topic));
-        let listed = (!active.consumers.is_empty()).then(listing);
+
+        // Only trackers need the whole list.
+        let listed = if active.consumers.is_empty() {
+            None
+        } else {
+            Some(active.listing.clone().unwrap_or_else(|| self.listed(topic)))
+        };
         let count = self.count(topic);
         let active = self.active_topics.get_mut(topic)?;
-        active.listing = listed.clone().or(active.listing.take());
+        if let Some(listed) = &listed {
+            active.listing = Some(listed.clone());
+        }
         active.quiet_until = moment.now + active.window_of(moment);
         active.keep_until = active.quiet_until;
         active.is_dirty = false;
@@ -451,8 +459,9 @@ impl PresenceShard {
             !active.is_publishing && !active.has_changes() && !active.has_lingering() && active.keep_until <= moment.now
         };
         if self.active_topics.get(topic).is_some_and(is_over) {
-            let at = self.active_topics.remove(topic).and_then(|active| active.due_at);
-            at.into_iter().for_each(|at| self.agenda.remove(at, topic));
+            if let Some(at) = self.active_topics.remove(topic).and_then(|active| active.due_at) {
+                self.agenda.remove(at, topic);
+            }
             shrink(&mut self.active_topics);
         }
         self.update_agenda(topic, moment.now);
@@ -463,13 +472,21 @@ impl PresenceShard {
     fn update_agenda(&mut self, topic: &Topic, now: Instant) {
         // Changes that are due now need no timer, because the caller publishes them.
         let Some(active) = self.active_topics.get_mut(topic).filter(|active| !active.is_due(now)) else { return };
-        let lingers = [active.lingering.next(), active.inherited.next()];
-        let rests = match (active.is_publishing, active.has_changes()) {
-            (false, true) => Some(active.quiet_until),
-            (false, false) if !active.has_lingering() => Some(active.keep_until),
-            _ => None,
+        let lingering_ends_at = active.lingering.next();
+        let inherited_ends_at = active.inherited.next();
+        let publish_or_drop_at = if active.is_publishing {
+            None
+        } else if active.has_changes() {
+            Some(active.quiet_until)
+        } else if active.has_lingering() {
+            None
+        } else {
+            Some(active.keep_until)
         };
-        let Some(at) = lingers.into_iter().flatten().chain(rests).min().map(|at| at.max(now)) else { return };
+
+        let times = [lingering_ends_at, inherited_ends_at, publish_or_drop_at];
+        let Some(earliest) = times.into_iter().flatten().min() else { return };
+        let at = earliest.max(now);
         if active.due_at.is_none_or(|due_at| at < due_at) {
             self.agenda.put(active.due_at.replace(at), at, topic);
         }

@@ -85,8 +85,7 @@ impl SharedPresences for Sharing {
                 if clock > cursor.clock && service.rules.of(&topic).options.mode == PresenceMode::Full {
                     cursor.shared.insert(clock);
                     let phx_ref = meta.phx_ref().to_string();
-                    let phx_ref_prev = meta.phx_ref_prev();
-                    let phx_ref_prev = phx_ref_prev.map(|prev| prev.to_string());
+                    let phx_ref_prev = meta.phx_ref_prev().map(|prev| prev.to_string());
                     let json = meta.object().into_json();
                     changes.joins.push((id(clock), SharedPresence { topic, key, phx_ref, phx_ref_prev, json }));
                 }
@@ -116,7 +115,9 @@ impl SharedPresences for Sharing {
                 Err(error) => refused.push((presence.topic, error.to_string())),
             }
         }
-        by_shard.into_iter().for_each(|(index, changes)| service.change_foreign(index, changes));
+        for (index, changes) in by_shard {
+            service.change_foreign(index, changes);
+        }
         refused
     }
 
@@ -168,14 +169,12 @@ impl PresenceService {
         let mut diff = ShardDiff::default();
         for (id, topic, key, meta) in changes {
             let dot = Dot::new(ReplicaIndex::FOREIGN, id);
-            let (side, meta) = match meta {
-                Some(meta) => {
-                    shard.state.join_unreplicated(&topic, &key, dot, meta.clone());
-                    (&mut diff.joins, Some(meta))
-                }
-                None => (&mut diff.leaves, shard.state.leave_unreplicated(&topic, &key, dot)),
-            };
-            side.extend(meta.map(|meta| PresenceChange { topic, key, meta, is_back: false }));
+            if let Some(meta) = meta {
+                shard.state.join_unreplicated(&topic, &key, dot, meta.clone());
+                diff.joins.push(PresenceChange { topic, key, meta, is_back: false });
+            } else if let Some(meta) = shard.state.leave_unreplicated(&topic, &key, dot) {
+                diff.leaves.push(PresenceChange { topic, key, meta, is_back: false });
+            }
         }
         // During a shutdown, changes from the other system are not published. The shutdown waits until the trackers are
         // idle, and further diffs would keep them busy.
@@ -184,7 +183,9 @@ impl PresenceService {
         }
         let topics = shard.handle_diff(diff, self.moment());
         drop(shard);
-        topics.iter().for_each(|topic| self.publish_now(index, topic, CallSite::Elsewhere));
+        for topic in &topics {
+            self.publish_now(index, topic, CallSite::Elsewhere);
+        }
         self.ensure_timer(index);
     }
 }

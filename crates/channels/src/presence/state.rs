@@ -48,7 +48,7 @@ pub(crate) struct PresenceSet<M> {
     pub(super) footprint: PresenceFootprint<M>,
 }
 
-/// What this node stores about one replica (one run of a node): whether it is up, and its presences.
+/// This node's record of one replica (one run of a node): whether it is up, and its presences.
 #[derive(Debug)]
 struct KnownReplica<M> {
     replica: Replica,
@@ -64,12 +64,18 @@ struct KnownReplica<M> {
 /// The latest leaves of this node's own presences.
 #[derive(Debug)]
 struct RemovedDots {
-    /// For each leave, the oldest first: the clock value of the leave, and the clock value at which the presence had
-    /// joined.
-    latest: VecDeque<(u64, u64)>,
+    /// The leaves, the oldest first.
+    latest: VecDeque<RemovedDot>,
     max: usize,
     /// Leaves up to this clock value may be missing from `latest`.
     forgotten: u64,
+}
+
+/// The clock values at which a presence has left, and at which it had joined.
+#[derive(Debug)]
+struct RemovedDot {
+    left_at: u64,
+    joined_at: u64,
 }
 
 impl<M: Clone> PresenceSet<M> {
@@ -112,7 +118,7 @@ impl<M: Clone> PresenceSet<M> {
         let (_, _, member) = self.take(place, dot)?;
         let tick = self.tick();
         if let Some(removals) = &mut self.removals {
-            removals.push(tick.clock(), dot.clock());
+            removals.push(RemovedDot { left_at: tick.clock(), joined_at: dot.clock() });
         }
         Some(member.meta)
     }
@@ -129,7 +135,7 @@ impl<M: Clone> PresenceSet<M> {
         let replaced = self.rosters.replace(place, before, StoredPresence { dot, owner, meta })?;
         self.footprint.release(topic, key, &replaced.meta);
         if let Some(removals) = &mut self.removals {
-            removals.push(left.clock(), before.clock());
+            removals.push(RemovedDot { left_at: left.clock(), joined_at: before.clock() });
             let own = self.replicas[0].as_mut().expect("a state knows itself");
             own.dots.remove(&before.clock());
             own.dots.insert(dot.clock(), place);
@@ -193,6 +199,7 @@ impl<M: Clone> PresenceSet<M> {
         self.members(topic, key).iter().find(is_own)
     }
 
+    /// Advances the clock of this node's own replica, and returns the new dot.
     fn tick(&mut self) -> Dot {
         let own = self.replicas[0].as_mut().expect("a state knows itself");
         let clock = own.seen.context() + 1;
@@ -245,10 +252,12 @@ impl<M> KnownReplica<M> {
 }
 
 impl RemovedDots {
-    fn push(&mut self, tick: u64, dot: u64) {
-        self.latest.push_back((tick, dot));
-        if self.latest.len() > self.max {
-            self.forgotten = self.latest.pop_front().map_or(tick, |(tick, _)| tick);
+    fn push(&mut self, removed: RemovedDot) {
+        self.latest.push_back(removed);
+        if self.latest.len() > self.max
+            && let Some(oldest) = self.latest.pop_front()
+        {
+            self.forgotten = oldest.left_at;
         }
     }
 }
@@ -319,7 +328,9 @@ impl<M: Clone> PresenceSet<M> {
         known.is_up = true;
         for value in std::mem::take(&mut known.hidden).into_values() {
             self.release_hidden(&value);
-            diff.joins.extend(self.add(index, value).map(|change| PresenceChange { is_back: true, ..change }));
+            if let Some(change) = self.add(index, value) {
+                diff.joins.push(PresenceChange { is_back: true, ..change });
+            }
         }
         diff
     }
@@ -342,7 +353,9 @@ impl<M: Clone> PresenceSet<M> {
     pub(crate) fn replica_permdown(&mut self, replica: &Replica) -> ShardDiff<M> {
         let diff = self.replica_down(replica);
         if let Some(index) = self.index_of_other(replica) {
-            self.known(index).hidden.values().for_each(|value| self.release_hidden(value));
+            for value in self.known(index).hidden.values() {
+                self.release_hidden(value);
+            }
             self.replicas[index.slot()] = None;
         }
         diff
@@ -369,16 +382,22 @@ impl<M: Clone> PresenceSet<M> {
         let is_beyond_gap = from > self.known(index).seen.context();
         let gone = removed.iter().copied().chain(self.gone(index, from, to, &values));
         for clock in gone.collect::<Vec<_>>() {
-            diff.leaves.extend(self.remove(index, clock));
+            if let Some(change) = self.remove(index, clock) {
+                diff.leaves.push(change);
+            }
         }
         for value in values {
-            if !self.known(index).seen.contains(value.clock) {
-                diff.joins.extend(self.add(index, value));
+            if !self.known(index).seen.contains(value.clock)
+                && let Some(change) = self.add(index, value)
+            {
+                diff.joins.push(change);
             }
         }
         let seen = &mut self.known_mut(index).seen;
         if is_beyond_gap {
-            removed.iter().for_each(|clock| seen.observe(clock - 1, *clock));
+            for clock in removed {
+                seen.observe(clock - 1, clock);
+            }
         }
         seen.observe(from, to);
         diff
@@ -433,8 +452,9 @@ impl<M: Clone> PresenceSet<M> {
             && removals.forgotten <= since
         {
             from = since;
-            let first = removals.latest.partition_point(|(tick, _)| *tick <= since);
-            removed = removals.latest.range(first..).map(|(_, dot)| *dot).filter(|dot| *dot <= since).collect();
+            let first = removals.latest.partition_point(|dot| dot.left_at <= since);
+            let joins = removals.latest.range(first..).map(|dot| dot.joined_at);
+            removed = joins.filter(|joined_at| *joined_at <= since).collect();
             removed.sort_unstable();
         }
         let values = known.dots.range(dots(from, to)).filter_map(|(clock, place)| {

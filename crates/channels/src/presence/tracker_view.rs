@@ -26,7 +26,9 @@ impl TrackerView {
     pub(super) fn handle_diff(&mut self, diff: &PresenceDiff) {
         for (side, is_present) in [(&diff.joins, true), (&diff.leaves, false)] {
             for listed in side.iter() {
-                listed.metas().iter().for_each(|meta| self.compare(listed, meta, is_present));
+                for meta in listed.metas() {
+                    self.compare(listed, meta, is_present);
+                }
             }
         }
     }

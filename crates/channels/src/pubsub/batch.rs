@@ -63,12 +63,17 @@ impl PubSub {
     ) -> Result<Option<ConfirmReceiver>, BatchError> {
         let keeping = messages.iter().find_map(|message| self.history_keeping(&message.topic, &message.event));
         let histories = keeping.map(|(histories, _)| histories);
-        if let Some((cluster, driver)) = self.cluster().zip(histories.and_then(|histories| histories.driver())) {
+        if let Some(cluster) = self.cluster()
+            && let Some(histories) = histories
+            && let Some(driver) = histories.driver()
+        {
             return self.push_entry(messages, attempt, cluster, driver).map(Some);
         }
         self.check_queues(&messages, histories)?;
         if let Some(first) = messages.first() {
-            let parts = messages.iter().map(|it| (&it.topic, it.event.as_str(), PayloadRef::Json(&it.payload)));
+            let parts = messages
+                .iter()
+                .map(|message| (&message.topic, message.event.as_str(), PayloadRef::Json(&message.payload)));
             self.warn_if_too_large_for_broker(&first.topic, parts);
         }
         if let Some(cluster) = self.cluster() {
@@ -88,7 +93,9 @@ impl PubSub {
                 let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
             }
         }
-        messages.into_iter().for_each(|message| self.deliver_always(message));
+        for message in messages {
+            self.deliver_always(message);
+        }
         Ok(None)
     }
 

@@ -103,7 +103,9 @@ impl Histories {
 /// client gets them would depend on the node that it reaches.
 fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMemory, has_cluster: bool) {
     if !has_cluster {
-        histories.iter_mut().for_each(|(_, history)| history.limit_default_size(memory.history_bytes()));
+        for (_, history) in histories.iter_mut() {
+            history.limit_default_size(memory.history_bytes());
+        }
     }
     let sizes = histories.iter().filter(|(_, history)| !history.has_revocations).map(|(_, history)| history.max_bytes);
     // This is a quarter of a stated limit. Without a limit, it follows the memory of the machine.

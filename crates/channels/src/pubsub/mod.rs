@@ -156,14 +156,17 @@ impl PubSub {
     pub(crate) fn start(&self, workers: &Workers) {
         let histories = self.histories();
         if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
-            histories.inspect(|histories| histories.start(workers));
+            if let Some(histories) = histories {
+                histories.start(workers);
+            }
             if let Some(cluster) = self.cluster() {
                 let announcing = Cluster::keep_announcing(Arc::downgrade(cluster), cluster.nodes().clone());
                 background::start(workers, None, Box::pin(announcing));
             }
         }
         if self.telemetry().start(workers) {
-            for (worker, telemetry) in workers.ids().map(|worker| (worker, self.telemetry().clone())) {
+            for worker in workers.ids() {
+                let telemetry = self.telemetry().clone();
                 // An error only means that the worker has ended.
                 let _ = post::job(workers, worker, move |turn| telemetry.watch(turn));
             }

@@ -93,7 +93,7 @@ impl PubSub {
 
     async fn flush_relayed(self: Arc<Self>, workers: Workers, is_logged: bool) {
         loop {
-            if let Some(driver) = self.driver().filter(|_| is_logged) {
+            if is_logged && let Some(driver) = self.driver() {
                 driver.wait_for_queued().await;
             } else if let Some(cluster) = self.cluster() {
                 cluster.adapter().flush().await;
@@ -142,7 +142,9 @@ impl RelayShare {
         if self.is_flushing || self.is_nearly_empty(max_bytes) {
             return false;
         }
-        self.senders.values_mut().for_each(|held| held.flushing = held.queued);
+        for held in self.senders.values_mut() {
+            held.flushing = held.queued;
+        }
         self.is_flushing = true;
         true
     }

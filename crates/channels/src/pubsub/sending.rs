@@ -175,7 +175,9 @@ impl PubSub {
     ) -> Result<(), BroadcastError> {
         let Some(cluster) = self.cluster() else { return self.deliver(topic, event, payload, except) };
         let adapter = cluster.adapter();
-        let copy = (adapter.bridge().is_some() && event != events::KICK).then(|| payload.clone());
+        let is_for_phoenix = adapter.bridge().is_some() && event != events::KICK;
+        let copy = is_for_phoenix.then(|| payload.clone());
+
         // Other nodes get the broadcast even if a local worker failed.
         let (delivered, carried) = if let Some(removal) = Removal::of(topic, event, &payload) {
             cluster.check_removal(&removal, payload.borrow())?;
@@ -183,13 +185,21 @@ impl PubSub {
         } else {
             let envelope = cluster.envelope(topic, event, payload.borrow())?;
             let delivered = self.deliver(topic, event, payload, except);
-            match cluster.nodes().need_all(topic, event) {
-                true => (delivered, adapter.broadcast(topic, envelope)),
-                false => (delivered, adapter.topic_broadcast(topic, envelope)),
-            }
+            let carried = if cluster.nodes().need_all(topic, event) {
+                adapter.broadcast(topic, envelope)
+            } else {
+                adapter.topic_broadcast(topic, envelope)
+            };
+            (delivered, carried)
         };
-        let forwarded = copy.map_or(Ok(()), |payload| cluster.forward(topic, event, payload.borrow()));
-        delivered.and(carried.and(forwarded).map_err(BroadcastError::Adapter))
+        let forwarded = match copy {
+            Some(payload) => cluster.forward(topic, event, payload.borrow()),
+            None => Ok(()),
+        };
+
+        delivered?;
+        carried?;
+        Ok(forwarded?)
     }
 
     fn deliver(

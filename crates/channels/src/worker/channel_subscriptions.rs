@@ -73,7 +73,9 @@ impl ChannelSubscriptions {
         let listens = self.local.post_for(self.me, listen);
         match listens {
             Ok(()) => subscribed.copies += 1,
-            Err(_) if subscribed.copies == 0 => drop(self.subscriptions.swap_remove(index)),
+            Err(_) if subscribed.copies == 0 => {
+                self.subscriptions.swap_remove(index);
+            }
             Err(_) => {}
         }
         Ok(listens?)

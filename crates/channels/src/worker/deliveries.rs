@@ -43,8 +43,11 @@ impl Deliveries {
                 fastlane::deliver(&broadcast, registry, turn);
             }
             WorkerEvent::Inbound(broadcasts) => {
-                let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
-                own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, registry, turn));
+                for (to, broadcast) in broadcasts.iter() {
+                    if to.contains(worker) {
+                        fastlane::deliver(broadcast, registry, turn);
+                    }
+                }
             }
             WorkerEvent::Removal(removal) => match &removal.topic {
                 Some(topic) => fastlane::kick(removal.broadcast.topic(), topic, removal.time, registry, turn),
@@ -77,9 +80,11 @@ impl Deliveries {
             WorkerEvent::LateReply(channel, _) if dismissals.contains(channel) => {}
             // Ignore the result: a full inbox never refuses what a worker posts to itself.
             WorkerEvent::LateReply(channel, reply) => {
-                _ = post::push(&turn.workers().handle(channel.connection), reply);
+                let _ = post::push(&turn.workers().handle(channel.connection), reply);
             }
-            WorkerEvent::Count(answer) => drop(answer.send(registry.counts())),
+            WorkerEvent::Count(answer) => {
+                let _ = answer.send(registry.counts());
+            }
         }
     }
 }
@@ -115,7 +120,8 @@ impl Deliveries {
 
     /// The number of channels in `topic`. The sockets whose id has the same name do not count.
     pub(super) fn count_members(&self, topic: &Topic) -> usize {
-        let count = self.registry.visit(topic, |members| members.iter().filter(|it| it.id.instance != SOCKET).count());
+        let count =
+            self.registry.visit(topic, |members| members.iter().filter(|member| member.id.instance != SOCKET).count());
         count.unwrap_or(0)
     }
 

@@ -22,7 +22,9 @@ impl Dismissals {
         let mut dismissed = self.0.borrow_mut();
         let instances = dismissed.entry(channel.connection).or_default();
         let has_space = instances.len() < MAX_DISMISSED;
-        instances.extend(has_space.then_some(channel.instance));
+        if has_space {
+            instances.insert(channel.instance);
+        }
         has_space
     }
 

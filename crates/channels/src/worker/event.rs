@@ -59,8 +59,11 @@ impl WorkerEvent {
     #[inline]
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
-            Self::Broadcast(one) | Self::BatchPart(one) | Self::Change(one) | Self::Push(_, one) => one.memory_bytes(),
-            Self::Inbound(all) => all.iter().map(|(_, broadcast)| broadcast.memory_bytes()).sum(),
+            Self::Broadcast(broadcast)
+            | Self::BatchPart(broadcast)
+            | Self::Change(broadcast)
+            | Self::Push(_, broadcast) => broadcast.memory_bytes(),
+            Self::Inbound(broadcasts) => broadcasts.iter().map(|(_, broadcast)| broadcast.memory_bytes()).sum(),
             _ => 0,
         }
     }
@@ -90,7 +93,10 @@ impl LastItem {
     /// Makes the waiting `WorkerEvent::History` also deliver the queued items up to the number `to`. Returns `false` if
     /// the worker has already begun to handle the event.
     pub(super) fn extend(&self, to: Serial) -> bool {
-        self.0.lock().as_mut().map(|last| *last = to.max(*last)).is_some()
+        let mut last = self.0.lock();
+        let Some(last) = last.as_mut() else { return false };
+        *last = to.max(*last);
+        true
     }
 
     /// Returns the number of the last queued item to deliver. The worker calls this when it begins to handle the

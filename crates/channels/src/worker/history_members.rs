@@ -59,9 +59,12 @@ impl HistoryMembers<'_> {
             fastlane::send_to_all(broadcast, members, self.turn);
             return Vec::new();
         }
-        let usual_path = |member: &Member| match excluded.is_some_and(|excluded| excluded.contains(member.id)) {
-            true => DeliveryPath::Nowhere,
-            false => registry.path(member.lane, broadcast.event()),
+        let usual_path = |member: &Member| {
+            if excluded.is_some_and(|excluded| excluded.contains(member.id)) {
+                DeliveryPath::Nowhere
+            } else {
+                registry.path(member.lane, broadcast.event())
+            }
         };
         let gets_position =
             |member: &Member| broadcast.stamp().is_some() && serializers.sends_positions(member.serializer);

@@ -40,7 +40,9 @@ impl LocalDelivery {
         let mut is_first = false;
         self.poster.get_or_init(|| {
             is_first = true;
-            feed.inspect(|feed| feed.start(workers.len()));
+            if let Some(feed) = feed {
+                feed.start(workers.len());
+            }
             Poster::new(workers.clone(), feed.is_some())
         });
         is_first
@@ -113,8 +115,12 @@ impl LocalDelivery {
         match &broadcasts[..] {
             [] => return Ok(()),
             [broadcast] => return self.deliver(broadcast),
-            all => all.iter().for_each(|broadcast| self.subscribers.deliver(broadcast)),
+            _ => {}
         }
+        for broadcast in &broadcasts {
+            self.subscribers.deliver(broadcast);
+        }
+
         let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
         let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
         let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);

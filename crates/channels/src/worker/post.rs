@@ -110,19 +110,31 @@ struct HistoryEvents {
     /// The number of events other than `WorkerEvent::History` that were posted to the worker. No message of a history
     /// may overtake such an event.
     others: AtomicU64,
-    /// The newest `WorkerEvent::History`, and the value of `others` when it was posted.
-    newest: Mutex<(Weak<LastItem>, u64)>,
+    newest: Mutex<PostedHistory>,
     /// The worker's own thread. Events that this thread posts are never merged, because they must also stay in order
     /// with pushes and replies, which `others` does not count.
     thread: OnceLock<ThreadId>,
 }
 
+/// The newest `WorkerEvent::History` that was posted to a worker.
+#[derive(Default)]
+struct PostedHistory {
+    last: Weak<LastItem>,
+    /// The value of `HistoryEvents::others` when the event was posted.
+    others: u64,
+}
+
 impl Poster {
     pub(super) fn new(workers: Workers, has_histories: bool) -> Self {
-        let with_histories = || workers.ids().filter(|_| has_histories);
-        let histories: Arc<[_]> = with_histories().map(|_| HistoryEvents::default()).collect();
-        for (worker, histories) in with_histories().map(|worker| (worker, histories.clone())) {
-            let _ = job(&workers, worker, move |_| _ = histories[worker.index()].thread.set(thread::current().id()));
+        if !has_histories {
+            return Self { workers, histories: Arc::new([]) };
+        }
+        let histories: Arc<[_]> = workers.ids().map(|_| HistoryEvents::default()).collect();
+        for worker in workers.ids() {
+            let histories = histories.clone();
+            let _ = job(&workers, worker, move |_| {
+                let _ = histories[worker.index()].thread.set(thread::current().id());
+            });
         }
         Self { workers, histories }
     }
@@ -165,12 +177,12 @@ impl Poster {
         let mut newest = histories.newest.lock();
         let others = histories.others.load(Ordering::Acquire);
         let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
-        let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.1 == others);
-        if may_merge && newest.0.upgrade().is_some_and(|waiting| waiting.extend(last)) {
+        let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.others == others);
+        if may_merge && newest.last.upgrade().is_some_and(|waiting| waiting.extend(last)) {
             return Ok(());
         }
         let last = Arc::new(LastItem::new(last));
-        *newest = (Arc::downgrade(&last), others);
+        *newest = PostedHistory { last: Arc::downgrade(&last), others };
         event(&self.workers, worker, WorkerEvent::History(feed.clone(), last))
     }
 

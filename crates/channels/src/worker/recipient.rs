@@ -21,7 +21,8 @@ use crate::reason::Reason;
 
 /// The most broadcasts that may wait for the reply to one join, and their size in bytes. Beyond either limit, the
 /// channel ends with `phx_error` right after its reply.
-const MAX_BACKLOG: (usize, usize) = (16_384, 16 << 20);
+const MAX_BACKLOG_MESSAGES: usize = 16_384;
+const MAX_BACKLOG_BYTES: usize = 16 << 20;
 
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
 #[derive(Clone, Debug)]
@@ -163,8 +164,12 @@ impl Recipient {
             RecipientStage::Ended(ending, backlog) => (backlog, Some(ending)),
             RecipientStage::Joined(_) => (Vec::new(), Some(RecipientEnding::Failure)),
         };
-        backlog.iter().for_each(|broadcast| self.handle_push(broadcast, registry, turn));
-        ending.into_iter().for_each(|ending| self.handle_end(ending, registry, turn));
+        for broadcast in &backlog {
+            self.handle_push(broadcast, registry, turn);
+        }
+        if let Some(ending) = ending {
+            self.handle_end(ending, registry, turn);
+        }
     }
 }
 
@@ -190,7 +195,7 @@ impl RecipientStage {
         let Self::Joining(backlog, bytes) = self else { return };
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
-        if backlog.len() > MAX_BACKLOG.0 || *bytes > MAX_BACKLOG.1 {
+        if backlog.len() > MAX_BACKLOG_MESSAGES || *bytes > MAX_BACKLOG_BYTES {
             let topic = broadcast.topic().as_str();
             warn_throttled!(topic, "too many messages of a room wait for the reply to a join; its member joins again");
             *self = Self::Ended(RecipientEnding::Failure, Vec::new());
@@ -217,10 +222,11 @@ impl Joiners {
     /// join.
     pub(super) fn keep(&self, change: &Broadcast) {
         if let Some(joiners) = self.0.borrow().get(change.topic()) {
-            let joiners = joiners.values().filter_map(Weak::upgrade);
-            joiners
-                .filter(|joiner| change.except() != Some(joiner.id))
-                .for_each(|joiner| joiner.stage.lock().keep(change));
+            for joiner in joiners.values().filter_map(Weak::upgrade) {
+                if change.except() != Some(joiner.id) {
+                    joiner.stage.lock().keep(change);
+                }
+            }
         }
     }
 

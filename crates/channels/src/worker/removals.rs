@@ -134,10 +134,16 @@ pub(crate) struct MissCounts {
 struct RecentRemovals {
     /// The time of the newest removal, by the hash of its key.
     times: HashMap<u64, u64>,
-    /// The time and the hashed key of each entry that was added to `times`, the oldest first.
-    order: VecDeque<(u64, u64)>,
+    /// The entries that were added to `times`, the oldest first.
+    order: VecDeque<AddedKey>,
     /// The table may lack logouts and kicks up to this time, because the node has forgotten or missed them.
     unknown_until: u64,
+}
+
+/// The hash of a `RemovalKey`, and the time of its removal.
+struct AddedKey {
+    time: u64,
+    key: u64,
 }
 
 #[derive(Hash)]
@@ -149,8 +155,14 @@ enum RemovalKey<'a> {
 
 impl Removals {
     pub(crate) fn new() -> Self {
-        let (hasher, recent, changed_at, changed, misses) = Default::default();
-        Self { started_at: Instant::now(), hasher, recent, changed_at, changed, misses }
+        Self {
+            started_at: Instant::now(),
+            hasher: RandomState::new(),
+            recent: RwLock::default(),
+            changed_at: AtomicU64::new(0),
+            changed: Notify::new(),
+            misses: watch::Sender::default(),
+        }
     }
 
     /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
@@ -161,7 +173,10 @@ impl Removals {
             let mut add = |key: RemovalKey<'_>| recent.add(self.hasher.hash_one(key), time);
             match topic {
                 None => add(RemovalKey::Logout { id }),
-                Some(topic) => [RemovalKey::AnyKick { id }, RemovalKey::Kick { id, topic }].into_iter().for_each(add),
+                Some(topic) => {
+                    add(RemovalKey::AnyKick { id });
+                    add(RemovalKey::Kick { id, topic });
+                }
             }
         })
     }
@@ -171,7 +186,9 @@ impl Removals {
         self.change(|recent, time| recent.unknown_until = time);
         self.misses.send_modify(|counts| {
             counts.all += 1;
-            counts.of_broadcasts += u64::from(missed == Missed::Broadcasts);
+            if missed == Missed::Broadcasts {
+                counts.of_broadcasts += 1;
+            }
         });
     }
 
@@ -209,7 +226,10 @@ impl Removals {
     /// Advances `checked` if no removal concerns the client, so that the next call takes no lock.
     #[inline]
     pub(crate) fn find(&self, id: Option<&str>, topic: Option<&str>, checked: &CheckedUpTo) -> Option<&'static Reason> {
-        let id = id.filter(|_| self.changed_at.load(Ordering::Acquire) != checked.get())?;
+        let id = id?;
+        if self.changed_at.load(Ordering::Acquire) == checked.get() {
+            return None;
+        }
         self.look_up(id, topic, checked, None)
     }
 
@@ -233,9 +253,10 @@ impl Removals {
         if has(RemovalKey::Logout { id }) {
             return Some(&Reason::Closed);
         }
-        let assumed = if_unknown.filter(|_| recent.unknown_until > since);
+        let assumed = if recent.unknown_until > since { if_unknown } else { None };
         if has(RemovalKey::AnyKick { id }) {
-            return topic.filter(|topic| has(RemovalKey::Kick { id, topic })).map(|_| &Reason::Kicked).or(assumed);
+            let is_kicked = topic.is_some_and(|topic| has(RemovalKey::Kick { id, topic }));
+            return if is_kicked { Some(&Reason::Kicked) } else { assumed };
         }
         if assumed.is_none() {
             checked.advance(self.changed_at.load(Ordering::Acquire));
@@ -268,7 +289,7 @@ impl RecentRemovals {
     }
 
     fn add(&mut self, key: u64, now: u64) {
-        while let Some(&(time, oldest)) = self.order.front()
+        while let Some(&AddedKey { time, key: oldest }) = self.order.front()
             && (self.order.len() == MAX_KEYS || time + nanos(KEEP_FOR) < now)
         {
             self.order.pop_front();
@@ -281,7 +302,7 @@ impl RecentRemovals {
         if self.order.capacity() > 4 * self.order.len() + 64 {
             self.order.shrink_to_fit();
         }
-        self.order.push_back((now, key));
+        self.order.push_back(AddedKey { time: now, key });
         self.times.insert(key, now);
     }
 }

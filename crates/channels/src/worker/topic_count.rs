@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::Turn;
 
 use super::deliveries::Deliveries;
 use super::event::WorkerEvent;
@@ -43,8 +44,10 @@ pub(crate) async fn count_members(local: &LocalDelivery, topic: &Topic) -> Optio
     for worker in workers.ids() {
         let sender = sender.clone();
         let topic = topic.clone();
-        post::question(workers, worker, move |turn| _ = sender.send(Deliveries::of(turn).count_members(&topic)))
-            .ok()?;
+        let count = move |turn: &mut Turn| {
+            let _ = sender.send(Deliveries::of(turn).count_members(&topic));
+        };
+        post::question(workers, worker, count).ok()?;
     }
     drop(sender);
     let mut members = 0;
@@ -58,8 +61,9 @@ pub(crate) async fn count_members(local: &LocalDelivery, topic: &Topic) -> Optio
 pub(crate) fn add_up(counts: impl IntoIterator<Item = TopicCount>) -> Vec<TopicCount> {
     let mut sums = BTreeMap::<Topic, (usize, usize)>::new();
     for TopicCount { topic, members, subscriptions } in counts {
-        let sum = sums.entry(topic).or_default();
-        *sum = (sum.0 + members, sum.1 + subscriptions);
+        let (all_members, all_subscriptions) = sums.entry(topic).or_default();
+        *all_members += members;
+        *all_subscriptions += subscriptions;
     }
     sums.into_iter().map(|(topic, (members, subscriptions))| TopicCount { topic, members, subscriptions }).collect()
 }

@@ -71,12 +71,14 @@ impl BrokerCutoff {
     pub(super) fn handle_pause(&mut self, begin: Time, now: Time) -> bool {
         let is_too_long = now - begin > MAX_CUT;
         self.returned_at = Some(now);
+        if is_too_long {
+            return true;
+        }
         match &mut self.since {
-            _ if is_too_long => {}
             Some(since) => *since = begin.min(*since),
             None => self.pause = Some((begin - self.take_pause(begin), now)),
         }
-        is_too_long
+        false
     }
 
     pub(super) fn handle_status(&mut self, from: NodeRunId) {
@@ -94,14 +96,24 @@ impl BrokerCutoff {
     /// Call this once a second. Returns whether this node gives up waiting for a `Status` message from the nodes that
     /// it knew before it lost the broker.
     pub(super) fn handle_tick(&mut self, now: Time) -> bool {
-        self.listened_for += if self.is_connected() { 1_000 } else { 0 };
-        let is_late = self.is_connected() && self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
-        is_late && !std::mem::take(&mut self.witnesses).is_empty()
+        if !self.is_connected() {
+            return false;
+        }
+        self.listened_for += 1_000;
+        let is_late = self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
+        if !is_late {
+            return false;
+        }
+        let witnesses = std::mem::take(&mut self.witnesses);
+        !witnesses.is_empty()
     }
 
     /// Returns for how long the process was last paused, and forgets that pause. Returns 0 if the pause has ended more
     /// than [`MARGIN`] before `now`.
     fn take_pause(&mut self, now: Time) -> Time {
-        self.pause.take().filter(|(_, end)| now - end <= MARGIN).map_or(0, |(begin, end)| end - begin)
+        match self.pause.take() {
+            Some((begin, end)) if now - end <= MARGIN => end - begin,
+            _ => 0,
+        }
     }
 }

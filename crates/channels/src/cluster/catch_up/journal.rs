@@ -1,4 +1,7 @@
 //! The recent removals of all nodes, and whom to ask for those that this node lacks. This file does no IO.
+//!
+//! A *removal* is a logout or a kick. A *run* is one process of a node, from its start to its end. Each run numbers its
+//! removals, so a missing number shows that this node has missed one.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +25,7 @@ const KEEP_SILENT_RUNS_FOR: Time = 24 * 3_600_000;
 const MAX_RUNS: usize = 16_384;
 
 /// How many seconds a connected node waits for missing removals. The other nodes announce their removals every 10 s,
-/// and nodes of earlier releases may notice a failure of the broker 30 s later than this node does.
+/// and nodes with the first builds of 0.1.0 may notice a failure of the broker 30 s later than this node does.
 const PATIENCE: u32 = 35;
 
 /// After this many seconds without an answer, a node requests its missing removals again.
@@ -140,7 +143,9 @@ impl Journal {
     }
 
     pub(super) fn handle_connected(&mut self, now: Time) {
-        self.sources.values_mut().for_each(|source| source.has_asked = false);
+        for source in self.sources.values_mut() {
+            source.has_asked = false;
+        }
         if self.cut.handle_connected(now) {
             self.miss = Some(MissCause::LongCut);
         }
@@ -161,13 +166,17 @@ impl Journal {
         self.is_status_due |= self.announced != self.made();
         if self.starting_for > 0 {
             self.starting_for -= 1;
-            self.sources.values_mut().for_each(|source| source.series.excuse_lacking());
+            for source in self.sources.values_mut() {
+                source.series.excuse_lacking();
+            }
         }
         for run in Vec::from_iter(self.sources.keys().copied()) {
             // Keep this node's own removals during an outage and shortly after it. It may be the only node with the
             // removals that it accepted just before it noticed the outage.
             let may_forget = run != self.own || self.cut.is_over(now);
-            while let Some(old) = self.sources[&run].series.oldest().filter(|it| may_forget && now - it.time > KEEP_FOR)
+            while may_forget
+                && let Some(old) = self.sources[&run].series.oldest()
+                && now - old.time > KEEP_FOR
             {
                 self.forget(run, old);
             }
@@ -207,8 +216,8 @@ impl Journal {
                 is_first || bytes <= max_bytes
             };
             let records = series.records(after, now).take_while(fits).collect();
-            messages
-                .push((Some(node), CatchUpMessage::Answer { run, forgotten: series.forgotten.to_aged(now), records }));
+            let answer = CatchUpMessage::Answer { run, forgotten: series.forgotten.to_aged(now), records };
+            messages.push((Some(node), answer));
         }
         for (&run, source) in &mut self.sources {
             if source.series.lacks_some() && source.offered_by.is_some() && !source.has_asked {
@@ -222,9 +231,12 @@ impl Journal {
 
     /// Returns the cause if the node may have missed removals. The caller must then make its users log in again.
     pub(super) fn take_miss(&mut self, now: Time) -> Option<MissCause> {
-        self.miss.take().inspect(|_| self.logins_since = now)
+        let cause = self.miss.take()?;
+        self.logins_since = now;
+        Some(cause)
     }
 
+    /// How many removals this node has made.
     fn made(&self) -> u64 {
         self.sources[&self.own].series.newest.number
     }
@@ -246,16 +258,24 @@ impl Journal {
             // Ignore what the sender says about this node's own removals. The sender can have the newest one a moment
             // before this node has recorded it.
             let is_own = run == self.own;
-            let Some(source) = self.mention(run, now).filter(|_| !is_own) else { continue };
+            let Some(source) = self.mention(run, now) else { continue };
+            if is_own {
+                continue;
+            }
+
             let up_to = DatedNumber::of(up_to, now);
             source.series.hear_of(up_to);
-            source.alive_for = if run == from { ALIVE_FOR } else { source.alive_for };
+            if run == from {
+                source.alive_for = ALIVE_FOR;
+            }
             if up_to.number > source.series.complete.number {
                 source.offered_by = Some(node.to_owned());
             }
             if has_ended {
                 source.has_ended = true;
-                source.ended_at = source.ended_at.or((run == from).then_some(now));
+                if run == from && source.ended_at.is_none() {
+                    source.ended_at = Some(now);
+                }
                 self.cut.handle_ended(run);
             }
         }
@@ -279,7 +299,9 @@ impl Journal {
     fn add_record(&mut self, run: NodeRunId, record: RemovalRecord, now: Time) -> Option<Removal> {
         let at = DatedNumber::of(record.at, now);
         let removal = record.into_removal();
-        (self.add_dated(run, at, &removal, now) && at.time >= 0).then_some(removal)
+        let is_new = self.add_dated(run, at, &removal, now);
+        let is_after_start = at.time >= 0;
+        if is_new && is_after_start { Some(removal) } else { None }
     }
 
     fn add_dated(&mut self, run: NodeRunId, at: DatedNumber, removal: &Removal, now: Time) -> bool {
@@ -287,7 +309,7 @@ impl Journal {
         let is_new = self.change(run, |series| series.add(at, removal)).unwrap_or(true);
         let oldest_of = |(run, source): (&NodeRunId, &RunRemovals)| Some((*run, source.series.oldest()?));
         while self.account.bytes() > self.max_bytes
-            && let Some((run, oldest)) = self.sources.iter().filter_map(oldest_of).min_by_key(|(_, it)| it.time)
+            && let Some((run, oldest)) = self.sources.iter().filter_map(oldest_of).min_by_key(|(_, at)| at.time)
         {
             self.forget(run, oldest);
         }
@@ -295,7 +317,8 @@ impl Journal {
     }
 
     fn forget(&mut self, run: NodeRunId, last: DatedNumber) {
-        if self.change(run, |series| series.forget(last)) == Some(true) && last.time >= self.logins_since {
+        let has_missed = self.change(run, |series| series.forget(last)) == Some(true);
+        if has_missed && last.time >= self.logins_since {
             self.miss = Some(MissCause::Forgotten);
         }
     }
@@ -317,7 +340,8 @@ impl Journal {
 impl RunRemovals {
     fn is_needed(&self, now: Time) -> bool {
         let may_return = !self.has_ended && self.series.newest.number > 0;
-        now - self.mentioned_at <= if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR }
+        let keep_for = if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR };
+        now - self.mentioned_at <= keep_for
     }
 
     /// Call this once a second. If this node gives up waiting for the removals of the process that it lacks, returns
@@ -327,7 +351,9 @@ impl RunRemovals {
         self.waited = if self.series.lacks_some() { self.waited + 1 } else { 0 };
         // Repeat a request only every few seconds. On a slow link, the answer may still be on its way, and duplicate
         // answers would delay the next answer.
-        self.has_asked &= !self.waited.is_multiple_of(ASK_EVERY);
+        if self.waited.is_multiple_of(ASK_EVERY) {
+            self.has_asked = false;
+        }
         (self.waited > PATIENCE).then_some(self.series.newest)
     }
 }

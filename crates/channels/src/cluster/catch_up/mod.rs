@@ -1,4 +1,4 @@
-//! Brings each logout and kick to the nodes that have missed its envelope.
+//! Brings each *removal*, which is a logout or a kick, to the nodes that have missed its envelope.
 //!
 //! ```text
 //! node A                                    node B
@@ -69,23 +69,22 @@ pub(super) struct CatchUp {
 impl CatchUp {
     pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
         let run = random_u64();
-        let (sending, ticked_at, has_messages) = Default::default();
         Self {
             journal: Journal::new(run, &local.context.memory).into(),
             local,
             run,
-            sending,
+            sending: Mutex::new(()),
             started_at: Instant::now(),
-            ticked_at,
-            has_messages,
+            ticked_at: Mutex::new(None),
+            has_messages: Notify::new(),
         }
     }
 
     /// Records a removal from another node. `origin` is the field of its envelope that holds the removal's id. Returns
     /// `false` if this node has received the removal before, or has made it.
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
-        // Removals from older releases and from `direct_broadcast` have no id in their origin, so they always count as
-        // new.
+        // Removals from the first builds of 0.1.0 and from `direct_broadcast` have no id in their origin, so they
+        // always count as new.
         let Some(label) = RemovalId::from_origin(origin) else { return true };
         label.run != self.run && self.change(|journal, now| journal.add(label, removal, now))
     }
@@ -152,7 +151,10 @@ impl Cluster {
         let was_connected = adapter.is_connected();
         let envelope = self.labelled_envelope(label, removal, payload)?;
         // Route a kick like the broadcasts of its topic, so that no later broadcast overtakes the kick.
-        let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));
+        let route = match &removal.topic {
+            Some(topic) if !self.nodes().need_all(&removal.id, removal.event()) => Some(topic),
+            _ => None,
+        };
         let sent = match route {
             Some(route) => adapter.topic_broadcast(route, envelope),
             None => adapter.broadcast(&removal.id, envelope),

@@ -101,8 +101,11 @@ impl RemovalSeries {
         let since_start = self.complete.number.max(self.before_start);
         let mut lacking = last.number.saturating_sub(since_start);
         while let Some(oldest) = self.removals.first_entry().filter(|oldest| *oldest.key() <= last.number) {
-            lacking -= u64::from(*oldest.key() > since_start);
-            self.bytes -= bytes_of(&oldest.remove().1);
+            let (number, (_, removal)) = oldest.remove_entry();
+            if number > since_start {
+                lacking -= 1;
+            }
+            self.bytes -= bytes_of(&removal);
         }
         self.forgotten = last;
         if last.number > self.complete.number {

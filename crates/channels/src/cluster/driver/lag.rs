@@ -60,7 +60,11 @@ impl SharedLogDriver {
 /// answered.
 fn overdue_entries(earlier: LogBounds, present: Option<LogBounds>, read: u64) -> u64 {
     let is_replaced = present.is_some_and(|present| present.last < earlier.last);
-    if is_replaced { 0 } else { earlier.last.saturating_sub(read.max(earlier.first.saturating_sub(1))) }
+    if is_replaced {
+        return 0;
+    }
+    let dropped = earlier.first.saturating_sub(1);
+    earlier.last.saturating_sub(read.max(dropped))
 }
 
 #[cfg(test)]

@@ -57,7 +57,9 @@ impl SharedLogDriver {
                     self.note_success(SharedLogCall::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
                     // The workers are woken after this, so a removed member gets no message from behind its revocation.
-                    feed.take_removals().iter().for_each(|key| destination.remove(Removal::of_revocation(key)));
+                    for key in feed.take_removals() {
+                        destination.remove(Removal::of_revocation(&key));
+                    }
                     let bytes = entries.iter().map(|read| read.entry.len()).sum();
                     if self.upkeep.lock().handle_read(bytes, feed, Instant::now()) {
                         self.upkeep_due.notify_one();

@@ -36,7 +36,7 @@ impl SharedLogDriver {
             self.settled.notify_waiters();
             let result = match step {
                 UpkeepStep::Wait(until) => {
-                    drop(timeout_at(until.into(), self.upkeep_due.notified()).await);
+                    let _ = timeout_at(until.into(), self.upkeep_due.notified()).await;
                     continue;
                 }
                 UpkeepStep::Interrupt => {
@@ -70,7 +70,8 @@ impl SharedLogDriver {
 
 /// Warns if the broker grants the log less than the operator has set. Returns whether the node has warned.
 fn warn_if_refused(chosen_bytes: Option<usize>, granted_bytes: Option<usize>, throttle: &LogThrottle) -> bool {
-    let warns = granted_bytes.is_some() && granted_bytes < chosen_bytes && throttle.admit().is_some();
+    let is_refused = granted_bytes.is_some() && granted_bytes < chosen_bytes;
+    let warns = is_refused && throttle.admit().is_some();
     if warns {
         tracing::warn!(
             chosen_bytes,
@@ -97,7 +98,10 @@ impl UpkeepFailures {
     /// Returns whether the node has warned.
     fn handle_result(&mut self, error: Option<&AdapterError>) -> bool {
         let had_failed = std::mem::replace(&mut self.has_failed, error.is_some());
-        let Some(error) = error.filter(|_| had_failed && self.throttle.admit().is_some()) else { return false };
+        let Some(error) = error else { return false };
+        if !had_failed || self.throttle.admit().is_none() {
+            return false;
+        }
         tracing::warn!(%error, "{}", self.warning);
         true
     }

@@ -16,10 +16,16 @@ use crate::cluster::{AdapterError, BoxFuture, Claim, Leases};
 pub(super) struct HubOwners {
     /// By the id of a lease: the name of its node, and the time at which it expires.
     leases: HashMap<u64, (Arc<str>, Instant)>,
-    /// By topic: the id of the lease that owns it, and the generation that this lease was granted.
-    topics: HashMap<String, (u64, u64)>,
+    topics: HashMap<String, TopicOwner>,
     generation: u64,
     epoch: u64,
+}
+
+/// The id of the lease that owns a topic, and the generation that this lease was granted.
+#[derive(Debug)]
+struct TopicOwner {
+    lease: u64,
+    generation: u64,
 }
 
 impl HubOwners {
@@ -33,13 +39,15 @@ impl HubOwners {
         if !self.leases.contains_key(&lease) {
             return Claim::NoLease;
         }
-        let other = self.topics.get(topic).filter(|(owner, _)| *owner != lease);
-        if let Some((node, _)) = other.and_then(|(owner, _)| self.leases.get(owner)) {
+        if let Some(owner) = self.topics.get(topic)
+            && owner.lease != lease
+            && let Some((node, _)) = self.leases.get(&owner.lease)
+        {
             return Claim::Held { node: node.to_string() };
         }
         let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         self.generation = micros.max(self.generation + 1);
-        self.topics.insert(topic.to_owned(), (lease, self.generation));
+        self.topics.insert(topic.to_owned(), TopicOwner { lease, generation: self.generation });
         Claim::Granted { generation: self.generation }
     }
 }
@@ -79,12 +87,16 @@ impl Leases for HubLeases {
 
     fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
         self.answer(move |owners| {
-            owners.leases.get_mut(&lease).map(|(_, end)| *end = Instant::now() + self.duration).is_some()
+            let Some((_, end)) = owners.leases.get_mut(&lease) else { return false };
+            *end = Instant::now() + self.duration;
+            true
         })
     }
 
     fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
-        self.answer(move |owners| drop(owners.leases.remove(&lease)))
+        self.answer(move |owners| {
+            owners.leases.remove(&lease);
+        })
     }
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
@@ -93,7 +105,7 @@ impl Leases for HubLeases {
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
         self.answer(move |owners| {
-            if owners.topics.get(topic).is_some_and(|(_, current)| *current == generation) {
+            if owners.topics.get(topic).is_some_and(|owner| owner.generation == generation) {
                 owners.topics.remove(topic);
             }
         })

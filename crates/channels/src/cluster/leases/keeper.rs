@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// each delay after the reconnect shortens the outage that rooms survive.
 const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// One lease after the other, and the requests to the broker about them. The text of an error is for the log.
+/// Keeps a lease for this node, and makes the requests to the broker about it. Its errors are texts for the log.
 pub struct LeaseKeeper {
     /// The feature that needs the lease, such as "rooms". Log lines use it as a plural noun.
     purpose: &'static str,
@@ -103,7 +103,7 @@ impl LeaseKeeper {
         let mut known_epoch = None;
         let mut claims_from = Instant::now();
         let mut has_lost_data = false;
-        // Set while the log's last word is that the node has no lease.
+        // Set from when the node logs that it has no lease, until it logs that it has one again.
         let mut outage = None::<OutageCauses>;
         loop {
             let id = random_u64();

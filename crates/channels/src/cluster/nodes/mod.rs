@@ -8,7 +8,7 @@
 //! | keeps a broadcast that this node does not | sends it to all nodes, so that the other node can report the gap |
 //! | does not subscribe by topic | does not send by topic |
 //!
-//! Older releases announce nothing, so a node does not know of them.
+//! The first builds of 0.1.0 announce nothing, so a node does not know of them.
 
 mod profile;
 mod roster;
@@ -73,20 +73,18 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
-        let [has_differences, have_answered, is_known, has_left] = Default::default();
-        let (roster, log, asked) = Default::default();
         let catch_up = CatchUp::new(local.clone());
         Self {
             local,
-            roster,
-            log,
-            has_differences,
-            have_answered,
-            is_known,
+            roster: RwLock::default(),
+            log: OnceLock::new(),
+            has_differences: AtomicBool::new(false),
+            have_answered: AtomicBool::new(false),
+            is_known: AtomicBool::new(false),
             hello_at: Mutex::default(),
             round_trip: Mutex::new(MAX_ROUND_TRIP),
-            has_left,
-            asked,
+            has_left: AtomicBool::new(false),
+            asked: Notify::new(),
             catch_up,
         }
     }
@@ -98,7 +96,8 @@ impl Nodes {
 
     /// This node's view of the shared log, if it reads the log.
     pub(crate) fn feed(&self) -> Option<&Feed> {
-        Some(&self.log.get()?.0)
+        let (feed, _) = self.log.get()?;
+        Some(feed)
     }
 
     /// Sets the settings that this node announces. Call this before the adapter starts.
@@ -124,8 +123,8 @@ impl Nodes {
 
     /// How long ago this node has asked the others to announce themselves; `None` if it has to do that again.
     pub(super) fn time_since_hello(&self) -> Option<Duration> {
-        let hello_at = *self.hello_at.lock();
-        hello_at.filter(|_| self.is_known.load(Ordering::Relaxed)).map(|at| at.elapsed())
+        let hello_at = (*self.hello_at.lock())?;
+        self.is_known.load(Ordering::Relaxed).then(|| hello_at.elapsed())
     }
 
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
@@ -202,28 +201,43 @@ impl Nodes {
     /// sent broadcasts that bypassed the log before this node started. If no third node has reported that, all clients
     /// that were away get a gap.
     pub(super) fn handle_answered(&self) {
-        if let Some(feed) = self.feed().filter(|_| !self.have_answered()) {
-            let histories = feed.patterns().iter().filter(|(_, history)| self.roster.read().has_unseen_strays(history));
-            histories.for_each(|(history, _)| feed.handle_stray(history, None));
+        if let Some(feed) = self.feed()
+            && !self.have_answered()
+        {
+            for (id, history) in feed.patterns().iter() {
+                if self.roster.read().has_unseen_strays(history) {
+                    feed.handle_stray(id, None);
+                }
+            }
         }
         self.roster.write().own.has_caught_up = true;
         self.have_answered.store(true, Ordering::Release);
-        self.log.get().inspect(|(_, wake)| wake.notify_one());
+        if let Some((_, wake)) = self.log.get() {
+            wake.notify_one();
+        }
     }
 
     pub(super) fn handle_connected(&self) {
         *self.hello_at.lock() = Some(Instant::now());
         self.catch_up.handle_connected();
         let others = Vec::from_iter(self.roster.read().others().map(|(_, node)| node.clone()));
-        others.iter().for_each(|node| self.handle_unheard(node));
+        for node in &others {
+            self.handle_unheard(node);
+        }
     }
 
     /// Call this if this node has served clients while it could not receive messages of `node`. If `node` lacks a
     /// history of this node, its broadcasts may be lost, so all clients get a gap.
     fn handle_unheard(&self, node: &Profile) {
-        let Some((feed, wake)) = self.log.get().filter(|_| self.have_answered()) else { return };
-        let lacked = feed.patterns().iter().filter(|(_, history)| !node.has(history));
-        lacked.for_each(|(history, _)| feed.handle_missed_strays(history));
+        let Some((feed, wake)) = self.log.get() else { return };
+        if !self.have_answered() {
+            return;
+        }
+        for (id, history) in feed.patterns().iter() {
+            if !node.has(history) {
+                feed.handle_missed_strays(id);
+            }
+        }
         wake.notify_one();
     }
 

@@ -81,8 +81,9 @@ impl Profile {
     }
 
     fn describe_secret(&self) -> String {
-        self.secret
-            .as_ref()
-            .map_or_else(|| "a random one".into(), |secret| format!("one with the fingerprint {secret}"))
+        match &self.secret {
+            Some(secret) => format!("one with the fingerprint {secret}"),
+            None => "a random one".into(),
+        }
     }
 }

@@ -56,7 +56,8 @@ impl NodeRoster {
         }
         let mut new = self.own.differences(&profile);
         new.retain(|difference| self.differences.insert(difference.clone()));
-        if self.nodes.insert(node.to_owned(), (profile.clone(), 0)).is_some_and(|(former, _)| former != profile) {
+        let replaced = self.nodes.insert(node.to_owned(), (profile.clone(), 0));
+        if replaced.is_some_and(|(former, _)| former != profile) {
             self.find_differences();
         }
         new
@@ -68,8 +69,12 @@ impl NodeRoster {
     }
 
     pub(super) fn handle_tick(&mut self) {
-        self.nodes.values_mut().for_each(|(_, silent_ticks)| *silent_ticks += 1);
-        if self.nodes.extract_if(|_, (_, silent_ticks)| *silent_ticks > NODE_GONE_AFTER.as_secs()).count() > 0 {
+        let count = self.nodes.len();
+        self.nodes.retain(|_, (_, silent_ticks)| {
+            *silent_ticks += 1;
+            *silent_ticks <= NODE_GONE_AFTER.as_secs()
+        });
+        if self.nodes.len() < count {
             self.find_differences();
         }
     }

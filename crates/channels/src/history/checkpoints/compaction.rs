@@ -2,6 +2,10 @@
 //!
 //! As with the append-only file of Redis, the log is compacted when it has grown to a multiple of its live content: one
 //! node writes checkpoints, and then all nodes may trim the entries before them.
+//!
+//! The *share* is the number of bytes that the log may take in the broker. A *window* is the most bytes of messages
+//! between two checkpoints of a history: at most a quarter of the share. A history is *covered* up to the claim with
+//! which its newest whole checkpoint began.
 
 use std::time::{Duration, Instant};
 
@@ -25,6 +29,10 @@ const FULL_FOR: Duration = Duration::from_secs(3);
 /// The longest time for which broadcasts wait for the next part of an overdue checkpoint.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
+/// Within the safe distance, nodes renew a revocation only once the log has grown by this many times the size of the
+/// copies that all of them would write.
+const MIN_BYTES_PER_COPIED_BYTE: u64 = 16;
+
 /// The kinds of entries that a node may append now. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WritePermit {
@@ -36,7 +44,7 @@ pub(crate) enum WritePermit {
     Broadcasts,
 }
 
-/// What this node keeps of one history now.
+/// The size and the start of the messages that this node keeps of one history now.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::history) struct LiveContent {
     /// An upper estimate of the size of its checkpoint.
@@ -82,11 +90,13 @@ impl CheckpointKeeper {
         self.needs.expire(now);
         let needed = self.needed();
         // Revocations cannot be shortened if the share shrinks, so the log gets space for two checkpoints of them.
-        let revocations = contents.iter().find(|content| content.has_revocations).map_or(0, |content| content.bytes);
-        let excess = revocations - revocations % self.window().max(1);
-        let wanted = self.share_bytes().saturating_add(2 * excess as usize).max(min_bytes);
+        let revocation_bytes = revocations_content(contents).map_or(0, |content| content.bytes);
+        let excess_bytes = revocation_bytes - revocation_bytes % self.window().max(1);
+        let wanted = self.share_bytes().saturating_add(2 * excess_bytes as usize).max(min_bytes);
+
         // Lower the limit only when that drops nothing that the histories need, and leaves space for a checkpoint.
-        let fits = self.extent.bytes_from(self.needed_from(contents)) <= wanted as u64 / WINDOWS_IN_LOG * 3;
+        let three_windows = wanted as u64 / WINDOWS_IN_LOG * 3;
+        let fits = self.extent.bytes_from(self.needed_from(contents)) <= three_windows;
         let max_bytes = if fits { wanted } else { wanted.max(self.max_bytes.unwrap_or(needed.max_bytes)) };
         self.max_bytes = Some(max_bytes);
         LogLimits { max_bytes: self.share.granted(max_bytes), keep_from: self.keep_from(contents), ..needed }
@@ -94,7 +104,8 @@ impl CheckpointKeeper {
 
     /// No entry before this offset has the last copy of a revocation. That stays true however the log grows.
     fn keep_from(&self, contents: &[LiveContent]) -> Option<u64> {
-        Some(contents.iter().find(|content| content.has_revocations)?.oldest.unwrap_or(self.extent.last()))
+        let revocations = revocations_content(contents)?;
+        Some(revocations.oldest.unwrap_or(self.extent.last()))
     }
 
     /// The broker has refused an entry for lack of space.
@@ -109,12 +120,18 @@ impl CheckpointKeeper {
     /// Whether broadcasts must wait for a checkpoint that is being written, because they would soon push the previous
     /// one out of the log.
     pub(in crate::history) fn is_overdue(&self, now: Instant) -> bool {
-        now < self.heard_at + MAX_PAUSE
-            && self.histories.iter().any(|history| (self.written - history.covered_at.1) / 3 > self.window() / 2)
+        let exceeds_one_and_a_half_windows = |history: &CheckpointedHistory| {
+            let uncovered_bytes = self.written - history.covered_at.written;
+            uncovered_bytes / 3 > self.window() / 2
+        };
+        now < self.heard_at + MAX_PAUSE && self.histories.iter().any(exceeds_one_and_a_half_windows)
     }
 
-    /// Makes the revocations due whose last copy is lost, or lies too far back; `docs/internals/cluster.md` explains
-    /// the distances. Returns whether other entries must wait for the new copies. `index` is that of their history.
+    /// Schedules a new copy of each revocation whose last copy in the log is lost, or lies too far back. Returns
+    /// whether other entries must wait for the new copies. `index` is the index of the history of revocations.
+    ///
+    /// A *distance* is the number of bytes that follow a copy in the log. `docs/internals/cluster.md` explains the
+    /// numbers, in "How the log keeps revocations".
     pub(in crate::history) fn renew(
         &self,
         index: usize,
@@ -123,22 +140,32 @@ impl CheckpointKeeper {
         batch_bytes: u64,
         now: Instant,
     ) -> bool {
-        let bytes = revocations.bytes() as u64;
+        let revocation_bytes = revocations.bytes() as u64;
         let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
-        let in_flight = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
-        let safe = (7 * quarter / 2).saturating_sub(bytes + in_flight).max(quarter).max(2 * bytes);
+        let seven_eighths = 7 * quarter / 2;
+        let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
+        // With a shorter distance, nodes would write nothing but copies.
+        let min_distance = quarter.max(2 * revocation_bytes);
+        let safe_distance = seven_eighths.saturating_sub(revocation_bytes + in_flight_bytes).max(min_distance);
+
         // A full broker may accept a new copy only after a trim, so the last copy stays in the newer half of the log.
-        let half = self.extent.bytes_from(self.trimmed) / 2;
-        let wanted = safe.min(half.max(16 * nodes * bytes)).max(self.min_trim_bytes());
+        let half_of_log = self.extent.bytes_from(self.trimmed) / 2;
+        let early_distance = half_of_log.max(MIN_BYTES_PER_COPIED_BYTE * nodes * revocation_bytes);
+        let wanted_distance = safe_distance.min(early_distance).max(self.min_trim_bytes());
+
         let is_beyond = |offset: u64, distance: u64| self.extent.bytes_from(offset) > distance;
-        let mut covered = self.histories[index].covered_at.0;
-        if let Some(oldest) = revocations.oldest_offset().filter(|oldest| is_beyond(*oldest, wanted)) {
-            covered = covered.max(oldest + 1).max(self.extent.before_newest(Duration::MAX, wanted / 2, now));
+        let mut renew_before = self.histories[index].covered_at.offset;
+        if let Some(oldest) = revocations.oldest_offset()
+            && is_beyond(oldest, wanted_distance)
+        {
+            let halfway = self.extent.before_newest(Duration::MAX, wanted_distance / 2, now);
+            renew_before = renew_before.max(oldest + 1).max(halfway);
             revocations.request_renewal();
         }
-        revocations.check_log(self.extent.first(), covered, now);
-        let allowed = if self.is_full(now) { wanted } else { wanted.max(safe) };
-        revocations.oldest_offset().is_some_and(|oldest| is_beyond(oldest, allowed))
+        revocations.check_log(self.extent.first(), renew_before, now);
+
+        let allowed_distance = if self.is_full(now) { wanted_distance } else { wanted_distance.max(safe_distance) };
+        revocations.oldest_offset().is_some_and(|oldest| is_beyond(oldest, allowed_distance))
     }
 
     /// If a checkpoint is due, returns the message with which this node asks to write it.
@@ -163,34 +190,47 @@ impl CheckpointKeeper {
     /// Whether this node writes a checkpoint, has claimed one, or must claim one for messages that the log has dropped.
     pub(in crate::history) fn is_writing(&self, contents: &[LiveContent], now: Instant) -> bool {
         let must_repair = |index: usize| self.histories[index].is_lost && self.is_due(index, contents, now);
+        if !self.is_busy(now) {
+            return (0..contents.len()).any(must_repair);
+        }
         match &self.phase {
-            _ if !self.is_busy(now) => (0..contents.len()).any(must_repair),
+            CheckpointPhase::Claiming { .. } => true,
             CheckpointPhase::Following { checkpoint, .. } => checkpoint.writer.is_some(),
-            phase => matches!(phase, CheckpointPhase::Claiming { .. }),
+            CheckpointPhase::Idle | CheckpointPhase::Missed { .. } => false,
         }
     }
 
+    /// Whether the history with this index needs a checkpoint now.
     fn is_due(&self, index: usize, contents: &[LiveContent], now: Instant) -> bool {
         let history = &self.histories[index];
-        let (covered, written) = history.covered_at;
+        let covered = history.covered_at;
         let may_retry = history.attempts.may_retry(now);
         if history.attempts.is_unfinished && !may_retry {
             return false;
         }
-        let live: u64 = contents.iter().map(|content| content.bytes).sum();
+
+        let live_bytes: u64 = contents.iter().map(|content| content.bytes).sum();
         if self.is_full(now) {
-            return may_retry && self.extent.bytes_from(covered) >= live + live / 2 + self.min_trim_bytes();
+            let min_gain = live_bytes + live_bytes / 2 + self.min_trim_bytes();
+            return may_retry && self.extent.bytes_from(covered.offset) >= min_gain;
         }
-        // While a history runs empty, wait for the end. A checkpoint of its rest would stay for slow nodes.
-        let expired: u64 = contents.iter().map(|content| content.expired_bytes).sum();
-        let from = covered.max(self.first_note.unwrap_or(u64::MAX));
-        let min_gain = (GAIN * (live + expired)).max(self.share.min_window / 4);
+
+        // Count the expired messages, so that the node waits until a history that is expiring has become empty. A
+        // checkpoint of its remaining messages would stay in the log for slow nodes.
+        let expired_bytes: u64 = contents.iter().map(|content| content.expired_bytes).sum();
+        let from = covered.offset.max(self.first_note.unwrap_or(u64::MAX));
+        let min_gain = (GAIN * (live_bytes + expired_bytes)).max(self.share.min_window / 4);
         // The first comparison is cheap, and nearly always decides.
-        (self.extent.bytes_from(from) >= min_gain
-            && self.bytes_between(from, self.kept_for_slow_nodes(now)) >= min_gain)
-            || self.written - written >= self.window()
-            || history.wanted_after >= covered.max(1)
-            || (history.is_lost && may_retry)
+        let frees_enough = self.extent.bytes_from(from) >= min_gain
+            && self.bytes_between(from, self.kept_for_slow_nodes(now)) >= min_gain;
+        if frees_enough {
+            return true;
+        }
+
+        let is_window_full = self.written - covered.written >= self.window();
+        let is_wanted_by_other_node = history.wanted_after >= covered.offset.max(1);
+        let needs_repair = history.is_lost && may_retry;
+        is_window_full || is_wanted_by_other_node || needs_repair
     }
 
     /// The broker has reported the offset of its oldest entry. Finds the histories whose messages are now neither in
@@ -219,28 +259,36 @@ impl CheckpointKeeper {
         // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
         // gives that up, and drops expired entries without a checkpoint.
         for (history, content) in self.histories.iter().zip(contents) {
-            let expired = match (is_full, content.has_revocations) {
-                (false, _) => 0,
+            let expired = if !is_full {
+                0
+            } else if content.has_revocations {
                 // No client has a position in the revocations.
-                (true, true) => u64::MAX,
-                (true, false) => self.extent.before_newest(history.own.history.max_age(), u64::MAX, now),
+                u64::MAX
+            } else {
+                self.extent.before_newest(history.own.history.max_age(), u64::MAX, now)
             };
-            offset = offset.min(history.covered_at.0.max(expired));
+            offset = offset.min(history.covered_at.offset.max(expired));
         }
+
         for (covered, max_age) in self.needs.of_other_nodes(|history| !is_full || running.contains(history)) {
             offset = offset.min(covered.max(self.extent.before_newest(max_age, u64::MAX, now)));
         }
         if let CheckpointPhase::Following { checkpoint, .. } = &self.phase {
-            offset = offset.min(checkpoint.claim.at.0);
+            offset = offset.min(checkpoint.claim.at.offset);
         }
+
         // An adapter whose size limit cannot spare the revocations may leave that limit to this trim.
-        if let Some((keep_from, max_bytes)) = self.keep_from(contents).zip(self.max_bytes) {
-            offset = offset.max(keep_from.min(self.extent.before_newest(Duration::MAX, max_bytes as u64, now)));
+        if let Some(keep_from) = self.keep_from(contents)
+            && let Some(max_bytes) = self.max_bytes
+        {
+            let within_limit = self.extent.before_newest(Duration::MAX, max_bytes as u64, now);
+            offset = offset.max(keep_from.min(within_limit));
         }
+
         let first = self.extent.first().max(self.trimmed);
-        let is_worth = self.bytes_between(first, offset) >= self.min_trim_bytes();
+        let is_worth_a_call = offset > first && self.bytes_between(first, offset) >= self.min_trim_bytes();
         // Without a history, the node cannot tell what the nodes of a release without announcements need.
-        (offset > first && is_worth && !self.histories.is_empty()).then_some(offset)
+        if is_worth_a_call && !self.histories.is_empty() { Some(offset) } else { None }
     }
 
     /// The broker has answered the call to trim. It may lack the means or the right, so the node does not ask again.
@@ -264,7 +312,9 @@ impl CheckpointKeeper {
         }
         let has_space = self.share_bytes() >= self.needed().max_bytes;
         let bytes = if has_space { quarter.max(self.share.of_unkept.max_bytes as u64) } else { quarter };
-        self.extent.before_newest(MAX_OUTAGE, bytes, now).min(self.extent.before_newest(BURST, 3 * quarter, now))
+        let for_outage = self.extent.before_newest(MAX_OUTAGE, bytes, now);
+        let for_burst = self.extent.before_newest(BURST, 3 * quarter, now);
+        for_outage.min(for_burst)
     }
 
     /// The fewest bytes that are worth a call to trim: 64 KiB, outside tests.
@@ -280,6 +330,10 @@ impl CheckpointKeeper {
 impl CheckpointedHistory {
     fn needed_from(&self, content: &LiveContent) -> u64 {
         let oldest = content.oldest.unwrap_or(u64::MAX);
-        if content.has_revocations { oldest } else { oldest.max(self.covered_at.0) }
+        if content.has_revocations { oldest } else { oldest.max(self.covered_at.offset) }
     }
+}
+
+fn revocations_content(contents: &[LiveContent]) -> Option<&LiveContent> {
+    contents.iter().find(|content| content.has_revocations)
 }

@@ -51,9 +51,12 @@ impl LogExtent {
         let newest = self.newest();
         let age = age.min(newest.age_at(now));
         let sample = ExtentSample { offset: newest.offset + 1, total: newest.total + bytes, read_at: now, age };
-        if self.samples.iter().nth_back(1).is_some_and(|before| {
+
+        // The new sample replaces the newest one if it is still close to the one before that.
+        let is_close_to = |before: &ExtentSample| {
             sample.total - before.total < self.grain_bytes && before.age_at(now).saturating_sub(age) < GRAIN_TIME
-        }) {
+        };
+        if self.samples.iter().nth_back(1).is_some_and(is_close_to) {
             self.samples.pop_back();
         }
         if self.samples.len() == MAX_SAMPLES {
@@ -79,6 +82,7 @@ impl LogExtent {
         self.samples[self.last_where(|sample| sample.age_at(now) > age || total - sample.total >= bytes)].offset
     }
 
+    /// The index of the last sample for which `is_early` returns `true`, or 0.
     fn last_where(&self, is_early: impl Fn(&ExtentSample) -> bool) -> usize {
         self.samples.partition_point(is_early).saturating_sub(1)
     }

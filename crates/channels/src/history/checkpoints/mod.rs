@@ -18,6 +18,10 @@
 //! checkpoint due appends a *claim*. The claim wins only if the log has no other winning claim, and no part of a
 //! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
 //! winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
+//!
+//! The *share* is the number of bytes that the log may take in the broker, and a *window* is a quarter of it (see
+//! `share.rs`). This file follows the claims and parts that the node reads. `writer` and `loader` encode and decode the
+//! content of a checkpoint, `needs` adds up the limits of all nodes, and `extent` measures the log.
 
 mod attempts;
 mod compaction;
@@ -51,7 +55,7 @@ use super::runs::MarkRuns;
 use super::summary::HistorySummary;
 use crate::delivery::LogPlace;
 
-/// What a broker stores for an entry beside its bytes. NATS counts this towards the limit of the log.
+/// The bytes that a broker stores for an entry beside its content. NATS counts this towards the limit of the log.
 pub(super) const ENTRY_OVERHEAD: usize = 192;
 
 /// How long nodes wait for the next part of a checkpoint before another node takes over. This is enough for the slowest
@@ -95,8 +99,9 @@ pub(super) struct CheckpointKeeper {
     /// the checkpoints.
     written: u64,
     largest_entry_bytes: u64,
-    /// The offset of the first [`Note`] (a message between nodes). An older release may have written all before it.
-    /// That release keeps the log short, so a checkpoint would push out messages that its nodes need after a rollback.
+    /// The offset of the first [`Note`] (a message between nodes). The first builds of 0.1.0 write no notes, and
+    /// may have written all before it. They keep the log short, so a checkpoint would push out messages that their
+    /// nodes need after a rollback.
     first_note: Option<u64>,
     phase: CheckpointPhase,
     /// The offset of the newest part or winning claim, and when the node has read it.
@@ -127,9 +132,8 @@ struct CheckpointedHistory {
     own: HeldHistory,
     /// The quality of the checkpoint from which the node has loaded its older messages; `None` if it has loaded none.
     loaded: Option<Rank>,
-    /// Where the newest checkpoint began that contains all of this node's messages of the history: the offset in the
-    /// log, and the value of `CheckpointKeeper::written` there.
-    covered_at: (u64, u64),
+    /// Where the newest checkpoint began that contains all of this node's messages of the history.
+    covered_at: ClaimPosition,
     /// Another node has announced that it lacks messages up to this offset, and this node has some of them. A
     /// checkpoint is due unless one has begun after this offset.
     wanted_after: u64,
@@ -148,8 +152,15 @@ type Rank = ([u64; 3], Reverse<u64>);
 struct CheckpointClaim {
     id: u64,
     of: HeldHistory,
-    /// The offset of the claim in the log, and the value of `CheckpointKeeper::written` there.
-    at: (u64, u64),
+    at: ClaimPosition,
+}
+
+/// Where the claim of a checkpoint lies in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct ClaimPosition {
+    offset: u64,
+    /// The value of `CheckpointKeeper::written` at `offset`.
+    written: u64,
 }
 
 #[derive(Debug)]
@@ -182,7 +193,7 @@ impl CheckpointKeeper {
         let new_history = |history: &HistorySummary| CheckpointedHistory {
             own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
-            covered_at: (0, 0),
+            covered_at: ClaimPosition::default(),
             wanted_after: 0,
             named_until: None,
             is_lost: false,
@@ -225,10 +236,10 @@ impl CheckpointKeeper {
 
     /// The offset at which the newest whole checkpoint of any history of this node was claimed, or 0.
     pub(super) fn newest_checkpoint(&self) -> u64 {
-        self.histories.iter().map(|history| history.covered_at.0).max().unwrap_or(0)
+        self.histories.iter().map(|history| history.covered_at.offset).max().unwrap_or(0)
     }
 
-    /// What a checkpoint of the history with this index takes beside its content, in bytes.
+    /// The bytes that a checkpoint of the history with this index takes beside its content.
     pub(super) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
         writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.window()))
     }
@@ -236,8 +247,10 @@ impl CheckpointKeeper {
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
     /// waits for no checkpoint of it: all messages that the log has dropped are even older, and have expired.
     pub(super) fn handle_age(&mut self, age: Duration) {
-        for CheckpointedHistory { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
-            own.lacks = 0;
+        for CheckpointedHistory { own, .. } in &mut self.histories {
+            if age > own.history.max_age() {
+                own.lacks = 0;
+            }
         }
     }
 
@@ -264,7 +277,10 @@ impl CheckpointKeeper {
 
     /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
     pub(super) fn histories_note(&self) -> Option<Note> {
-        (!self.histories.is_empty()).then(|| Note::Histories(self.histories.iter().map(|it| it.own.clone()).collect()))
+        if self.histories.is_empty() {
+            return None;
+        }
+        Some(Note::Histories(self.histories.iter().map(|history| history.own.clone()).collect()))
     }
 
     /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
@@ -272,10 +288,13 @@ impl CheckpointKeeper {
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
         let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
         self.asked_at.get_or_insert(now);
-        if !asks && self.histories.iter().all(|it| it.named_until.is_some_and(|until| now < until)) {
+        let is_announced = |history: &CheckpointedHistory| history.named_until.is_some_and(|until| now < until);
+        if !asks && self.histories.iter().all(is_announced) {
             return None;
         }
-        self.histories.iter_mut().for_each(|it| it.handle_named(Duration::ZERO, now));
+        for history in &mut self.histories {
+            history.handle_named(Duration::ZERO, now);
+        }
         self.histories_note()
     }
 
@@ -290,19 +309,26 @@ impl CheckpointKeeper {
         now: Option<Instant>,
     ) -> Option<Note> {
         let Following { checkpoint, .. } = &mut self.phase else { return None };
-        let Checkpoint { claim: CheckpointClaim { of, at: (_, written), .. }, began_at, writer, .. } =
-            &mut **checkpoint;
+        let Checkpoint { claim, began_at, writer, .. } = &mut **checkpoint;
         let (index, writer) = writer.as_mut()?;
-        let rate = BYTES_PER_SECOND.max(of.history.max_bytes / MAX_SPREAD.as_secs());
-        let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
+
+        let rate = BYTES_PER_SECOND.max(claim.of.history.max_bytes / MAX_SPREAD.as_secs());
+        let allowed_by_rate = match now {
+            Some(now) => (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64,
+            None => u64::MAX,
+        };
         // Exceed the rate limit if needed to write twice as fast as new messages arrive. The checkpoint must be
         // complete before the next one is due.
-        if writer.taken_bytes > by_time.max(2 * (self.written - *written)) {
+        let allowed_by_growth = 2 * (self.written - claim.at.written);
+        if writer.taken_bytes > allowed_by_rate.max(allowed_by_growth) {
             return None;
         }
-        let part = match revocations.filter(|(of_revocations, _)| of_revocations == index) {
-            Some((_, revocations)) => writer.take_revocations(revocations, max_bytes),
-            None => writer.take_part(&memories[*index], runs, max_bytes),
+
+        let part = match revocations {
+            Some((revocations_index, revocations)) if revocations_index == *index => {
+                writer.take_revocations(revocations, max_bytes)
+            }
+            _ => writer.take_part(&memories[*index], runs, max_bytes),
         };
         part.map(Note::Part)
     }
@@ -318,13 +344,15 @@ impl CheckpointKeeper {
                 // The other node lacks messages up to the offset `lacks`. Ignore that unless the offset is before this
                 // entry. Otherwise the announcement has waited to be appended while the log was replaced, and no
                 // checkpoint would ever cover that offset of the former log.
-                if history.own.history.includes(other) && history.own.lacks < *lacks && *lacks < place.offset {
+                let has_older_messages = history.own.history.includes(other) && history.own.lacks < *lacks;
+                if has_older_messages && *lacks < place.offset {
                     history.wanted_after = history.wanted_after.max(*lacks);
                 }
             }
         }
     }
 
+    /// Decides whether a claim has won. `seen` is the last offset that the claiming node had read.
     pub(super) fn handle_claim(
         &mut self,
         id: u64,
@@ -335,8 +363,11 @@ impl CheckpointKeeper {
     ) {
         self.first_note.get_or_insert(reading.place.offset);
         self.needs.add(&of.history, reading.age, reading.now.instant);
-        let claim = CheckpointClaim { id, of, at: (reading.place.offset, self.written) };
-        if (self.last_part..reading.place.offset).contains(&seen) {
+        let at = ClaimPosition { offset: reading.place.offset, written: self.written };
+        let claim = CheckpointClaim { id, of, at };
+
+        let has_won = (self.last_part..reading.place.offset).contains(&seen);
+        if has_won {
             self.begin(claim, memories, reading);
         } else if matches!(self.phase, Claiming { id: own, .. } if own == id) {
             self.phase = Idle;
@@ -359,17 +390,19 @@ impl CheckpointKeeper {
             }
             _ => None,
         };
+
         // Load a checkpoint even if its messages have expired: it validates positions from before the log's start.
-        let gains = |index: &usize| {
+        let would_improve = |index: &usize| {
             let CheckpointedHistory { own, loaded, .. } = &self.histories[*index];
             let start = memories[*index].start().offset;
             let is_better = Some(rank(of, &own.history)) > *loaded;
             is_better && of.history.includes(&own.history) && of.lacks < start
         };
-        let loaders = (0..memories.len()).filter(|index| writer.is_none() && gains(index));
+        let loaders = (0..memories.len()).filter(|index| writer.is_none() && would_improve(index));
         let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
         let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
         let checkpoint = Box::new(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
+
         let stalls_at = self.handle_progress(reading);
         if !checkpoint.loaders.is_empty() {
             self.waited = Duration::ZERO;
@@ -404,16 +437,24 @@ impl CheckpointKeeper {
             return;
         }
         checkpoint.parts += 1;
-        if let Some((loader, revocations)) = checkpoint.revocations.as_mut().zip(revocations) {
-            loader.handle_part(&part.bytes, checkpoint.claim.at.0, revocations, reading.now);
+
+        if let Some(loader) = &mut checkpoint.revocations
+            && let Some(revocations) = revocations
+        {
+            loader.handle_part(&part.bytes, checkpoint.claim.at.offset, revocations, reading.now);
         }
         checkpoint.loaders.retain_mut(|(index, loader)| {
             let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, reading.now);
-            loaded.inspect_err(|_| warn_malformed()).is_ok()
+            if loaded.is_err() {
+                warn_malformed();
+            }
+            loaded.is_ok()
         });
-        match part.is_last {
-            true => self.complete(*checkpoint, memories, runs, reading.now.instant),
-            false => self.phase = Following { checkpoint, stalls_at },
+
+        if part.is_last {
+            self.complete(*checkpoint, memories, runs, reading.now.instant);
+        } else {
+            self.phase = Following { checkpoint, stalls_at };
         }
     }
 
@@ -445,7 +486,7 @@ impl CheckpointKeeper {
                 Err(_) => warn_malformed(),
             }
         }
-        self.needs.handle_checkpoint(&of.history, at.0);
+        self.needs.handle_checkpoint(&of.history, at.offset);
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(&of)) {
             history.covered_at = at;
             history.is_lost = false;
@@ -464,6 +505,7 @@ impl CheckpointedHistory {
         self.own.lacks > 0 && self.loaded.is_none_or(|(limits, _)| limits != self.own.history.limits())
     }
 
+    /// Records that the log has an announcement of this history, which has the age `age`.
     fn handle_named(&mut self, age: Duration, now: Instant) {
         let until = now + max_quiet(self.own.history.max_age()).saturating_sub(age);
         self.named_until = self.named_until.max(Some(until));

@@ -66,20 +66,27 @@ impl LogNeeds {
     /// For each history that only other nodes have and that `counts`: the offset of its newest checkpoint, and for how
     /// long it needs the entries after that.
     pub(super) fn of_other_nodes(&self, counts: impl Fn(&HistorySummary) -> bool) -> Vec<(u64, Duration)> {
-        let others = self.histories.iter().filter(|it| !it.is_own && counts(&it.history));
-        others.map(|it| (it.covered, with_margin(it.history.max_age()))).collect()
+        let others = self.histories.iter().filter(|known| !known.is_own && counts(&known.history));
+        others.map(|known| (known.covered, with_margin(known.history.max_age()))).collect()
     }
 
     /// The checkpoint of `history` that was claimed at `offset` is complete.
     pub(super) fn handle_checkpoint(&mut self, history: &HistorySummary, offset: u64) {
-        self.histories.iter_mut().filter(|it| has_all_of(history, &it.history)).for_each(|it| it.covered = offset);
+        for known in &mut self.histories {
+            if has_all_of(history, &known.history) {
+                known.covered = offset;
+            }
+        }
     }
 
     /// Records that a node has announced `history` in the log. `age` is the age of that announcement.
     pub(super) fn add(&mut self, history: &HistorySummary, age: Duration, now: Instant) {
         let until = now.checked_add(history.max_age().saturating_add(HISTORY_GONE_AFTER).saturating_sub(age));
         if let Some(known) = self.histories.iter_mut().find(|known| known.history == *history) {
-            known.until = known.until.zip(until).map(|(known, until)| known.max(until));
+            known.until = match (known.until, until) {
+                (Some(before), Some(until)) => Some(before.max(until)),
+                _ => None,
+            };
         } else if self.histories.len() < MAX_HISTORIES {
             self.histories.push(AnnouncedHistory { history: history.clone(), is_own: false, until, covered: 0 });
             self.add_up();
@@ -87,7 +94,9 @@ impl LogNeeds {
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
-        if self.histories.extract_if(.., |it| it.until.is_some_and(|until| until <= now)).count() > 0 {
+        let count = self.histories.len();
+        self.histories.retain(|known| known.until.is_none_or(|until| now < until));
+        if self.histories.len() < count {
             self.add_up();
         }
     }
@@ -99,7 +108,7 @@ impl LogNeeds {
             *bytes = history.max_bytes.max(*bytes);
         }
         self.window = by_pattern.into_values().fold(0, u64::saturating_add).max(self.min_window);
-        self.max_age = self.histories.iter().map(|it| it.history.max_age()).max().unwrap_or_default();
+        self.max_age = self.histories.iter().map(|known| known.history.max_age()).max().unwrap_or_default();
     }
 }
 

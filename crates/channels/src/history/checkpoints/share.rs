@@ -17,7 +17,7 @@ const MIN_WINDOW: u64 = 2 << 20;
 pub(crate) struct LogShare {
     /// The size that the operator has set.
     pub(in crate::history) setting: Option<usize>,
-    /// What the log needs for messages that no history keeps.
+    /// The limits that the log needs for messages that no history keeps, such as logouts.
     pub(in crate::history) of_unkept: LogLimits,
     pub(in crate::history) capacity: LogCapacity,
     pub(in crate::history) min_window: u64,
@@ -37,7 +37,10 @@ impl LogShare {
     pub(super) fn bytes(&self, needed: usize) -> usize {
         // A broker with a tiny limit counts as full. A share near zero would make it drop the whole log instead.
         let min_bytes = self.min_window as usize / 2;
-        let by_default = self.capacity.broker_bytes.map_or(needed, |bytes| needed.min(min_bytes.max(bytes / 2)));
+        let by_default = match self.capacity.broker_bytes {
+            Some(broker_bytes) => needed.min(min_bytes.max(broker_bytes / 2)),
+            None => needed,
+        };
         self.granted(self.setting.unwrap_or(by_default))
     }
 

@@ -24,7 +24,7 @@ const MIN_RUNS: usize = 256;
 /// The size of the claim and the end of a checkpoint, with their entries, in bytes.
 const FRAME_BYTES: usize = 1 << 10;
 
-/// What a checkpoint takes beside the content of a history with the memory limit `max_bytes`.
+/// The bytes that a checkpoint takes beside the content of a history with the memory limit `max_bytes`.
 pub(super) fn overhead_bytes(runs: &MarkRuns, max_bytes: u64) -> u64 {
     (FRAME_BYTES + runs.newest().len().min(max_runs(max_bytes)) * RUN_BYTES) as u64
 }
@@ -65,7 +65,9 @@ impl CheckpointWriter {
         runs: &MarkRuns,
         max_bytes: usize,
     ) -> Option<CheckpointPart> {
-        while let Some((slot, after)) = self.next.filter(|_| self.output.len() < max_bytes) {
+        while let Some((slot, after)) = self.next
+            && self.output.len() < max_bytes
+        {
             self.next = self.write_topic(memory, slot, after, max_bytes);
             if self.next.is_none() {
                 self.write_end(memory, runs);
@@ -78,9 +80,9 @@ impl CheckpointWriter {
     /// after its claim, because the map has forgotten what they replaced.
     pub(super) fn take_revocations(&mut self, revocations: &Revocations, max_bytes: usize) -> Option<CheckpointPart> {
         let nothing = LogPlace::default();
-        let mut rest = revocations.after(self.last_id.as_deref());
+        let mut unwritten = revocations.after(self.last_id.as_deref());
         while self.next.is_some() && self.output.len() < max_bytes {
-            if let Some((id, revocation)) = rest.next() {
+            if let Some((id, revocation)) = unwritten.next() {
                 CheckpointItem::Topic { name: &Revocation::topic(id), dropped: nothing }.encode(&mut self.output);
                 CheckpointItem::Message(revocation.to_record().stored()).encode(&mut self.output);
                 id.clone_into(self.last_id.get_or_insert_default());
@@ -129,6 +131,9 @@ impl CheckpointWriter {
         let runs = runs.newest().take(self.max_runs).map(CheckpointItem::Run);
         let bypassed = memory.bypassed.topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
         let end = CheckpointItem::End { dropped: memory.dropped.floor(), bypassed: memory.bypassed.floor() };
-        dropped.chain(bypassed).chain(runs).chain([end]).for_each(|item| item.encode(&mut self.output));
+        for item in dropped.chain(bypassed).chain(runs) {
+            item.encode(&mut self.output);
+        }
+        end.encode(&mut self.output);
     }
 }

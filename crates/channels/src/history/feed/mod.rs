@@ -3,6 +3,9 @@
 //!
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
+//!
+//! The other files add methods to the feed. `reading` adds the entries of the shared log, `noting` chooses the
+//! messages for other nodes, `sizing` keeps the log within its size, and `revoking` checks tokens.
 
 mod noting;
 mod reading;
@@ -46,6 +49,7 @@ pub(crate) struct Feed {
     senders: Mutex<Authors<SubscriberId>>,
     /// Set if the log has messages that no history keeps and no node may miss, such as logouts or broadcasts from SQL.
     unkept: Option<Mutex<UnkeptFilter>>,
+    /// The *strays*: broadcasts that a history should keep, but that have bypassed the log.
     strays: Mutex<BypassReports>,
     /// When the node first finished reading the old entries of the shared log.
     live_since: OnceLock<Instant>,
@@ -162,7 +166,9 @@ impl Feed {
     /// Makes a message for the shared log. `except` will not get the message when this node reads it back from the log.
     pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> LogMessage {
         let author = except.map(SubscriberId::author);
-        if let (Some(author), Some(except)) = (author, except) {
+        if let Some(author) = author
+            && let Some(except) = except
+        {
             self.senders.lock().add(author, except, now.instant);
         }
         LogMessage { author, sent_at: now.wall, envelope }
@@ -200,8 +206,13 @@ impl Feed {
     /// The position from which workers begin to deliver. `None` in a cluster, where workers get that position from a
     /// [`FeedItem::Resume`].
     pub(super) fn first_position(&self) -> Option<Position> {
-        matches!(self.source, FeedSource::Own { .. })
-            .then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
+        if let FeedSource::Shared(_) = self.source {
+            return None;
+        }
+        match self.started.get() {
+            Some(started) => Some(started.start),
+            None => Some(self.state().last()),
+        }
     }
 
     pub(super) fn take_items(&self, worker: usize, last: Serial) -> VecDeque<(Serial, FeedItem)> {

@@ -43,7 +43,7 @@ impl Feed {
     }
 
     /// The messages of the next entry for other nodes, if one is due: a note, or revocations that the log has lost.
-    /// Entries of the log may have up to `max_entry_bytes`. What can be split is cut at `batch_bytes`.
+    /// Entries of the log may have up to `max_entry_bytes`. Checkpoints and revocations are split at `batch_bytes`.
     pub(crate) fn poll_note(
         &self,
         permit: WritePermit,
@@ -59,16 +59,27 @@ impl Feed {
         if !lost.is_empty() {
             return Some(lost);
         }
+
         let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
         let paced_at = (!is_urgent).then_some(now.instant);
         let may_continue = permit >= WritePermit::Checkpoints;
         // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
         // messages, and would delay the checkpoint that it waits for.
         let may_claim = may_continue && self.is_settled();
-        let note = (self.strays.lock().poll_note(now.instant, &mut random))
-            .or_else(|| state.checkpoints.poll_histories(now.instant))
-            .or_else(|| may_continue.then(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))?)
-            .or_else(|| may_claim.then(|| state.checkpoints.poll_claim(&contents, now.instant, &mut random))?)?;
+
+        let mut strays = self.strays.lock();
+        let mut note = strays.poll_note(now.instant, &mut random);
+        if note.is_none() {
+            note = state.checkpoints.poll_histories(now.instant);
+        }
+        if note.is_none() && may_continue {
+            note = state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at);
+        }
+        if note.is_none() && may_claim {
+            note = state.checkpoints.poll_claim(&contents, now.instant, &mut random);
+        }
+        let note = note?;
+        drop(strays);
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }

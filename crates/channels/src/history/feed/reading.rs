@@ -33,7 +33,9 @@ impl Feed {
         state.revocations = former.revocations;
         state.revocations.handle_restart();
         self.note_bytes(&state);
-        self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
+        if let Some(unkept) = &self.unkept {
+            unkept.lock().handle_restart();
+        }
         self.post(&FeedItem::Pause);
     }
 
@@ -88,9 +90,10 @@ impl Feed {
                 Err(error) => {
                     state.skip(position.place);
                     post(FeedItem::Gap(position));
-                    match message.is_notice() {
-                        true => state.revocations.handle_notice(now.instant),
-                        false => unreadable = Some(Unreadable::Message(error)),
+                    if message.is_notice() {
+                        state.revocations.handle_notice(now.instant);
+                    } else {
+                        unreadable = Some(Unreadable::Message(error));
                     }
                     continue;
                 }
@@ -122,7 +125,10 @@ impl Feed {
         // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
         // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`
         // waits for the lock of `state`, which the caller holds.
-        let is_gap = matches!(note, Some(Note::Strays { id, .. }) if self.strays.lock().handle_read(id));
+        let is_gap = match &note {
+            Some(Note::Strays { id, .. }) => self.strays.lock().handle_read(*id),
+            _ => false,
+        };
         state.add_note(note, &self.patterns, reading);
         is_gap
     }
@@ -145,13 +151,19 @@ impl Feed {
         let stamp = Stamp { position, author, sent_at };
         let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);
         state.add(history, &broadcast, age, place, now);
-        let unkept = self.unkept.as_ref().filter(|_| history.is_none());
-        match unkept.is_some_and(|unkept| unkept.lock().handle_message(sent_at)) {
-            _ if is_live => Some(broadcast),
+
+        let is_new_unkept = match &self.unkept {
+            Some(unkept) if history.is_none() => unkept.lock().handle_message(sent_at),
+            _ => false,
+        };
+        if is_live {
+            Some(broadcast)
+        } else if is_new_unkept {
             // The node still reads old entries, and will send its clients a gap afterwards. Deliver the message without
             // its position, because a client could join again with that position, and so skip the gap.
-            true => Some(broadcast.without_position()),
-            false => None,
+            Some(broadcast.without_position())
+        } else {
+            None
         }
     }
 }

@@ -47,13 +47,19 @@ impl Feed {
 
     /// The number of revocations that the node could write back: none before it has first read the shared log.
     pub(crate) fn revocation_count(&self) -> usize {
-        self.live_since.get().map_or(0, |_| self.state().revocations.count())
+        if self.live_since.get().is_none() {
+            return 0;
+        }
+        self.state().revocations.count()
     }
 
     /// How many of these have no copy in the log, as far as the node has read it.
     pub(in crate::history) fn lost_revocation_count(&self) -> usize {
         let state = self.state();
-        self.live_since.get().map_or(0, |_| state.revocations.count_before(state.checkpoints.first_offset()))
+        if self.live_since.get().is_none() {
+            return 0;
+        }
+        state.revocations.count_before(state.checkpoints.first_offset())
     }
 
     /// Checks that the node and the shared log have space for revocations with these keys. Those with a topic leave a
@@ -68,10 +74,12 @@ impl Feed {
         let all_bytes = state.checkpoints.max_revocation_bytes();
         let max_bytes = if has_topic { all_bytes / 4 * 3 } else { all_bytes };
         state.revocations.expire(now);
-        match state.revocations.has_space(keys, max_bytes) {
-            true => Ok(()),
-            false if has_topic => Err(TooManyRevocations::InTopics(max_bytes)),
-            false => Err(TooManyRevocations::OfUsers(max_bytes)),
+        if state.revocations.has_space(keys, max_bytes) {
+            Ok(())
+        } else if has_topic {
+            Err(TooManyRevocations::InTopics(max_bytes))
+        } else {
+            Err(TooManyRevocations::OfUsers(max_bytes))
         }
     }
 

@@ -29,8 +29,9 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// The permit of this node, which is one of `nodes` that write batches of up to `batch_bytes`. It has yet to read
-    /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
+    /// Decides which kinds of entries this node may append. It is one of `nodes` that write batches of up to
+    /// `batch_bytes`, and has yet to read back `unread_bytes` of its own entries. If there are revocations, the unread
+    /// entries of all nodes together may take an eighth of the log's share.
     pub(crate) fn poll_permit(&self, nodes: usize, batch_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
         let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
         let renew = |index| checkpoints.renew(index, revocations, nodes as u64, batch_bytes as u64, now);
@@ -55,7 +56,8 @@ impl Feed {
         let mut state = self.state();
         let contents = state.contents(now);
         self.note_bytes(&state);
-        state.checkpoints.trim_offset(&contents, running, now.instant).filter(|_| self.is_settled())
+        let offset = state.checkpoints.trim_offset(&contents, running, now.instant)?;
+        if self.is_settled() { Some(offset) } else { None }
     }
 
     pub(in crate::history) fn handle_capacity(&self, capacity: LogCapacity) {
@@ -67,8 +69,9 @@ impl Feed {
     /// Call this when the histories have grown, or the share has changed.
     pub(super) fn fit_share(&self, state: &mut LogState) {
         let of_broker = state.checkpoints.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
-        self.max_entry_bytes
-            .store(of_broker.min(state.checkpoints.small_window().unwrap_or(usize::MAX)), Ordering::Relaxed);
+        let of_share = state.checkpoints.small_window().unwrap_or(usize::MAX);
+        self.max_entry_bytes.store(of_broker.min(of_share), Ordering::Relaxed);
+
         if state.shorten() && !self.has_shortened.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 share_bytes = state.checkpoints.share_bytes(),

@@ -50,7 +50,8 @@ impl Losses {
     /// The place in the log up to which `topic` may have lost messages.
     pub(crate) fn of(&self, topic: &str) -> LogPlace {
         let key = Self::key(topic);
-        [&self.older, &self.newer].into_iter().filter_map(|topics| topics.get(&key)).fold(self.floor, |a, b| a.max(*b))
+        let places = [&self.older, &self.newer].into_iter().filter_map(|topics| topics.get(&key));
+        places.copied().fold(self.floor, LogPlace::max)
     }
 
     /// The hash of each topic, and the place in the log up to which it has lost messages. The topics in `older` come

@@ -171,7 +171,10 @@ impl HistoryMemory {
         let start = recent.count_upto(self.dropped_of(topic, Some(recent)));
         let end = recent.count_upto(upto);
         let first = start.max(end.saturating_sub(count));
-        recent.get(first).filter(|_| first < end).map(|record| record.position().just_before())
+        if first >= end {
+            return None;
+        }
+        recent.get(first).map(|record| record.position().just_before())
     }
 
     fn recent(&self, topic: &str) -> Option<&TopicHistory> {
@@ -197,7 +200,9 @@ impl HistoryMemory {
         match self.slot(topic) {
             Some(slot) => self.change(slot, |recent| recent.push(record, max_messages)),
             None if max_messages == 0 => self.dropped.add(Losses::key(topic), place),
-            None => drop(self.insert(TopicHistory::new(topic, Some(record)), place)),
+            None => {
+                self.insert(TopicHistory::new(topic, Some(record)), place);
+            }
         }
     }
 
@@ -221,16 +226,28 @@ impl HistoryMemory {
     /// Drops the oldest message if `is_due` accepts it, or first repairs an outdated item at the top of the heap. Call
     /// this in a loop. Returns `false` if there is no message, or the oldest is not due.
     fn drop_oldest_if(&mut self, is_due: impl Fn(&KeptRecord) -> bool) -> bool {
-        let Some(&top @ Reverse(OldestMessage { slot, .. })) = self.oldest.peek() else { return false };
+        let Some(&top) = self.oldest.peek() else { return false };
+        let Reverse(OldestMessage { slot, .. }) = top;
         let recent = &self.topics[slot as usize];
-        match recent.get(0).map(|first| (first, first.place())) {
-            None => self.remove_oldest_topic(recent.dropped()),
-            Some((_, place)) if OldestMessage::new(place, slot) != top => {
-                *self.oldest.peek_mut().expect("it has a top") = OldestMessage::new(place, slot);
-            }
-            Some((first, _)) if !is_due(first) => return false,
-            Some((_, place)) if recent.len() == 1 => self.remove_oldest_topic(place),
-            Some((_, place)) => self.change(slot, |recent| recent.drop_upto(place)),
+        let Some(first) = recent.get(0) else {
+            self.remove_oldest_topic(recent.dropped());
+            return true;
+        };
+
+        let place = first.place();
+        let actual = OldestMessage::new(place, slot);
+        if actual != top {
+            *self.oldest.peek_mut().expect("it has a top") = actual;
+            return true;
+        }
+
+        if !is_due(first) {
+            return false;
+        }
+        if recent.len() == 1 {
+            self.remove_oldest_topic(place);
+        } else {
+            self.change(slot, |recent| recent.drop_upto(place));
         }
         true
     }
@@ -277,16 +294,27 @@ impl HistoryMemory {
             return;
         }
         let Self { topics, dropped, bypassed, .. } = std::mem::replace(self, Self { start, ..older });
+
+        // `self` now has the content of the checkpoint. Add the losses that this node has recorded itself.
         self.bypassed.raise_floor(bypassed.floor());
-        bypassed.topics().for_each(|(key, place)| self.bypassed.add(key, place));
+        for (key, place) in bypassed.topics() {
+            self.bypassed.add(key, place);
+        }
         for (_, recent) in &mut self.topics {
-            if let Some(place) = Some(dropped.of(recent.name())).filter(|place| *place > start) {
+            let place = dropped.of(recent.name());
+            if place > start {
                 self.bytes -= recent.bytes();
                 recent.drop_upto(place);
                 self.bytes += recent.bytes();
             }
         }
-        dropped.topics().filter(|(_, place)| *place > start).for_each(|(key, place)| self.dropped.add(key, place));
+        for (key, place) in dropped.topics() {
+            if place > start {
+                self.dropped.add(key, place);
+            }
+        }
+
+        // Add the messages that this node has read itself.
         for (_, mut recent) in topics {
             if recent.dropped() > start {
                 self.drop_upto(recent.name(), recent.dropped());

@@ -99,7 +99,8 @@ impl TopicHistory {
             return;
         }
         list.push(record);
-        if let Some(oldest) = list.records.front().map(KeptRecord::place).filter(|_| list.records.len() > max_messages)
+        if list.records.len() > max_messages
+            && let Some(oldest) = list.records.front().map(KeptRecord::place)
         {
             self.drop_upto(oldest);
         }
@@ -121,6 +122,7 @@ impl TopicHistory {
         std::mem::take(self.list()).records
     }
 
+    /// The list of records. A topic with a single record gets a list first.
     fn list(&mut self) -> &mut RecordList {
         if let TopicRecords::One(_) = self.records
             && let TopicRecords::One(record) = std::mem::replace(&mut self.records, TopicRecords::List(Box::default()))

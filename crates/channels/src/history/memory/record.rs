@@ -75,8 +75,12 @@ impl KeptRecord {
     pub(crate) fn decode(stored: &[u8]) -> Option<Self> {
         let record = Self([&[0; OFFSET], stored].concat().into());
         let head = record.0.get(..AUTHOR)?;
-        let is_whole = head[FLAGS] <= IS_BINARY | HAS_AUTHOR && record.payload_start() <= record.0.len();
-        (is_whole && record.checked_event().is_some() && record.payload().is_some()).then_some(record)
+        let has_known_flags = head[FLAGS] <= (IS_BINARY | HAS_AUTHOR);
+        if !has_known_flags || record.payload_start() > record.0.len() {
+            return None;
+        }
+        let is_valid = record.checked_event().is_some() && record.payload().is_some();
+        is_valid.then_some(record)
     }
 
     /// The bytes that a checkpoint stores.
@@ -137,14 +141,18 @@ impl KeptRecord {
 
     pub(crate) fn payload(&self) -> Option<Payload> {
         let bytes = &self.0[self.payload_start()..];
-        match self.has(IS_BINARY) {
-            true => Some(Payload::Binary(Bytes::copy_from_slice(bytes))),
-            false => object(bytes).ok().map(Payload::Json),
+        if self.has(IS_BINARY) {
+            Some(Payload::Binary(Bytes::copy_from_slice(bytes)))
+        } else {
+            object(bytes).ok().map(Payload::Json)
         }
     }
 
     fn optional_author(&self, start: usize) -> Option<Author> {
-        self.has(HAS_AUTHOR).then(|| u64::from_be_bytes(self.field(start))).and_then(Author::from_bits)
+        if !self.has(HAS_AUTHOR) {
+            return None;
+        }
+        Author::from_bits(u64::from_be_bytes(self.field(start)))
     }
 
     fn event_start(&self) -> usize {

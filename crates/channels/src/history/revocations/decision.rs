@@ -10,7 +10,7 @@ use super::message::{Revocation, since_1970};
 /// The first character of a key with a topic.
 const TOPIC_MARK: char = '\0';
 
-/// Spaces fill a key with a topic to this many characters. Nodes of earlier releases read each key as an id, and carry
+/// Spaces fill a key with a topic to this many characters. Nodes up to 0.1.0 read each key as an id, and carry
 /// it forward in their checkpoints. It matches none of their users, because a token's id has at most 255 bytes.
 const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
 

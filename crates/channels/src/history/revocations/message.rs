@@ -62,7 +62,7 @@ impl Revocation {
         payload.parse().unwrap_or_else(|_| Self::at(sent_at))
     }
 
-    /// The record for a checkpoint. Earlier releases load only records from before the log's oldest entry, and expire
+    /// The record for a checkpoint. Nodes up to 0.1.0 load only records from before the log's oldest entry, and expire
     /// them in the order of their places. So the offset is 0, and the index follows the time.
     pub(in crate::history) fn to_record(self) -> KeptRecord {
         let place = LogPlace { offset: 0, index: u32::try_from(self.at_ms / 1_000).unwrap_or(u32::MAX).max(1) };

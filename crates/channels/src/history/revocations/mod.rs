@@ -30,7 +30,7 @@ pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
 
 /// The size of a revocation without its id, in bytes. It is enough for the map, for a checkpoint, and for the history
-/// in which nodes of earlier releases keep it.
+/// in which nodes up to 0.1.0 keep it.
 const ITEM_BYTES: usize = 176;
 
 /// How long the node waits to read back a revocation that it has sent, before it sends it again.
@@ -116,7 +116,8 @@ impl Revocations {
 
     /// Whether a revocation may still have to be written back, or read back.
     pub(super) fn is_writing(&self) -> bool {
-        self.by_id.values().any(|known| self.check_at.is_none() || known.due_at.is_some())
+        let awaits_check = self.check_at.is_none() && !self.by_id.is_empty();
+        awaits_check || self.by_id.values().any(|known| known.due_at.is_some())
     }
 
     /// The revocations in the order of their ids, beginning after `id` if that is given.
@@ -140,7 +141,7 @@ impl Revocations {
         self.renewing = None;
         let is_latest = known.revocation == revocation;
         if let RevocationSource::Message(_) = source {
-            // Nodes of earlier releases keep the message that comes last, so the latest revocation must follow.
+            // Nodes up to 0.1.0 keep the message that comes last, so the latest revocation must follow.
             known.due_at = (!is_latest).then_some(now.instant);
         }
         if is_latest && let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
@@ -182,9 +183,11 @@ impl Revocations {
         self.check_at = None;
     }
 
-    /// The log has a notice of loss. Nodes of earlier releases forget all revocations there, and need them again.
+    /// The log has a notice of loss. Nodes up to 0.1.0 forget all revocations there, and need them again.
     pub(super) fn handle_notice(&mut self, now: Instant) {
-        self.by_id.values_mut().for_each(|known| known.due_at = Some(now));
+        for known in self.by_id.values_mut() {
+            known.due_at = Some(now);
+        }
         self.next_due = Some(now);
     }
 
@@ -195,7 +198,8 @@ impl Revocations {
 
     /// The oldest copy must be renewed. Requests a check, unless it would only find the same copy again.
     pub(super) fn request_renewal(&mut self) {
-        if std::mem::replace(&mut self.renewing, self.oldest_offset) != self.oldest_offset {
+        if self.renewing != self.oldest_offset {
+            self.renewing = self.oldest_offset;
             self.request_check();
         }
     }
@@ -253,6 +257,7 @@ impl Revocations {
             self.backlog = self.by_id.iter().filter(|(_, known)| is_due(known)).map(|(id, _)| id.clone()).collect();
         }
         self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
+
         let mut bytes = 0;
         while self.backlog.front().is_some_and(|id| messages.is_empty() || bytes + size(id) <= max_bytes)
             && let Some(id) = self.backlog.pop_front()
@@ -260,7 +265,9 @@ impl Revocations {
             if let Some(known) = self.by_id.get_mut(&id).filter(|known| is_due(known)) {
                 bytes += size(&id);
                 known.due_at = Some(now.instant + RETRY_AFTER);
-                messages.extend(known.revocation.to_message(&id, now.wall));
+                if let Some(message) = known.revocation.to_message(&id, now.wall) {
+                    messages.push(message);
+                }
             }
         }
         if self.backlog.is_empty() {
@@ -275,6 +282,7 @@ fn size(id: &str) -> usize {
     ITEM_BYTES + id.len()
 }
 
+/// The smaller of two optional values. Unlike `Option::min`, this prefers any value to `None`.
 fn least<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
     one.into_iter().chain(other).min()
 }

@@ -1,9 +1,9 @@
 //! The greeting: how a starting node gets the presences of the other nodes at once, instead of after their next
 //! heartbeats.
 //!
-//! The starting node sends an empty request, which asks for no changes, to all nodes. Every node answers it, even a
-//! node of an older release, so the starting node learns which nodes exist. It then requests all presences from each of
-//! them.
+//! The starting node sends an empty request, which asks for no changes, to all nodes. Every node answers it, even one
+//! with the first builds of 0.1.0, so the starting node learns which nodes exist. It then requests all presences from
+//! each of them.
 
 use super::*;
 
@@ -35,7 +35,8 @@ impl<M: WireMeta> Replication<M> {
         let mut output = ReplicationOutput::new();
         let is_over = |greeting: &mut Greeting| {
             let has_answers = self.peers.have_answered();
-            now >= greeting.since + if has_answers { ANSWERS_WITHIN + travel_time } else { GIVE_UP_AFTER }
+            let wait = if has_answers { ANSWERS_WITHIN + travel_time } else { GIVE_UP_AFTER };
+            now >= greeting.since + wait
         };
         if !is_connected {
             self.greeting = None;
@@ -59,7 +60,9 @@ impl<M: WireMeta> Replication<M> {
         now: Duration,
         output: &mut ReplicationOutput<M>,
     ) {
-        if self.greeting.as_mut().is_some_and(|greeting| greeting.asked.insert(from.name.clone())) {
+        let Some(greeting) = &mut self.greeting else { return };
+        let is_new = greeting.asked.insert(from.name.clone());
+        if is_new {
             let clocks = vec![(from.clone(), state.context(from).unwrap_or(0))];
             self.send_request(state, from.name.clone(), clocks, now, output);
         }

@@ -171,10 +171,10 @@ impl<M: WireMeta> Replication<M> {
     ) -> Result<ReplicationOutput<M>, IgnoredMessage> {
         let ReplicationMessage { shards, from, body } = ReplicationMessage::decode(message)?;
         if from.name == state.replica().name {
-            return match from.vsn == state.replica().vsn {
-                true => Ok(ReplicationOutput::new()),
-                false => Err(IgnoredMessage::SameName(from.name)),
-            };
+            if from.vsn != state.replica().vsn {
+                return Err(IgnoredMessage::SameName(from.name));
+            }
+            return Ok(ReplicationOutput::new());
         }
         if shards != self.shards {
             return Err(IgnoredMessage::Shards { node: from.name, theirs: shards, ours: self.shards });
@@ -246,7 +246,10 @@ impl<M: WireMeta> Replication<M> {
             Some(_) => self.options.max_silent_periods - 1,
             None => 0,
         };
-        self.sent = changes.as_ref().map_or(self.sent, |changes| changes.to);
+        if let Some(changes) = &changes {
+            self.sent = changes.to;
+        }
+
         let clocks: Vec<_> = self.clocks(state).collect();
         let clock_bytes = clocks.iter().map(|(replica, _)| clock_bytes(replica)).sum();
         let parts = self.parts(state, changes.into_iter().collect(), clock_bytes, output);

@@ -1,4 +1,4 @@
-//! What this node knows about one other node: whether it is up, which changes of each replica it has seen, and which
+//! This node's record of one other node: whether it is up, which changes of each replica it has seen, and which
 //! parts of its split heartbeat or answer must arrive next. This file does no IO.
 
 use std::collections::BTreeMap;
@@ -171,7 +171,8 @@ impl ExpectedPart {
     /// Whether this part of a split heartbeat may be merged. Accepts a first part, and the part that follows the last
     /// accepted one. Refuses all other parts, because an earlier part is missing.
     fn admit(&mut self, part: MessagePart) -> bool {
-        if part.index != 0 && (part.id, part.index) != (self.id, self.next) {
+        let is_next = part.id == self.id && part.index == self.next;
+        if part.index != 0 && !is_next {
             return false;
         }
         *self = Self { id: part.id, next: part.index + 1 };
@@ -187,11 +188,11 @@ impl ExpectedPart {
 /// Merges the changes in `sections` in order, and stops at the first [`Section`] that `state` refuses. Returns whether
 /// all were merged.
 fn merge<M: WireMeta>(state: &mut PresenceSet<M>, sections: Vec<Section<M>>, diff: &mut ShardDiff<M>) -> bool {
-    sections.into_iter().all(|section| {
-        let is_accepted = state.can_merge(&section);
-        if is_accepted {
-            diff.append(state.merge(section));
+    for section in sections {
+        if !state.can_merge(&section) {
+            return false;
         }
-        is_accepted
-    })
+        diff.append(state.merge(section));
+    }
+    true
 }

@@ -41,14 +41,22 @@ impl<M: WireMeta> PeerNodes<M> {
 
     /// See [`Replication::complete_until`](super::Replication::complete_until).
     pub(super) fn complete_until(&self, state: &PresenceSet<M>, now: Duration) -> Option<Duration> {
-        let mut up = self.known.values().filter(|peer| peer.is_up);
-        up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.clocks_at)))
+        let mut until = now;
+        for peer in self.known.values().filter(|peer| peer.is_up) {
+            if !peer.is_merged_into(state) {
+                return None;
+            }
+            until = until.min(peer.clocks_at);
+        }
+        Some(until)
     }
 
     /// Records that this node itself did not run for the time `pause`. That time does not count as silence of the other
     /// nodes.
     pub(super) fn note_pause(&mut self, pause: Duration) {
-        self.known.values_mut().for_each(|peer| peer.last_heard += pause);
+        for peer in self.known.values_mut() {
+            peer.last_heard += pause;
+        }
     }
 
     /// Records that `from`, the sender of a message, is alive. Returns its peer, and whether the peer is new. Returns
@@ -98,13 +106,15 @@ impl<M: WireMeta> PeerNodes<M> {
             let peer = self.known.remove(&from.name).expect("it is there");
             diff.append(state.replica_permdown(&peer.replica));
         }
-        let departed = self.departed.entry(from.name.clone()).or_insert((from.vsn, now));
-        *departed = (departed.0.max(from.vsn), now);
+
+        let (vsn, when) = self.departed.entry(from.name.clone()).or_insert((from.vsn, now));
+        *vsn = from.vsn.max(*vsn);
+        *when = now;
         if self.departed.len() > MAX_DEPARTED
-            && let Some(first) = self.departed.iter().min_by_key(|(_, (_, when))| *when)
+            && let Some((oldest, _)) = self.departed.iter().min_by_key(|(_, (_, when))| *when)
         {
-            let first = first.0.clone();
-            self.departed.remove(&first);
+            let oldest = oldest.clone();
+            self.departed.remove(&oldest);
         }
     }
 
@@ -140,7 +150,9 @@ impl<M: WireMeta> PeerNodes<M> {
         options: &ReplicationOptions,
         now: Duration,
     ) -> BTreeMap<Arc<str>, Vec<(Replica, u64)>> {
-        self.known.values_mut().for_each(|peer| peer.expire_request(options, now));
+        for peer in self.known.values_mut() {
+            peer.expire_request(options, now);
+        }
         let mut wanted = BTreeMap::<Arc<str>, Vec<(Replica, u64)>>::new();
         for (name, replica, seen) in self.behind(state) {
             // Prefer the node that has made the changes, because only that node can send just the missing ones. Ask
@@ -151,7 +163,9 @@ impl<M: WireMeta> PeerNodes<M> {
             wanted.entry(source.unwrap_or(&name).clone()).or_default().push((replica, seen));
         }
         // A peer that did not answer may be asked again next time.
-        self.known.values_mut().for_each(|peer| peer.did_not_answer = false);
+        for peer in self.known.values_mut() {
+            peer.did_not_answer = false;
+        }
         wanted
     }
 

@@ -36,6 +36,8 @@ const VERSION: u8 = 1;
 /// The most bytes that an encoded clock value takes (`CLOCK_BYTES`), and an encoded count or length (`COUNT_BYTES`).
 const CLOCK_BYTES: usize = 7;
 const COUNT_BYTES: usize = 5;
+/// The most bytes of any other number.
+const NUMBER_BYTES: usize = 10;
 /// The most bytes that one presence takes in a message, without the text of its topic, key and meta.
 pub(super) const VALUE_BYTES: usize = CLOCK_BYTES + 4 * COUNT_BYTES;
 /// The most bytes that a removed presence takes in a message. It is sent as a single clock value.
@@ -43,7 +45,12 @@ pub(super) const REMOVED_BYTES: usize = CLOCK_BYTES;
 
 /// The most bytes that a [`Replica`] and one value of its clock take in a message.
 pub(super) fn clock_bytes(replica: &Replica) -> usize {
-    2 + replica.name.len() + 8 + CLOCK_BYTES
+    replica_bytes(replica) + CLOCK_BYTES
+}
+
+/// The most bytes of a replica: two for the length of its name, the name, and its `vsn`.
+fn replica_bytes(replica: &Replica) -> usize {
+    2 + replica.name.len() + size_of::<u64>()
 }
 
 /// The most bytes that a [`Section`] takes in a message, without its lists of removed and joined presences.
@@ -53,7 +60,12 @@ pub(super) fn section_bytes(replica: &Replica) -> usize {
 
 /// The most bytes that a message takes, without its lists `clocks` and `sections`.
 pub(super) fn head_bytes(from: &Replica) -> usize {
-    2 + COUNT_BYTES + 2 + from.name.len() + 8 + 8 + 2 * 10 + 1 + 2 * COUNT_BYTES
+    let version_and_kind = 2;
+    let shards = COUNT_BYTES;
+    let receiver_vsn = size_of::<u64>();
+    let part = 2 * NUMBER_BYTES + 1;
+    let list_lengths = 2 * COUNT_BYTES;
+    version_and_kind + shards + replica_bytes(from) + receiver_vsn + part + list_lengths
 }
 
 /// A meta that can be sent to other nodes.

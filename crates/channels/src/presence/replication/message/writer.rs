@@ -102,12 +102,12 @@ impl<'a> ReplicationWriter<'a> {
 
     fn topic(&mut self, topic: &'a str) {
         let next = self.topics.len() as u64 + 1;
-        match *self.topics.entry(topic).or_insert(next) {
-            known if known != next => self.number(known),
-            _ => {
-                self.number(0);
-                self.text(topic.as_bytes());
-            }
+        let number = *self.topics.entry(topic).or_insert(next);
+        if number == next {
+            self.number(0);
+            self.text(topic.as_bytes());
+        } else {
+            self.number(number);
         }
     }
 }
