@@ -1,6 +1,10 @@
 //! Connects a node to the shared log, with four tasks on one thread. This file has their common state, and the task
 //! that appends the entries of the [`Outbox`]. The others are in `reading`, `upkeep` and `lag`, and `ending` has the
 //! shutdown.
+//!
+//! The tasks only do the IO: the module `history` makes the decisions. A *note* is a message in the log for the other
+//! nodes, such as a part of a checkpoint. The node is *live* once it has read the old entries and the checkpoints that
+//! it needs.
 
 mod ending;
 mod lag;
@@ -274,7 +278,8 @@ impl SharedLogDriver {
                 unread_bytes,
             };
             let plan = WritePlan::new(&self.feed, view, limits, now);
-            if std::mem::replace(&mut limits, plan.limits) != plan.limits {
+            if limits != plan.limits {
+                limits = plan.limits;
                 self.log.set_limits(plan.limits);
             }
             self.outbox.lock().as_mut()?.set_permit(plan.permit, plan.batch_bytes);
@@ -284,10 +289,11 @@ impl SharedLogDriver {
             let look_at = if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
+
             match self.with_outbox(|outbox, now| outbox.poll_step(now, || ids.next_u64()))? {
                 SendStep::Wait(until) => {
                     let until = look_at.map_or(until, |at| at.min(until));
-                    drop(timeout_at(until.into(), self.filled.notified()).await);
+                    let _ = timeout_at(until.into(), self.filled.notified()).await;
                 }
                 SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),
                 SendStep::Append { entries, timeout } => self.append(entries, timeout).await?,
@@ -299,9 +305,12 @@ impl SharedLogDriver {
     async fn append(&self, entries: Vec<NewEntry>, limit: Duration) -> Option<()> {
         // A full broker may accept notes, which does not end its refusal of broadcasts.
         let is_note = entries.iter().any(|entry| entry.frees_space);
-        let result = within(limit, self.log.append_many(entries)).await.and_then(|are_new| match are_new.is_empty() {
-            true => Err(AdapterError::Engine("expected append_many to confirm an entry, it confirmed none".into())),
-            false => Ok(are_new),
+        let result = within(limit, self.log.append_many(entries)).await;
+        let result = result.and_then(|are_new| {
+            if are_new.is_empty() {
+                return Err(AdapterError::Engine("expected append_many to confirm an entry, it confirmed none".into()));
+            }
+            Ok(are_new)
         });
         match result {
             Ok(are_new) => {
@@ -311,14 +320,18 @@ impl SharedLogDriver {
                 *self.confirmed_at.lock() = Instant::now();
                 // Ignore closed channels: most senders do not wait for the result.
                 let confirms = self.with_outbox(|outbox, now| outbox.handle_confirmed(&are_new, now))?;
-                confirms.into_iter().for_each(|confirm| drop(confirm.send(Ok(()))));
+                for confirm in confirms {
+                    let _ = confirm.send(Ok(()));
+                }
             }
             Err(AdapterError::Closed) => return None,
             Err(AdapterError::TooLarge(error)) => {
                 warn_throttled!(%error, "dropping an entry that is too large for the broker's shared log");
                 let confirms = self.with_outbox(Outbox::handle_unstorable)?;
                 self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
-                confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::TooLarge(error)))));
+                for confirm in confirms {
+                    let _ = confirm.send(Err(AppendError::TooLarge(error)));
+                }
             }
             Err(error) => {
                 if let AdapterError::BrokerFull(_) = error {
@@ -374,7 +387,9 @@ impl SharedLogDriver {
 
     fn give_up(&self, confirms: Vec<ConfirmSender>, warnings: &LogThrottle) {
         self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
-        confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::Unconfirmed))));
+        for confirm in confirms {
+            let _ = confirm.send(Err(AppendError::Unconfirmed));
+        }
         if warnings.admit().is_some() {
             let total = self.telemetry.stats().broadcasts_given_up;
             tracing::warn!(
