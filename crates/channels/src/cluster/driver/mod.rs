@@ -181,8 +181,11 @@ impl SharedLogDriver {
     /// Adds a message to the outbox. The returned receiver gets the result.
     pub(crate) fn push(&self, message: LogMessage) -> Result<ConfirmReceiver, AdapterError> {
         let (confirm, confirmed) = oneshot::channel();
-        let pushed = self.with_outbox(|outbox, now| outbox.push_together([(message, confirm)], None, now));
-        pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
+        match self.with_outbox(|outbox, now| outbox.push_together([(message, confirm)], None, now)) {
+            Some(Ok(())) => {}
+            Some(Err(_)) => return Err(AdapterError::Full),
+            None => return Err(AdapterError::Closed),
+        }
         self.filled.notify_one();
         Ok(confirmed)
     }
@@ -269,6 +272,7 @@ impl SharedLogDriver {
             if knows_log {
                 self.nodes.set_share_bytes(self.feed.share_bytes());
             }
+
             let view = WriterView {
                 knows_log,
                 is_current: self.is_in_step.load(Ordering::Relaxed) && self.nodes.have_answered(),
