@@ -48,10 +48,13 @@ fn nats_credentials_are_read_from_the_file() {
 }
 
 #[test]
-fn nats_replicas_are_asked_for() {
+fn the_size_of_the_shared_log_is_logged_and_nats_replicas_are_asked_for() {
     let Some(nats) = Server::nats("") else { return };
     let url = nats.url();
-    let _first = Program::start(&mut wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]));
+    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]);
+    let mut first = Program::start(serve.env("WINGBEAT_SHARED_LOG_SIZE", "24MiB"));
+    let log = first.stderr.up_to("the shared log may use");
+    assert!(log.contains("may use 24.00 MiB, and histories and revocations may hold 6.00 MiB"), "{log}");
     // A single NATS server cannot keep three replicas. The second node logs that error once the first node has created
     // the shared log.
     logs(&["--nats", &url, "--nats-replicas", "3"], "expected 3 replicas, it has 1");

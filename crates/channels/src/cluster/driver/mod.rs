@@ -9,6 +9,7 @@
 mod ending;
 mod lag;
 mod reading;
+mod share_report;
 mod upkeep;
 
 use std::pin::pin;
@@ -162,6 +163,7 @@ impl SharedLogDriver {
             () = self.read(&destination) => {}
             () = self.maintain() => {}
             () = self.watch_lag() => {}
+            () = self.report_share() => {}
         }
         self.outbox.lock().take();
         self.settled.notify_waiters();
