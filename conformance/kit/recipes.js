@@ -1,15 +1,27 @@
-// The recipes with which libraries follow server-sent events. They come from the text of the guide, so the tests use
-// exactly the code that users copy.
+// The recipes with which libraries follow server-sent events. They come from the guide and the files that it links to,
+// so the tests use exactly the code that users copy.
 
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 
-const guide = await readFile(new URL("../../docs/guide/sse.md", import.meta.url), "utf8");
+/** The files in conformance/sse/recipes. @type {Record<string, string>} */
+const FILES = {
+  "@microsoft/fetch-event-source": "fetch-event-source.js",
+  "event-source-polyfill": "event-source-polyfill.js",
+  eventsource: "eventsource.js",
+  requests: "with_requests.py",
+};
+
+/** @param {string} path relative to this file */
+function read(path) {
+  return readFileSync(new URL(path, import.meta.url), "utf8");
+}
 
 /** Returns the code that defines `subscribe(url, token, onEvent)` with this library. @param {string} library */
 export function recipe(library) {
-  const section = guide.split("\n### ").find((section) => section.split(/\s/, 1)[0] === library);
-  const code = /^```\w+\n(.*?)^```$/ms.exec(section ?? "")?.[1];
-  if (!code) throw new Error(`expected a section with code for ${library} in docs/guide/sse.md`);
+  if (library in FILES) return read(`../sse/recipes/${FILES[library]}`);
+  if (library !== "httpx-sse") throw new Error(`expected a library with a recipe, found ${library}`);
+  const code = /^```python\n(.*?)^```$/ms.exec(read("../../docs/guide/sse.md"))?.[1];
+  if (!code) throw new Error("expected the recipe for httpx-sse in docs/guide/sse.md");
   return code;
 }
 
