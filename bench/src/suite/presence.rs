@@ -24,8 +24,8 @@ const CROWD: usize = 5000;
 /// The limit of the server's memory growth with 5,000 clients. This is the default output budget in a process
 /// without a memory limit.
 const MAX_GROWN_MIB: f64 = 256.0;
-/// The goal for the baseline's CPU time divided by ours. The intended baseline is the commit 2dd2c2ec, which builds a
-/// presence list for each client.
+/// The goal for the baseline's CPU time divided by ours. It applies only to a baseline that builds a presence list for
+/// each client.
 const MIN_CPU_RATIO: f64 = 3.0;
 /// The limit of the time that another client waits for a broadcast.
 const MAX_WAIT_MS: f64 = 100.0;

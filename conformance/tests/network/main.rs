@@ -3,7 +3,7 @@
 //! the threads still differs between runs.
 //!
 //! `NETWORK_SEED=n` runs only the schedule with this seed, 200 times. `NETWORK_SCHEDULES=n` runs the first `n`
-//! schedules instead of 2,000.
+//! schedules instead of 200.
 
 mod clients;
 mod server;
