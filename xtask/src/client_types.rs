@@ -1,6 +1,5 @@
 //! `cargo xtask client-types`: renews the files that are generated from the browser client. Servers send the client
-//! as one module. The npm package has the types, which `tsc` makes from the JSDoc, the client as one CommonJS file,
-//! which Jest needs, and copies of the licences.
+//! as one module. The npm package has the types, which `tsc` makes from the JSDoc, and copies of the licences.
 //!
 //! Each file is committed in the crate that includes it, because the crates must build without Node.js.
 
@@ -46,15 +45,15 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn generate(workspace: &Workspace) -> Result<[(&'static str, Files); 2], Failure> {
-    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace, "esm")?)]);
+    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace)?)]);
     Ok([(SERVED_FOLDER, served), (PACKAGE_FOLDER, package_files(workspace)?)])
 }
 
-/// Returns the client as one file.
-fn bundle(workspace: &Workspace, format: &str) -> Result<String, Failure> {
-    let file = workspace.target.join(format!("npm/{format}.js"));
+/// Returns the client as one ES module. `wingbeat client` derives the package's CommonJS file from it.
+fn bundle(workspace: &Workspace) -> Result<String, Failure> {
+    let file = workspace.target.join("npm/esm.js");
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.args(["crates/channels/js/wingbeat.js", "--format", format, "--strict", "--no-comments", "--file"]);
+    rolldown.args(["crates/channels/js/wingbeat.js", "--format", "esm", "--strict", "--no-comments", "--file"]);
     workspace.run(rolldown.arg(&file).args(["--banner", BANNER]))?;
     Ok(fs::read_to_string(file)?)
 }
@@ -67,7 +66,6 @@ fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
     let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
     let mut files = read(&output)?;
-    files.insert("wingbeat.cjs".to_owned(), bundle(workspace, "cjs")?);
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
     }

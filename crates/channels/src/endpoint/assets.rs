@@ -49,7 +49,7 @@ pub const MODULES: &[(&str, &str)] = &[
 ];
 
 /// All modules in one file, which `cargo xtask client-types` writes.
-const BUNDLE: &str = include_str!("../../js/generated/wingbeat.js");
+pub const BUNDLE: &str = include_str!("../../js/generated/wingbeat.js");
 
 /// Mounts the bundle and the modules.
 pub(crate) fn mount(mut server: Server) -> Server {

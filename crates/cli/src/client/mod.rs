@@ -1,8 +1,9 @@
 //! `wingbeat client`: writes the browser client as an npm package.
 //!
-//! The package has the same JavaScript modules that every endpoint serves. It adds TypeScript declarations and a
-//! CommonJS bundle, which `cargo xtask client-types` writes to the folder `generated`.
+//! The package has the same JavaScript modules that every endpoint serves. It adds TypeScript declarations, which
+//! `cargo xtask client-types` writes to the folder `generated`, and the served bundle converted to CommonJS.
 
+mod commonjs;
 mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +13,12 @@ use std::path::{Component, Path, PathBuf};
 
 use clap::Args;
 use serde::Deserialize;
-use wingbeat::channels::hooks::CLIENT_MODULES;
+use wingbeat::channels::hooks::{CLIENT_BUNDLE, CLIENT_MODULES};
 
 use crate::exit::BoxError;
 use crate::{files, output};
 
-/// Path and text of the types, the CommonJS file and the licences.
+/// Path and text of the types and the licences.
 const GENERATED: &[(&str, &str)] = include!("generated/files.rs");
 
 const MANIFEST: &str = "package.json";
@@ -52,6 +53,7 @@ pub(crate) fn package() -> BTreeMap<&'static str, String> {
     let others = CLIENT_MODULES.iter().chain(GENERATED).chain(&[("README.md", include_str!("README.md"))]);
     let mut files: BTreeMap<_, _> =
         others.map(|(path, text)| (path.trim_start_matches('/'), (*text).to_owned())).collect();
+    files.insert("wingbeat.cjs", commonjs::from_bundle(CLIENT_BUNDLE));
     let paths = files.keys().copied().collect::<Vec<_>>().join("\",\n    \"");
     let manifest = include_str!("package.json").replace("{{version}}", env!("CARGO_PKG_VERSION"));
     files.insert(MANIFEST, manifest.replace("{{files}}", &paths));
