@@ -138,6 +138,21 @@ impl Server {
 
     /// Like [`handler`](Self::handler), with an asynchronous `open`, which runs as a task. If it does not finish within
     /// [`Config::handshake_timeout`], the server responds with 503.
+    ///
+    /// ```
+    /// use wingbeat_transport::mount::{Request, StatusCode, refuse};
+    /// use wingbeat_transport::{Message, Server, SocketOptions, WebSocket};
+    ///
+    /// # async fn may_connect(_: &Request) -> bool { true }
+    /// let server = Server::default().handler_async("/ws", SocketOptions::default(), |request: Request| async move {
+    ///     if !may_connect(&request).await {
+    ///         return Err(refuse(StatusCode::FORBIDDEN, "log in first"));
+    ///     }
+    ///     Ok(WebSocket::handler(|socket| async move {
+    ///         let _ = socket.send(Message::Text("welcome")).await;
+    ///     }))
+    /// });
+    /// ```
     #[must_use]
     pub fn handler_async<A: Into<Accept>, Fut>(
         self,
@@ -157,6 +172,16 @@ impl Server {
 
     /// Opens WebSockets at `path`, and runs `serve` as a task for each of them. If `serve` needs data from the request,
     /// use [`handler`](Self::handler) with [`WebSocket::handler`].
+    ///
+    /// ```
+    /// use wingbeat_transport::{Server, SocketOptions};
+    ///
+    /// let server = Server::default().socket("/echo", SocketOptions::default(), |mut socket| async move {
+    ///     while let Some(message) = socket.recv().await {
+    ///         let _ = socket.send(message.as_message()).await;
+    ///     }
+    /// });
+    /// ```
     #[must_use]
     pub fn socket<F, Fut>(self, path: &str, options: SocketOptions, serve: F) -> Self
     where

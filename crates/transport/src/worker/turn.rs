@@ -160,6 +160,16 @@ impl Turn {
     /// The frame is copied only once. Each connection usually gets a single write at the end of the turn, with
     /// everything else that is sent to it. Connections that have negotiated compression share a compressed frame in the
     /// same way.
+    ///
+    /// ```
+    /// use wingbeat_transport::workers::{ConnectionId, Turn};
+    /// use wingbeat_transport::{EncodedMessage, Message};
+    ///
+    /// fn announce(turn: &mut Turn, members: &[ConnectionId], text: &str) {
+    ///     let message = EncodedMessage::new(Message::Text(text));
+    ///     turn.send_many(members.iter().copied(), &message);
+    /// }
+    /// ```
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
         let mut corked = CorkedFrames::default();
