@@ -14,11 +14,11 @@ pub(in super::super) struct Suggestion {
 /// Returns where the last word of `before` begins, in bytes, and its completions. Only a filter key, such as `topic:`,
 /// and its value can be completed.
 pub(in super::super) fn suggestions(before: &str) -> (usize, Vec<Suggestion>) {
-    let start = before.rfind(|letter: char| letter.is_whitespace() || letter == '(').map_or(0, |at| at + 1);
-    let word = &before[start..];
+    let word = before.rsplit(|letter: char| letter.is_whitespace() || letter == '(').next().unwrap_or_default();
     // A negated word is completed like any other.
-    let start = start + (word.len() - word.trim_start_matches(['-', '!']).len());
-    let word = &before[start..];
+    let word = word.trim_start_matches(['-', '!']);
+    let start = before.len() - word.len();
+
     let Some((name, value)) = word.split_once(':') else {
         let keys = KEYS.iter().filter(|key| begins(key.name, word));
         return (start, keys.map(|key| Suggestion { text: format!("{}:", key.name), about: key.about }).collect());
@@ -61,5 +61,14 @@ mod tests {
             assert_eq!((found_at, texts.as_slice()), (start, expected), "{before}");
         }
         assert_eq!(suggestions("").1.len(), KEYS.len(), "whoever has typed nothing yet sees all");
+    }
+
+    #[test]
+    fn a_word_begins_after_whitespace_of_several_bytes() {
+        for space in ['\u{a0}', '\u{3000}'] {
+            let (start, found) = suggestions(&format!("a{space}-to"));
+            assert_eq!(start, "a-".len() + space.len_utf8(), "{space:?}");
+            assert_eq!(found[0].text, "topic:", "{space:?}");
+        }
     }
 }
