@@ -40,9 +40,9 @@ impl LineEditor {
         let before = self.before();
         let left = before.char_indices().next_back().map_or(0, |(at, _)| at);
         let right = self.at + self.text[self.at..].chars().next().map_or(0, char::len_utf8);
-        let word = before.trim_end().rfind(char::is_whitespace).map_or(0, |at| at + 1);
+        let word_start = before.trim_end().trim_end_matches(|letter: char| !letter.is_whitespace()).len();
         match (key.code, key.modifiers.contains(KeyModifiers::CONTROL)) {
-            (KeyCode::Char('w'), true) => self.replace(word, ""),
+            (KeyCode::Char('w'), true) => self.replace(word_start, ""),
             (KeyCode::Char('u'), true) => self.replace(0, ""),
             (KeyCode::Char('a'), true) | (KeyCode::Home, _) => self.at = 0,
             (KeyCode::Char('e'), true) | (KeyCode::End, _) => self.at = self.text.len(),
@@ -78,6 +78,15 @@ mod tests {
             keys.iter().for_each(|key| editor.handle_key(*key));
             let (before, after) = editor.text.split_at(editor.at);
             assert_eq!(format!("{before}|{after}"), expected, "{keys:?}");
+        }
+    }
+
+    #[test]
+    fn ctrl_w_deletes_a_word_after_whitespace_of_several_bytes() {
+        for space in ['\u{a0}', '\u{3000}'] {
+            let mut editor = LineEditor::new(format!("a{space}b{space}"));
+            editor.handle_key(KeyEvent::new(KeyCode::Char('w'), KeyModifiers::CONTROL));
+            assert_eq!(editor.text(), format!("a{space}"));
         }
     }
 }
