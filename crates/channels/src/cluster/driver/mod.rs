@@ -9,7 +9,6 @@
 mod ending;
 mod lag;
 mod reading;
-mod share_report;
 mod upkeep;
 
 use std::pin::pin;
@@ -163,7 +162,6 @@ impl SharedLogDriver {
             () = self.read(&destination) => {}
             () = self.maintain() => {}
             () = self.watch_lag() => {}
-            () = self.report_share() => {}
         }
         self.outbox.lock().take();
         self.settled.notify_waiters();

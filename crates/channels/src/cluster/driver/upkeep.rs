@@ -16,6 +16,8 @@ const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the broker may take to name its capacity, or to trim the log.
 const UPKEEP_TIMEOUT: Duration = Duration::from_secs(15);
 
+const MIB: f64 = 1024.0 * 1024.0;
+
 impl SharedLogDriver {
     /// Keeps the log within its share of the broker. Never returns.
     pub(super) async fn maintain(&self) {
@@ -28,7 +30,9 @@ impl SharedLogDriver {
             "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker",
         );
         let size_warnings = LogThrottle::new(WARN_OF_SPACE_EVERY);
+        let mut logged_share_bytes = None;
         loop {
+            self.log_share_if_changed(&mut logged_share_bytes);
             let running = self.nodes.histories();
             let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), &running, now());
             // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
@@ -65,6 +69,24 @@ impl SharedLogDriver {
                 self.upkeep.lock().handle_failure();
             }
         }
+    }
+
+    /// The share depends on the settings, on the broker's limits and on the histories of all nodes, so an operator
+    /// cannot easily compute it.
+    fn log_share_if_changed(&self, logged_bytes: &mut Option<usize>) {
+        if !self.upkeep.lock().has_asked_capacity {
+            return;
+        }
+        let share_bytes = self.feed.share_bytes();
+        if *logged_bytes == Some(share_bytes) {
+            return;
+        }
+        *logged_bytes = Some(share_bytes);
+        let share = share_bytes as f64 / MIB;
+        let content = self.feed.max_content_bytes() as f64 / MIB;
+        tracing::info!(
+            "the shared log may use {share:.2} MiB, and histories and revocations may hold {content:.2} MiB"
+        );
     }
 }
 

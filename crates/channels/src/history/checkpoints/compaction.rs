@@ -82,7 +82,12 @@ impl CheckpointKeeper {
 
     /// The most bytes of messages between two checkpoints of a history.
     pub(super) fn window(&self) -> u64 {
-        self.needs.window().min(self.share_bytes() as u64 / WINDOWS_IN_LOG)
+        self.needs.window().min(self.largest_window())
+    }
+
+    /// The largest window that the share allows.
+    pub(in crate::history) fn largest_window(&self) -> u64 {
+        self.share_bytes() as u64 / WINDOWS_IN_LOG
     }
 
     /// The limits beyond which the broker itself drops entries, whether or not a checkpoint has them.
@@ -141,7 +146,7 @@ impl CheckpointKeeper {
         now: Instant,
     ) -> bool {
         let revocation_bytes = revocations.bytes() as u64;
-        let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
+        let quarter = self.largest_window();
         let seven_eighths = 7 * quarter / 2;
         let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
         // With a shorter distance, nodes would write nothing but copies.
@@ -306,7 +311,7 @@ impl CheckpointKeeper {
 
     /// The offset from which entries stay although a checkpoint has them, because other nodes may not have read them.
     fn kept_for_slow_nodes(&self, now: Instant) -> u64 {
-        let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
+        let quarter = self.largest_window();
         if self.is_full(now) {
             return self.extent.before_newest(BURST, quarter, now);
         }

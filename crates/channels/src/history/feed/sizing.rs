@@ -23,6 +23,11 @@ impl Feed {
         self.state().checkpoints.share_bytes()
     }
 
+    /// The most bytes of histories and revocations that fit into the log's share.
+    pub(crate) fn max_content_bytes(&self) -> u64 {
+        self.state().checkpoints.largest_window()
+    }
+
     /// The most bytes of messages in one entry. The broker would refuse a larger one, or it could push the checkpoints
     /// out of the log.
     pub(crate) fn max_entry_bytes(&self) -> usize {
