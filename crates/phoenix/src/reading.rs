@@ -4,6 +4,15 @@
 //! replaces half a surrogate pair with U+FFFD, and adds the name of the field to an error. The repaired text has the
 //! same length as the original, so the strings that the application borrows can be taken from the same offsets in the
 //! original.
+//!
+//! Most of this file is forwarding code for that second attempt. serde has no hook for "each string" or "each field",
+//! so two wrappers stand between `serde_json` and the application's type, at every level of nesting:
+//!
+//! - `RepairingAdapter` wraps deserializers, visitors and seeds. It only passes calls on and wraps their arguments,
+//!   except in `visit_borrowed_str` and `visit_borrowed_bytes`, which swap in the slice of the original text.
+//! - `RepairingAccess` wraps arrays and objects. When an item fails, it adds the item's index or key to the error's path.
+//!
+//! Throughout, `'a` is the lifetime of the original text, and `'m` is the shorter one of the repaired text.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -34,6 +43,7 @@ pub fn from_json<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, Error> {
     }
 }
 
+/// The second attempt. Returns the `error` of the first one if a second cannot help.
 #[cold]
 fn read_again<'a, T: Deserialize<'a>>(json: &'a str, error: Error) -> Result<T, Error> {
     match SecondReading::after(&error, json) {
@@ -86,7 +96,8 @@ impl<'a> SecondReading<'a> {
         self.text.get(at..at + part.len())
     }
 
-    /// Puts `name` in front of the path to the failed field.
+    /// Puts `name` in front of the path to the failed field. An error passes through the innermost array or object
+    /// first, so the path is built from its end.
     fn note(&self, name: fmt::Arguments<'_>) {
         let mut failed_at = self.failed_at.borrow_mut();
         let dot = if failed_at.is_empty() || failed_at.starts_with('[') { "" } else { "." };
@@ -102,12 +113,13 @@ struct RepairingAdapter<'a, 'm, T> {
 }
 
 impl<'a, 'm, T> RepairingAdapter<'a, 'm, T> {
+    /// Wraps another value, for the same text.
     fn with<U>(&self, inner: U) -> RepairingAdapter<'a, 'm, U> {
         RepairingAdapter { inner, text: self.text }
     }
 }
 
-/// Forwards methods that take a visitor.
+/// Defines methods that take a visitor. Each wraps the visitor, and calls the same method of `inner`.
 macro_rules! pass_on {
     ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'a>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
@@ -133,6 +145,7 @@ impl<'a, 'm, D: Deserializer<'m>> Deserializer<'a> for RepairingAdapter<'a, 'm, 
     }
 }
 
+/// Defines visitor methods for values that borrow nothing from the text. Each passes its value on unchanged.
 macro_rules! visit {
     ($($method:ident: $type:ty),*) => {$(
         fn $method<E: de::Error>(self, value: $type) -> Result<V::Value, E> {
@@ -141,6 +154,7 @@ macro_rules! visit {
     )*};
 }
 
+/// Defines the visitor methods for arrays and objects. Each wraps the items in a `RepairingAccess`.
 macro_rules! visit_parts {
     ($($method:ident: $trait:ident),*) => {$(
         fn $method<A: de::$trait<'m>>(self, parts: A) -> Result<V::Value, A::Error> {
@@ -270,6 +284,8 @@ impl<'a, 'm, A: de::MapAccess<'m>> de::MapAccess<'a> for RepairingAccess<'a, 'm,
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        // The key's type is the application's, so its text is only visible to `visit_borrowed_str`, which stores it in
+        // `last`. A key with an escape sequence is not borrowed, and appears as `?` in the path.
         self.text.last.set(None);
         let key = self.inner.next_key_seed(RepairingAdapter { inner: seed, text: self.text });
         self.key = self.text.last.take();

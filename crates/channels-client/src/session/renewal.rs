@@ -4,6 +4,15 @@
 //! A renewal begins when the server asks, when a join lacks a right, and when the application wants it. Requests that
 //! come together share one renewal, because a server checks only one at a time.
 //! A connection cannot change its user, so the credentials of another user lead to a new connection.
+//!
+//! | State      | `renewal` | The session waits for       | The wait ends in      |
+//! |------------|-----------|-----------------------------|-----------------------|
+//! | Idle       | `None`    | a reason to renew           | `request_credentials` |
+//! | Fetching   | `Some`    | the application's function  | `reauth`              |
+//! | Confirming | `Some`    | the reply to the `reauth`   | `handle_reauth_reply` |
+//!
+//! `finish_renewal` returns to the idle state, after the reply, an error or a timeout. If a newer token is needed by
+//! then, the renewal goes back to fetching instead.
 
 use wingbeat_phoenix::{Incoming, Payload, events};
 use wingbeat_websocket::CloseCode;
@@ -15,7 +24,8 @@ use super::{Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
 
-/// This close to an expiry, the application must skip its cache, which may otherwise keep the token to its end.
+/// If a token expires within this time, the application must skip its cache. The cache might otherwise return the same
+/// token until it has expired.
 const URGENT_MILLIS: u64 = 20_000;
 
 /// The payload of `phx_expiring` and `phx_channel_expiring`.
@@ -29,6 +39,7 @@ struct ExpiryNotice {
 pub(super) struct Renewal<A> {
     /// The calls of `Socket::reauth` that wait for the result.
     callers: Vec<A>,
+    /// The timeout of the renewal.
     overdue: Option<DeadlineKey>,
 }
 
@@ -51,6 +62,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Handles the server's notice that the token of the socket, or of one channel, expires soon.
     pub(super) fn handle_expiring(&mut self, incoming: &Incoming<'_>, now: Instant) {
         let notice = incoming.payload.to_payload().ok().and_then(|payload| payload.parse().ok());
         let ExpiryNotice { topic, expires_in_ms } = notice.unwrap_or_default();
@@ -62,9 +74,11 @@ impl<A> ProtocolSession<A> {
             // Call the application again even during a renewal, because its earlier call may hang.
             return self.request_credentials(now);
         }
+
         let Some(&channel) = topic.and_then(|topic| self.topics.get(&*topic)) else { return };
         let Some(record) = self.channels.get_mut(&channel) else { return };
-        // A channel without a token of its own is overdue if the socket's token is revoked for its topic.
+        // If a channel has no token of its own and no time left, the socket's token was revoked for the channel's topic.
+        // So the socket needs the new token.
         if expires_in_ms == Some(0) && record.rights.sent_token.is_none() {
             self.token.expire();
             return self.begin_renewal(now);
@@ -97,6 +111,7 @@ impl<A> ProtocolSession<A> {
         self.messages.values().any(|sent| matches!(sent.purpose, Purpose::Reauth(call) if self.token.is_newest(call)))
     }
 
+    /// Handles the reply to the `reauth` that carried the credentials from `call`.
     pub(super) fn handle_reauth_reply(&mut self, call: TokenCall, answer: &Result<Payload, PushError>, now: Instant) {
         let is_other_user = answer.as_ref().is_err_and(|error| RefusalKind::of(error) == RefusalKind::OtherUser);
         if !is_other_user || !self.is_open() {
@@ -104,7 +119,8 @@ impl<A> ProtocolSession<A> {
         } else if self.token.is_newest(call) {
             self.change_user(now);
         } else if call.round == self.token.round {
-            // A cache may still have an earlier user's token. After a late token, the later call decides.
+            // The token may be an earlier user's, from the application's cache. Ask for a fresh one before changing the
+            // user. The reply for an earlier round is ignored, because a later call has already begun.
             self.token.expire();
             self.request_credentials(now);
         }
@@ -130,7 +146,7 @@ impl<A> ProtocolSession<A> {
 
     /// Handles the result of the renewal with the token of `round`: the server's reply, or an error such as a timeout.
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
-        // Refused joins wait for this renewal, and the application has not asked for it.
+        // Whether the renewal runs for refused joins that wait for it, and not for a call of `Socket::reauth`.
         let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
             && self.channels.values().any(|record| record.rights.held.is_some());
         let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
@@ -160,17 +176,20 @@ impl<A> ProtocolSession<A> {
         }
         self.answer_callers(answer);
         for channel in Vec::from_iter(self.channels.keys().copied()) {
-            // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
+            // A renewal for joins does not end the pauses of other channels. Otherwise each refused channel would make
+            // all others call the application's backend again.
             self.handle_renewal(channel, answer.is_ok(), !is_for_joins, now);
         }
     }
 
+    /// Starts a renewal, unless one is running or the connection is not open.
     pub(super) fn begin_renewal(&mut self, now: Instant) {
         if self.renewal.is_none() && self.is_open() {
             self.request_credentials(now);
         }
     }
 
+    /// Asks the application for credentials, and starts the timeout again. Starts a renewal if none is running.
     fn request_credentials(&mut self, now: Instant) {
         let renewal = self.renewal.get_or_insert(Renewal { callers: Vec::new(), overdue: None });
         self.timers.cancel(&mut renewal.overdue);

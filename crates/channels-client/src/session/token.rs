@@ -7,22 +7,41 @@
 //! - A **round** begins with each call that skips the cache.
 //! - If a fresh token does not help, the client waits for a **pause** before the next round. Pauses grow during a
 //!   **series** of failures, to protect the application's backend.
+//!
+//! The `Phase` says where a token is on its way from a refusal to a fresh token. These are the usual changes:
+//!
+//! | Phase      | Event                                                       | Next phase              |
+//! |------------|-------------------------------------------------------------|-------------------------|
+//! | `Cached`   | The server refuses the token.                               | `Stale`                 |
+//! | `Stale`    | A call begins. It skips the cache.                          | `Fetching`              |
+//! | `Fetching` | That call returns.                                          | `Fresh`                 |
+//! | `Fetching` | Another call begins first. It may use the cache.            | `Failed`                |
+//! | `Failed`   | The server refuses the token: as invalid, or for a right.   | `Stale`, or `Waiting`   |
+//! | `Fresh`    | The server refuses the token. A pause begins.               | `Waiting`, or `Refused` |
+//! | `Waiting`  | A call begins after the pause. It skips the cache.          | `Fetching`              |
+//! | `Refused`  | As for `Waiting`.                                           | `Fetching`              |
+//!
+//! From any phase, `expire` leads to `Stale`. From any phase but `Stale`, `reset` leads back to `Cached`.
 
 use std::time::Duration;
 
 use crate::system::Instant;
 
-/// A revocation also covers tokens that are signed up to this much later, if the signer's clock is behind.
+/// If the clock of the backend that signs tokens is behind, a revocation also covers tokens that are signed up to this
+/// much later. So the refusal of a token that was fetched this soon after the first failure is not final.
 const DOUBT: Duration = Duration::from_secs(4);
-/// The refusal of an older token proves nothing: it may have expired during an outage.
+/// How long a token counts as fresh. An older one may simply have expired during an outage, so its refusal is not final.
 const FRESH_FOR: Duration = Duration::from_secs(30);
+/// The pause from which a series starts. Each step multiplies it, also the first.
 const BASE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// The cap for an invalid token, which a function may also give during an outage of its backend.
+/// The longest pause after an invalid token. It is short, because the application's function may return such a token
+/// only while its backend is down.
 const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);
 /// A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected.
 const RETRY_WITHIN: Duration = Duration::from_secs(16);
 
+/// The state of the token of one socket or channel.
 #[derive(Default)]
 pub(crate) struct TokenState {
     pub(super) phase: Phase,
@@ -57,6 +76,7 @@ pub(super) enum Phase {
     Refused,
 }
 
+/// Why the server has refused a token.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum TokenFault {
     /// The server has named a time to try again.
@@ -70,8 +90,11 @@ pub(super) enum TokenFault {
 /// A series of failures, with its latest pause.
 #[derive(Clone, Copy)]
 pub(super) struct TokenBackoff {
+    /// When the series began.
     since: Instant,
+    /// The length of the latest pause after a refusal.
     pause: Duration,
+    /// When the latest pause ends.
     until: Instant,
 }
 
@@ -93,6 +116,7 @@ impl TokenState {
         call.skip_cache && call.round == self.round && self.phase != Phase::Stale
     }
 
+    /// Whether the next call must skip the cache.
     pub(super) fn is_due(&self, now: Instant) -> bool {
         let has_waited = matches!(self.phase, Phase::Waiting | Phase::Refused) && self.pause_left(now).is_zero();
         self.phase == Phase::Stale || has_waited
@@ -117,6 +141,7 @@ impl TokenState {
         if retry_at > now { delay.min(retry_at.saturating_duration_since(now)) } else { delay }
     }
 
+    /// Call this when the application's function has returned a token.
     pub(crate) fn handle_fetched(&mut self) {
         if let Phase::Fetching(at) = self.phase {
             self.phase = Phase::Fresh(at);
@@ -139,10 +164,13 @@ impl TokenState {
             self.reset();
         }
         let since = self.series(now).since;
+
+        // The cached token was sent only because the call for a fresh one has not returned.
         let is_outage = self.phase == Phase::Failed && kind == TokenFault::Invalid;
-        if kind == TokenFault::Temporary || self.phase == Phase::Cached || is_outage {
+        let skips_pause = kind == TokenFault::Temporary || self.phase == Phase::Cached || is_outage;
+        if skips_pause {
             self.phase = Phase::Stale;
-        } else if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
+        } else if self.has_skipped_cache() {
             let is_final = matches!(self.phase, Phase::Fresh(at) if at >= since + DOUBT);
             self.back_off(kind, now);
             self.phase = if is_final { Phase::Refused } else { Phase::Waiting };
@@ -163,12 +191,13 @@ impl TokenState {
 
     /// The end of a connection has cut off a call or its token. If that call has skipped the cache, the next one does.
     pub(super) fn handle_interruption(&mut self) {
-        if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
+        if self.has_skipped_cache() {
             self.phase = Phase::Stale;
         }
     }
 
-    /// A connection has ended without a refusal. That ends a series of failures, but no demand for a fresh token.
+    /// Call this when a connection has ended without a refusal. Ends the series of failures. If a fresh token is still
+    /// needed, the next connection gets one.
     pub(super) fn handle_end(&mut self) {
         self.backoff = None;
         self.phase = match self.phase {
@@ -179,7 +208,8 @@ impl TokenState {
         };
     }
 
-    /// Ends a series of failures, but keeps a demand for which no call has begun.
+    /// Ends the series of failures, and allows the cache again. A `Stale` token stays stale, because no call has
+    /// fetched its replacement yet.
     pub(super) fn reset(&mut self) {
         self.backoff = None;
         self.phase = if self.phase == Phase::Stale { Phase::Stale } else { Phase::Cached };
@@ -189,6 +219,11 @@ impl TokenState {
     pub(super) fn expire(&mut self) {
         self.backoff = None;
         self.phase = Phase::Stale;
+    }
+
+    /// Whether a call has skipped the cache, and no refusal or reset has followed it.
+    const fn has_skipped_cache(&self) -> bool {
+        matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_))
     }
 
     /// The current series of failures. Begins one if there is none.

@@ -1,4 +1,16 @@
 //! An HTTP/1.1 connection on hyper: one request after the other, and in the end perhaps a WebSocket or tunnel.
+//!
+//! A *job* is a request from the connection's queue, with the channel for the replies to its caller. Each of these
+//! functions calls the next, and watches for something else meanwhile:
+//!
+//! | Function        | Runs                             | Also waits for                                    |
+//! |-----------------|----------------------------------|---------------------------------------------------|
+//! | `run`           | the whole connection             | `transfer`, in which hyper reads and writes       |
+//! | `send_requests` | one job after the other          | the caller's cancellation, and the write timeout  |
+//! | `exchange`      | one job                          | the end of the request's body                     |
+//! | `ask`           | one request and its response     |                                                   |
+//!
+//! If the server accepts an upgrade, hyper stops, and `lend_socket` gives the socket to the caller.
 
 use std::error::Error as _;
 use std::future::{pending, poll_fn};
@@ -48,7 +60,13 @@ enum Http1End {
     Closed,
     Lost(Lost),
     /// The server has accepted a WebSocket or tunnel.
-    Upgraded(Box<(RequestJob, Response<()>)>),
+    Upgraded(Box<AcceptedUpgrade>),
+}
+
+/// A request for a WebSocket or tunnel, and the response that has accepted it.
+struct AcceptedUpgrade {
+    job: RequestJob,
+    response: Response<()>,
 }
 
 impl Http1Session {
@@ -64,6 +82,7 @@ impl Http1Session {
             Ok(opened) => opened,
             Err(error) => return lost(&error),
         };
+
         // Two futures run side by side: `transfer` drives hyper, and `requests` gives it the requests of the queue.
         // Dropping `done` tells `requests` that hyper has finished.
         let (done, is_done) = oneshot::channel();
@@ -76,6 +95,8 @@ impl Http1Session {
                 end = &mut requests => (end, None),
             }
         };
+
+        // `requests` has ended. Let hyper finish too, unless the connection is lost anyway.
         let result = match (&end, result) {
             (Http1End::Lost(reason), _) => return reason.clone(),
             (_, Some(result)) => result,
@@ -83,7 +104,7 @@ impl Http1Session {
         };
         match (end, result) {
             (_, Err(error)) => lost(&error),
-            (Http1End::Upgraded(upgraded), Ok(early)) => self.lend_socket(upgraded.0, upgraded.1, early).await,
+            (Http1End::Upgraded(upgraded), Ok(early)) => self.lend_socket(upgraded.job, upgraded.response, early).await,
             _ => {
                 let _ = self.socket.shutdown().now_or_never();
                 Lost::HungUp
@@ -91,10 +112,14 @@ impl Http1Session {
         }
     }
 
+    /// Takes jobs from the queue and runs them one at a time, until the connection can take no more. `is_done`
+    /// completes when hyper has finished with the connection.
     async fn send_requests(&self, mut sender: SendRequest<Http1Body>, mut is_done: oneshot::Receiver<()>) -> Http1End {
         let limit = self.inner.options.write_timeout;
+        // Whether the caller has cancelled the latest request. If hyper then closes the connection, that is the reason.
         let mut is_cancelled = false;
         loop {
+            // Wait until hyper can take a request.
             tokio::select! {
                 biased;
                 ready = sender.ready() => if ready.is_err() { break },
@@ -102,25 +127,21 @@ impl Http1Session {
                 // write timeout.
                 () = self.socket.stalled(limit) => return Http1End::Lost(Lost::Cancelled),
             }
+
+            // Wait for the next job.
             let job = tokio::select! {
                 biased;
                 _ = &mut is_done => None,
                 job = self.inner.queue.next() => job,
             };
             let Some(mut job) = job else { return Http1End::Closed };
+
+            // Run the job until it ends, its caller cancels it, or the server stops reading.
             let replies = job.replies.clone();
             let outcome = tokio::select! {
                 biased;
                 outcome = self.exchange(&mut sender, &mut job) => outcome,
-                () = replies.closed() => if self.socket.is_blocked() {
-                    // The caller has cancelled the request while output is blocked. End the connection, or hyper would
-                    // go on writing the body that it has buffered.
-                    RequestOutcome::Failed(RequestError::Over(None), Lost::Cancelled)
-                } else {
-                    // The caller has cancelled the request. hyper keeps the connection if the rest of the response has
-                    // already arrived, and closes it otherwise.
-                    RequestOutcome::Done
-                },
+                () = replies.closed() => self.outcome_of_cancellation(),
                 () = self.socket.stalled(limit) => RequestOutcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
             };
             match outcome {
@@ -134,10 +155,23 @@ impl Http1Session {
                     job.fail(error);
                     return Http1End::Lost(reason);
                 }
-                RequestOutcome::Upgraded(response) => return Http1End::Upgraded(Box::new((job, response))),
+                RequestOutcome::Upgraded(response) => {
+                    return Http1End::Upgraded(Box::new(AcceptedUpgrade { job, response }));
+                }
             }
         }
         if is_cancelled { Http1End::Lost(Lost::Cancelled) } else { Http1End::Closed }
+    }
+
+    /// Decides whether the connection can go on after the caller has cancelled the running request.
+    fn outcome_of_cancellation(&self) -> RequestOutcome {
+        if self.socket.is_blocked() {
+            // End the connection, or hyper would go on writing the body that it has buffered.
+            RequestOutcome::Failed(RequestError::Over(None), Lost::Cancelled)
+        } else {
+            // hyper keeps the connection if the rest of the response has already arrived, and closes it otherwise.
+            RequestOutcome::Done
+        }
     }
 
     /// Runs one request until its response has ended and its body is written. Either can happen first.
@@ -150,9 +184,11 @@ impl Http1Session {
             tokio::select! {
                 biased;
                 outcome = &mut asking => outcome,
+                // The upload has ended first, as usual. Only the response is left.
                 () = &mut writing => return asking.await,
             }
         };
+        // The server has answered before it has read the whole body. Finish the upload before the next request.
         if job.is_answered {
             writing.await;
         }
@@ -192,6 +228,7 @@ impl Http1Session {
             Ok((sender.try_send_request(request), link.open_stream(id)))
         });
         let Some((response, stream)) = started else { return RequestOutcome::Done };
+
         let response = match response.await {
             Ok(response) => response,
             Err(mut error) => {
@@ -211,6 +248,8 @@ impl Http1Session {
                 return failed(&stream, error.error());
             }
         };
+
+        // `answered` is a cancellation token that serves as a signal: the server has answered on this connection.
         self.link.answered.cancel();
         let (head, body) = response.into_parts();
         self.link.lock().is_http10 = head.version == Version::HTTP_10;
@@ -231,7 +270,8 @@ impl Http1Session {
         RequestOutcome::Done
     }
 
-    /// Gives the socket to the caller of `job`, and refuses other requests until the caller is done with it.
+    /// Gives the socket to the caller of `job`, and refuses other requests until the caller is done with it. `early`
+    /// has the bytes that hyper has read beyond the response.
     async fn lend_socket(self, mut job: RequestJob, response: Response<()>, early: Bytes) -> Lost {
         let (end, mut ended) = oneshot::channel();
         let stream = Box::new(self.socket);
@@ -243,14 +283,16 @@ impl Http1Session {
             .send(JobReply::Upgraded(response, UpgradedStream { stream, early, open_stream, end: Some(end) }))
             .await;
         drop(job);
-        let next = async || match self.inner.queue.next().await {
+
+        // A closed queue does not end the WebSocket or tunnel, so `next_job` then never completes.
+        let next_job = async || match self.inner.queue.next().await {
             Some(job) => job,
             None => pending().await,
         };
         let end = loop {
             let job = tokio::select! {
                 end = &mut ended => break end.ok(),
-                job = next() => job,
+                job = next_job() => job,
             };
             // If the WebSocket or tunnel has ended meanwhile, do not refuse the request: keep it for the next
             // connection.
@@ -300,6 +342,7 @@ enum RequestOutcome {
 async fn pass_on(job: &RequestJob, head: Response<()>, mut body: Incoming) -> hyper::Result<()> {
     let _ = job.replies.send(JobReply::Part(Part::Head(head))).await;
     while let Some(frame) = body.frame().await {
+        // A frame is either data or trailers. Any other kind is skipped.
         if let Ok(part) = frame?.into_data().map(Part::Data).or_else(|frame| frame.into_trailers().map(Part::Trailers))
             && job.replies.send(JobReply::Part(part)).await.is_err()
         {
@@ -310,6 +353,8 @@ async fn pass_on(job: &RequestJob, head: Response<()>, mut body: Incoming) -> hy
     Ok(())
 }
 
+/// The outcome of a request that hyper has ended with `error`. Also marks its stream as lost, unless the client itself
+/// is the cause.
 fn failed(stream: &ListedStream, error: &hyper::Error) -> RequestOutcome {
     let reason = lost(error);
     if reason != Lost::Cancelled {
@@ -318,6 +363,7 @@ fn failed(stream: &ListedStream, error: &hyper::Error) -> RequestOutcome {
     RequestOutcome::Failed(RequestError::Lost(error.to_string()), reason)
 }
 
+/// Translates an error of hyper into the reason why the connection has ended.
 fn lost(error: &hyper::Error) -> Lost {
     let io_error = error.source().and_then(|source| source.downcast_ref());
     if error.is_incomplete_message() || io_error.is_some_and(is_hang_up) {

@@ -1,5 +1,9 @@
 //! Opens WebSockets and tunnels: with an upgrade over HTTP/1.1, on a stream over HTTP/2 (RFC 8441). Each WebSocket
 //! reports its end to the connection. An HTTP/1.1 connection then ends, too.
+//!
+//! The request for an upgrade waits in the connection's queue like any other, and its *ticket* receives the replies. A
+//! *link* is one open HTTP connection; after a reconnect there is a new link. Two timeouts apply: the wait timeout
+//! while the request waits for a link, and the handshake timeout from the moment that a link is open.
 
 use std::io::ErrorKind;
 use std::sync::{Arc, Weak};
@@ -44,6 +48,9 @@ impl ConnectionInner {
         }
         let scheme = if self.origin.is_secure() { "wss" } else { "ws" };
         let uri = WebSocketUri::parse(&format!("{scheme}://{}{path}", self.origin.host_header()))?;
+
+        // The version of HTTP is not known yet, so prepare both requests: `handshake` for HTTP/1.1, and `connect` for
+        // HTTP/2. An error in `connect` is kept for later, because HTTP/1.1 does not need that request.
         let handshake = options.handshake(&uri, None)?;
         let limits = HeadLimits::DEFAULT.with_max_bytes(usize::MAX).with_max_target_bytes(usize::MAX);
         let Ok(Some((request, _))) = parse_head(handshake.request(), limits) else {
@@ -51,11 +58,15 @@ impl ConnectionInner {
         };
         let connect = ClientConnect::new(&uri, options.request.clone(), true);
         let kind = RequestKind::WebSocket(connect.as_ref().ok().map(|connect| Box::new(connect.request().clone())));
+
         let (ticket, head, upgraded) =
             match self.upgrade(PendingHead { request, kind }, options.handshake_timeout).await {
+                // If the request for HTTP/2 could not be built, report that error instead.
                 Err(error @ ConnectError::Request(_)) => return Err(connect.err().map_or(error, ConnectError::from)),
                 upgraded => upgraded?,
             };
+
+        // Only a stream over HTTP/1.1 has an `end`.
         let answer = match upgraded.end {
             Some(_) => handshake.handle_response(head.clone())?,
             None => connect?.handle_response(head.clone())?,
@@ -66,6 +77,7 @@ impl ConnectionInner {
         }
     }
 
+    /// Waits for a connection, and opens a tunnel with `request`.
     pub(super) async fn tunnel(self: &Arc<Self>, request: Request<()>) -> Result<Tunnel, ConnectError> {
         let head = PendingHead { request, kind: RequestKind::Tunnel };
         let (ticket, response, upgraded) = self.upgrade(head, self.options.response_timeout).await?;
@@ -81,20 +93,26 @@ impl ConnectionInner {
     ) -> Result<(RequestTicket, Response<()>, UpgradedStream), ConnectError> {
         let mut ticket = RequestTicket::submit(self, head, Upload::EMPTY);
         let (mut link, mut deadline) = self.connected(&ticket, limit).await;
+
+        // Wait for the response. The loop returns if the server accepts, and breaks with the head of a refusal.
         let (head, mut http2_body) = loop {
             let reply = match timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await {
                 // If both the wait timeout and the handshake timeout have expired, report the handshake timeout.
-                Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => None,
-                Ok(reply) => Some(reply.ok_or(RequestError::Over(None))??),
+                Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => {
+                    return Err(ConnectError::TimedOut { step: Step::Handshake, limit });
+                }
+                Ok(Some(reply)) => reply?,
+                // The application has closed the connection.
+                Ok(None) => return Err(RequestError::Over(None).into()),
                 // The handshake timeout has expired, but the connection on which it started was lost before it sent the
                 // request. Wait for the next connection, and start the timeout again.
                 Err(_) if !ticket.is_sent() && !self.is_up(&link) => {
                     (link, deadline) = self.connected(&ticket, limit).await;
                     continue;
                 }
-                Err(_) => None,
+                Err(_) => return Err(ConnectError::TimedOut { step: Step::Handshake, limit }),
             };
-            match reply.ok_or(ConnectError::TimedOut { step: Step::Handshake, limit })? {
+            match reply {
                 JobReply::Upgraded(head, upgraded) => {
                     ticket.handle_response_head(&head);
                     return Ok((ticket, head, upgraded));
@@ -105,13 +123,16 @@ impl ConnectionInner {
                 JobReply::Part(_) | JobReply::End => {}
             }
         };
+
+        // The server has refused. For the error, read as much of the body as arrives before the deadline.
         ticket.handle_response_head(&head);
         let mut body = BytesMut::new();
         let reading = async {
             while body.len() < MAX_BODY_BYTES
                 && let Ok(Some(Part::Data(data))) = recv_part(&mut ticket, &mut http2_body).await
             {
-                body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
+                let kept_bytes = data.len().min(MAX_BODY_BYTES - body.len());
+                body.extend_from_slice(&data[..kept_bytes]);
             }
         };
         let _ = timeout_at(deadline, self.closing.run_until_cancelled(reading)).await;
@@ -126,9 +147,11 @@ impl ConnectionInner {
             _ = phase.wait_for(|phase| matches!(phase, DriverPhase::Up(_))) => {}
             () = ticket.left_queue() => {}
         }
+        // Without an open connection, the `Weak` is empty.
         (self.link().as_ref().map(Arc::downgrade).unwrap_or_default(), deadline_after(Instant::now(), limit))
     }
 
+    /// Whether `link` is still the open connection.
     fn is_up(&self, link: &Weak<HttpLink>) -> bool {
         self.link().is_some_and(|current| link.ptr_eq(&Arc::downgrade(&current)))
     }

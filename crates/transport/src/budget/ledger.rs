@@ -1,14 +1,27 @@
-//! Decides which messages get the memory for input. Begun work finishes, and new work waits or is refused.
+//! Shares the input budget, the memory for received messages, among all clients. When memory is scarce, a message that
+//! has begun to arrive may finish, and a new one waits or is refused.
 //!
 //! Each *holder* (a connection, a long-poll session or the body of a request) has an `Account`. The account counts the
 //! one message that is arriving, and the holder's *claims*: complete messages that the application has not handled yet.
 //! A message is *admitted* when memory is reserved for it. It *passes* if it is admitted before an older message.
+//! Its *ticket* is its number in the order of arrival. To *end* a holder is to make it drop all its messages.
 //!
 //! - A large message waits until it fits into three quarters of the budget.
 //! - Above half of the budget, only a few messages may pass, and messages of unknown size keep space to grow.
 //! - A small message never waits, and may use the last quarter.
 //! - Pushes can also pile up behind a slow callback. Their clients are slowed down, and only ended if the budget
 //!   overflows nevertheless. The newest message of a client never counts against it, because that one was admitted.
+//!
+//! A large message goes through these states:
+//!
+//! | State      | Meaning                                              | Set by                       |
+//! |------------|------------------------------------------------------|------------------------------|
+//! | `Waiting`  | It needs memory, for the first time or to grow.      | `reserve_large`              |
+//! | `Admitted` | Its memory is reserved, and it may go on arriving.   | `admit`                      |
+//! | `Complete` | It has arrived, and claims take its memory over.     | `complete`                   |
+//! | `Refused`  | It gets no memory, and its holder must drop it.      | `refuse`                     |
+//!
+//! The ledger only counts and decides. It lists the affected accounts in `decided`, and its caller tells their holders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -23,14 +36,15 @@ use crate::clock;
 /// A message of up to this size needs no admission.
 pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 
-/// How much a message of unknown size keeps free from younger ones, so that a crowd of them does not fill the budget
-/// before any is complete. Twice as much would stop slow senders that all fit.
+/// The memory that a message of unknown size keeps free for its own growth: younger messages may not use it. Otherwise
+/// many such messages could fill the budget before any is complete. Twice as much would stop slow senders that all fit.
 const AHEAD_BYTES: usize = 512 << 10;
 
-/// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
+/// The budget divided by this is the number of messages that may wait. The kernel buffers about this much for the
+/// sender of each.
 const BYTES_PER_WAITER: usize = 256 << 10;
 
-/// This many may wait even in a small budget, which suits the pool of connections of a backend.
+/// This many messages may wait even in a small budget. That is enough for a backend's connection pool.
 const MIN_WAITERS: usize = 128;
 
 /// A claim may be this much larger than its message, and still not count as a queue of messages.
@@ -46,12 +60,14 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct InputLedger {
     pub(super) max_bytes: usize,
     pub(super) accounts: Slab<Account>,
+    /// The usage of all accounts together.
     pub(super) sum: InputUsage,
     /// The keys of the accounts whose message waits.
     waiting: BTreeMap<QueuePlace, usize>,
     /// The admitted messages whose size is unknown.
     growing: BTreeSet<QueuePlace>,
     last_ticket: u64,
+    /// When `end_stuck_holders` last searched the accounts.
     searched_at: Option<Instant>,
     /// The keys of the accounts whose holders must learn of a decision.
     pub(super) decided: Vec<usize>,
@@ -70,8 +86,10 @@ pub(super) struct Account {
     pub(super) state: MessageState,
     /// The memory that the message waits for.
     wanted_bytes: usize,
-    /// The size is unknown, as with the fragments of Chromium, and the message respects what older ones reserve ahead.
+    /// The message's size is unknown, as with the fragments that Chromium sends. It must then leave `AHEAD_BYTES` free
+    /// for each older message of unknown size.
     may_grow: bool,
+    /// The place of a large message in the order of admission, while it waits or arrives.
     place: Option<QueuePlace>,
     /// The latest large message was admitted before an older one.
     has_passed: bool,
@@ -113,6 +131,7 @@ impl Account {
         Self { holder, ..Self::default() }
     }
 
+    /// Whether the arriving message has been admitted at least once.
     fn has_begun(&self) -> bool {
         matches!(self.place, Some(QueuePlace::Begun { .. }))
     }
@@ -184,7 +203,7 @@ impl InputLedger {
 
 /// Methods for the message that is arriving.
 impl InputLedger {
-    /// Reserves memory for a message that does not wait. It is refused only if nothing can make way for it.
+    /// Reserves memory for a message that does not wait. It is refused only if no memory can be freed for it.
     pub(super) fn reserve_small(&mut self, key: usize, bytes: usize) {
         self.count_message(key, bytes);
         if !self.make_space() {
@@ -202,7 +221,7 @@ impl InputLedger {
             account.message_bytes = held_bytes;
             account.state = MessageState::Waiting;
             account.wanted_bytes = wanted_bytes;
-            // A begun message that has stopped respecting the space of older ones does not start again.
+            // Once `end_wait` has cleared this flag and the message has begun, the flag stays cleared.
             account.may_grow = may_grow && (account.may_grow || !account.has_begun());
         });
         self.waiting.insert(place, key);
@@ -258,8 +277,8 @@ impl InputLedger {
         self.decided.push(key);
     }
 
-    /// Admits the messages whose turn it is, and that of this account if it fits and may pass the others. In a short
-    /// budget, those that pass get an eighth, so they cannot keep a larger message out for ever.
+    /// Admits the waiting messages whose turn it is. Then admits the message of this account out of turn, if it fits.
+    /// In a short budget, such messages get only an eighth together, so they cannot keep a larger one out for ever.
     pub(super) fn try_to_admit(&mut self, key: usize) {
         self.admit_waiting();
         let account = &self.accounts[key];
@@ -269,8 +288,8 @@ impl InputLedger {
         }
     }
 
-    /// Admits waiting messages in their order, until one does not fit. A message of any allowed size must get through,
-    /// so the next one need not fit once the older ones are gone.
+    /// Admits waiting messages in their order, until one does not fit. When no older message holds memory any more, the
+    /// next one is admitted even if it does not fit, because a message of any allowed size must get through.
     fn admit_waiting(&mut self) {
         while let Some(&key) = self.waiting.values().next() {
             let account = &self.accounts[key];
@@ -325,11 +344,14 @@ impl InputLedger {
         blocks_waiters || self.is_overflowing(SMALL_MESSAGE_BYTES)
     }
 
+    /// Whether the budget has the memory that the message of `account` waits for.
     fn fits(&self, account: &Account) -> bool {
         // Messages of unknown size could wait for each other, so the oldest goes on unless the others fill the budget.
-        if self.growing.first() == account.place.as_ref() && self.bytes_beside(account) <= self.max_bytes {
+        let is_oldest_growing = self.growing.first() == account.place.as_ref();
+        if is_oldest_growing && self.bytes_beside(account) <= self.max_bytes {
             return true;
         }
+
         let older = self.growing.iter().take_while(|place| Some(**place) < account.place);
         let ahead_bytes = if account.may_grow && self.is_short() { older.count() * AHEAD_BYTES } else { 0 };
         let max_bytes = if account.has_begun() { self.max_begun_bytes() } else { self.max_admitted_bytes() };
@@ -343,7 +365,7 @@ impl InputLedger {
         self.sum.bytes - account.message_bytes - waiting_bytes.min(self.ignored_waiting_bytes())
     }
 
-    /// Returns `false` if no message waits.
+    /// Refuses the last of the waiting messages. Returns `false` if no message waits.
     fn refuse_newest(&mut self) -> bool {
         let Some(&key) = self.waiting.values().next_back() else { return false };
         self.refuse(key);
@@ -370,6 +392,7 @@ impl InputLedger {
             }
             account.claimed_bytes = account.claimed_bytes - before + after;
             if account.state == MessageState::Complete {
+                // The claim takes memory over from the complete message. Do not count that memory twice.
                 account.message_bytes = account.message_bytes.saturating_sub(after.saturating_sub(before));
             } else if after < before {
                 account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
@@ -378,7 +401,8 @@ impl InputLedger {
         if after <= before {
             self.admit_waiting();
         } else if self.accounts[key].is_backlog {
-            // Refusing a waiting message frees its backlog only later, so many would be refused where one is enough.
+            // Unlike `make_space`, refuse no waiting messages here. A refusal frees the stream's unread input only
+            // later, so many messages would be refused where one is enough.
             while self.is_overflowing(0) && self.end_longest_queue() {}
         } else {
             self.make_space();
@@ -390,12 +414,15 @@ impl InputLedger {
         self.update(key, |account| account.credit_bytes = bytes);
     }
 
+    /// Whether more than half of the budget is in use.
     pub(super) fn is_short(&self) -> bool {
         self.sum.bytes > self.ample_bytes()
     }
 
-    /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use. The
-    /// shares shrink only as holders come, so their sum can be higher. Therefore nobody has a share of the last eighth.
+    /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use.
+    ///
+    /// Early holders got larger shares than later ones, so the claims can add up to more than that half. Therefore every
+    /// holder counts as above its share once less than an eighth of the budget is free.
     pub(super) fn is_above_share(&self, key: usize) -> bool {
         let share_bytes = self.ample_bytes() / self.sum.claimants.max(1);
         let claims_too_much = self.is_short() && self.accounts[key].claimed_bytes > share_bytes;
@@ -448,13 +475,15 @@ impl InputLedger {
     fn end_longest_queue(&mut self) -> bool {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
         let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
-        let Some((_, key)) = queues.max().filter(|(bytes, _)| *bytes > CLAIM_OVERHEAD_BYTES) else {
+        let Some((queued_bytes, key)) = queues.max() else { return false };
+        if queued_bytes <= CLAIM_OVERHEAD_BYTES {
             return false;
-        };
+        }
         self.end(key);
         true
     }
 
+    /// Makes the holder drop all its messages.
     fn end(&mut self, key: usize) {
         self.update(key, |account| account.is_ended = true);
         self.refuse(key);

@@ -272,37 +272,45 @@ impl TlsStream {
         self.flush()?;
         SCRATCH.with_borrow_mut(|scratch| {
             let mut taken = 0;
-            // The next plaintext is at the offset `at` in `slices[slice]`.
-            let mut slice = 0;
-            let mut at = 0;
+            // The next plaintext is at `offset` in `slices[index]`.
+            let mut index = 0;
+            let mut offset = 0;
+            // Each pass encrypts and writes one chunk of up to `CHUNK_BYTES`, until the socket is full.
             while !self.has_unsent() {
-                // Small slices are copied together into one record. A large slice is encrypted without a copy.
+                // Find the next chunk. It is `borrowed` from a single slice if that fills a chunk or is the last one.
+                // Otherwise slices are copied together into `scratch.plain`, so that small ones share a TLS record.
                 scratch.plain.clear();
-                let mut chunk: &[u8] = &[];
-                while slice < slices.len() && chunk.is_empty() && scratch.plain.len() < CHUNK_BYTES {
-                    let rest = &slices[slice][at..];
-                    let count = rest.len().min(CHUNK_BYTES - scratch.plain.len());
-                    if scratch.plain.is_empty() && (count == CHUNK_BYTES || slice + 1 == slices.len()) {
-                        chunk = &rest[..count];
+                let mut borrowed: &[u8] = &[];
+                while index < slices.len() && borrowed.is_empty() && scratch.plain.len() < CHUNK_BYTES {
+                    let remaining = &slices[index][offset..];
+                    let count = remaining.len().min(CHUNK_BYTES - scratch.plain.len());
+                    let is_last_slice = index + 1 == slices.len();
+                    if scratch.plain.is_empty() && (count == CHUNK_BYTES || is_last_slice) {
+                        borrowed = &remaining[..count];
                     } else {
-                        scratch.plain.extend_from_slice(&rest[..count]);
+                        scratch.plain.extend_from_slice(&remaining[..count]);
                     }
-                    if count == rest.len() {
-                        slice += 1;
-                        at = 0;
+
+                    if count == remaining.len() {
+                        index += 1;
+                        offset = 0;
                     } else {
-                        at += count;
+                        offset += count;
                     }
                 }
-                let chunk = if chunk.is_empty() { &scratch.plain[..] } else { chunk };
+
+                let chunk = if borrowed.is_empty() { &scratch.plain[..] } else { borrowed };
                 if chunk.is_empty() {
+                    // All slices are written.
                     return Ok(taken);
                 }
-                if !self.write_chunk(chunk, &mut scratch.outgoing)? {
+                let is_accepted = self.write_chunk(chunk, &mut scratch.outgoing)?;
+                if !is_accepted {
                     break;
                 }
                 taken += chunk.len();
             }
+            // The socket is full, or the handshake is not done.
             if taken > 0 { Ok(taken) } else { Err(ErrorKind::WouldBlock.into()) }
         })
     }

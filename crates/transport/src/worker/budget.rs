@@ -1,4 +1,8 @@
 //! Keeps the output that waits in a worker within its budget, by ending the readers that are furthest behind.
+//!
+//! A *reader* is a client for which output waits: a connection whose socket accepts no more data, or a long-poll
+//! session. Its *arrears* say how much output waits, and for how long it has read nothing. `ReaderRank` turns the arrears
+//! into the order in which readers are ended.
 
 use std::collections::BinaryHeap;
 use std::time::Duration;
@@ -18,12 +22,29 @@ const MAX_SILENCE: Duration = Duration::from_secs(5);
 /// The order in which readers are ended: the greatest rank goes first. The fields are compared in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ReaderRank {
-    /// How long the reader has stopped.
+    /// How long the reader has read nothing; zero below `MAX_SILENCE`.
     stopped: Duration,
-    /// These two put new downloads before begun ones, so that clients that retry do not evict each other.
+    /// The reader has read nothing since it fell behind. This field and the next end new downloads before begun ones,
+    /// so that clients that retry do not evict each other.
     is_new: bool,
+    /// The bytes that the reader has yet to read, but at most its part of the budget.
     bytes: usize,
     reader: SlowReader,
+}
+
+impl ReaderRank {
+    /// Ranks a reader. Returns `None` if the reader is spared, because it takes less than `costly_bytes` of the budget.
+    fn new(reader: SlowReader, arrears: &Arrears, costly_bytes: usize) -> Option<Self> {
+        if arrears.charged_bytes < costly_bytes {
+            return None;
+        }
+        Some(Self {
+            stopped: if arrears.silence >= MAX_SILENCE { arrears.silence } else { Duration::ZERO },
+            is_new: !arrears.has_read,
+            bytes: arrears.bytes.min(arrears.charged_bytes),
+            reader,
+        })
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +74,7 @@ impl Turn {
         }
     }
 
+    /// The memory for output that counts against the budget.
     fn counted_bytes(&self) -> usize {
         self.state.store.used_bytes().saturating_sub(self.state.store.ledger.exempt_bytes())
     }
@@ -78,7 +100,7 @@ impl Turn {
         // Find out how far each reader is behind.
         let now = clock::now();
         let sessions: Vec<_> = self.state.store.ledger.sessions.lock().iter().map(|(_, weak)| weak.clone()).collect();
-        let arrears = |turn: &Self, reader| match reader {
+        let arrears_of = |turn: &Self, reader| match reader {
             SlowReader::Connection { index, .. } => {
                 let output = &turn.slots[index as usize].connection.output;
                 let silence = TICK * turn.state.deadlines.now.saturating_sub(output.progressed_at()?);
@@ -89,18 +111,17 @@ impl Turn {
         };
         let connections = self.state.stalled.iter().map(|&index| SlowReader::Connection { index, is_probed: false });
         let readers = connections.chain((0..sessions.len()).map(SlowReader::Session));
-        let readers: Vec<_> = readers.filter_map(|reader| Some((reader, arrears(self, reader)?))).collect();
+        let readers: Vec<_> = readers.filter_map(|reader| Some((reader, arrears_of(self, reader)?))).collect();
 
         // Spare the readers whose end would free little, such as the many who share one broadcast. Together they hold at
         // most a quarter of the budget.
         let costly_bytes = goal_bytes / 4 / readers.len().max(1);
-        let rank = |(reader, Arrears { silence, has_read, bytes, charged_bytes })| {
-            let stopped = if silence >= MAX_SILENCE { silence } else { Duration::ZERO };
-            let bytes = bytes.min(charged_bytes);
-            (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, is_new: !has_read, bytes, reader })
-        };
-        let mut ranking: BinaryHeap<_> = readers.into_iter().filter_map(rank).collect();
+        let mut ranking: BinaryHeap<_> = readers
+            .into_iter()
+            .filter_map(|(reader, arrears)| ReaderRank::new(reader, &arrears, costly_bytes))
+            .collect();
 
+        // End the readers, the one with the greatest rank first.
         while ranking.len() > 1
             && self.counted_bytes() > goal_bytes
             && let Some(ReaderRank { reader, .. }) = ranking.pop()
@@ -115,9 +136,10 @@ impl Turn {
                     let Some(mut connection) = self.connection(index) else { continue };
                     // Try a write first: the operating system reports a slow reader's progress only after many seconds.
                     if !is_probed && connection.probe_progress() {
+                        // The reader has read more, so rank it again. It gets this chance only once.
                         let reader = SlowReader::Connection { index, is_probed: true };
-                        if let Some(arrears) = arrears(self, reader)
-                            && let Some(new_rank) = rank((reader, arrears))
+                        if let Some(arrears) = arrears_of(self, reader)
+                            && let Some(new_rank) = ReaderRank::new(reader, &arrears, costly_bytes)
                         {
                             ranking.push(new_rank);
                         }

@@ -2,6 +2,10 @@
 //! that the handler gets without a break, and its *answers* are the messages that it sends to its own connection
 //! meanwhile. Answers may refer to payloads in the input until `end_answers` is called, so that call must happen before
 //! the input changes, even after a panic.
+//!
+//! `take_messages` starts one run after the other, and does the worker's other work between them. Within a run,
+//! `deliver_whole` is the fast path for messages in one frame, and `deliver_next` decodes all other frames. The *cork*
+//! is the write buffer that all connections share during one turn of the worker's loop.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -63,16 +67,24 @@ impl Context<'_> {
         if self.turn.state.watcher.is_on() { self.take_watched(input) } else { self.take_messages(input) }
     }
 
+    /// Delivers the messages in `input`, with one run in each pass of the loop. Returns how many bytes were used, or
+    /// `None` if none were.
     fn take_messages(&mut self, input: &mut [u8]) -> Option<usize> {
         let mut used = 0;
         let takes_parts = self.connection_ref().takes_parts;
+        // A metered connection has a rate limit. Its runs are interrupted, so that the loop can check the limit.
         let is_metered = self.connection_ref().life.is_metered();
         let drops_input = self.connection_ref().life.drops_input(self.turn.state.deadlines.now);
         loop {
-            let before = used;
+            let used_before_run = used;
             if is_metered && used < input.len() && !self.is_within_rate() {
-                let is_over = self.slot().is_none_or(|slot| slot.connection.life.is_lingering());
-                return if is_over { Some(input.len()) } else { (used > 0).then_some(used) };
+                // If the rate limit has ended the connection, discard the remaining input. If it has only paused the
+                // connection, keep that input for later.
+                let has_ended = self.slot().is_none_or(|slot| slot.connection.life.is_lingering());
+                if has_ended {
+                    return Some(input.len());
+                }
+                return (used > 0).then_some(used);
             }
 
             self.turn.watchdog.note(WorkerActivity::Message, self.index);
@@ -86,12 +98,14 @@ impl Context<'_> {
                 }
             });
             if is_metered {
-                self.connection().count_input(used - before);
+                self.connection().count_input(used - used_before_run);
             }
 
+            // `run` is `None` if the connection has no handler, and an error if the handler has panicked.
             match run {
                 Some(Ok(RunEnd::Over)) | None => break,
                 Some(Ok(RunEnd::Interrupted)) => {
+                    // Execute the pending commands and callbacks before the next run.
                     self.turn.carry_out();
                     self.count_answers(behind_bytes);
                     // The commands may have removed the connection.
@@ -104,6 +118,7 @@ impl Context<'_> {
                 Some(Ok(RunEnd::Failed(error))) => {
                     let closed = self.connection().fail(&error);
                     self.finish(closed);
+                    // Nothing after a protocol error can be decoded, so discard it.
                     used = input.len();
                 }
                 Some(Err(Panicked)) => {
@@ -115,7 +130,8 @@ impl Context<'_> {
             }
         }
 
-        // The pending commands may end a pause, and no event would report this input again.
+        // Execute the pending commands. If one of them resumes a paused connection, deliver its input now, because no
+        // event would report this input again.
         let was_paused = used == 0 && self.slot().is_some_and(|slot| slot.connection.life.is_paused());
         self.turn.carry_out();
         if was_paused && self.slot().is_some_and(|slot| slot.connection.receives_messages()) {
@@ -166,7 +182,8 @@ impl Context<'_> {
         }
     }
 
-    /// Whether `input` begins with a Close that has to wait for a loop.
+    /// Whether `input` begins with a Close that must wait, because the application receives this connection's messages
+    /// in a loop of its own, and not in callbacks.
     fn holds_close(&mut self, input: &[u8]) -> bool {
         let mut connection = self.connection();
         connection.life.recipient() == Recipient::Loop
