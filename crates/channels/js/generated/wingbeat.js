@@ -99,7 +99,8 @@ var Presence = class Presence {
 	}
 	static syncState(state, newState, onJoin, onLeave) {
 		const known = table(state);
-		const [joins, leaves] = [table(), table(state)];
+		const joins = table();
+		const leaves = table(state);
 		for (const [key, entry] of Object.entries(newState)) {
 			const before = known[key];
 			const joined = before ? metasBeyond(entry, before) : entry.metas;
@@ -154,7 +155,8 @@ var Presence = class Presence {
 	_handleDiff(diff) {
 		if (this.channel.isJoining?.()) return;
 		if (this.inPendingSyncState()) {
-			if (this._early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this._early.shift();
+			this._early.push([this.channel.joinRef(), diff]);
+			if (this._early.length > MAX_EARLY) this._early.shift();
 			return;
 		}
 		this._apply(diff);
@@ -438,7 +440,11 @@ function decodeBinary(frame) {
 	const bytes = new Uint8Array(frame);
 	const split = (count) => {
 		let at = 1 + count;
-		const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, at += length)));
+		const fields = Array.from(bytes.slice(1, at), (length) => {
+			const start = at;
+			at += length;
+			return decodeUtf8(bytes.subarray(start, at));
+		});
 		if (at > bytes.length) throw new RangeError("binary message is cut");
 		return [...fields, frame.slice(at)];
 	};
@@ -479,7 +485,8 @@ async function request(address, init, handleProgress) {
 	const reader = globalThis.TextDecoder && response.body?.getReader?.();
 	if (!reader) return response.json();
 	const decoder = new TextDecoder();
-	for (let text = "";;) {
+	let text = "";
+	while (true) {
 		const { done, value } = await reader.read();
 		progress();
 		if (done) return JSON.parse(text);
@@ -554,10 +561,11 @@ var LongPoll = class {
 		const text = bytes ? encodeBase64(bytes) : String(frame);
 		const alone = !bytes && !text.startsWith("[");
 		this.bufferedAmount += text.length;
-		if (this._lines.push({
+		this._lines.push({
 			text,
 			alone
-		}) === 1) setTimeout(() => this._flush(), 0);
+		});
+		if (this._lines.length === 1) setTimeout(() => this._flush(), 0);
 	}
 	close(code = 1005, reason = "") {
 		if (this.readyState > 1) return;
@@ -569,8 +577,8 @@ var LongPoll = class {
 		while (this.readyState < 3) {
 			const answer = await this._request();
 			if (this.readyState === 3) return;
-			const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : void 0;
-			if (retryAfterMs !== void 0) await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+			const delayMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : void 0;
+			if (delayMs !== void 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
 			else if (this.readyState === 2 && answer.status !== 200 && answer.status !== 204) return;
 			else this._handleAnswer(answer);
 			if (answer.status !== 0) failures = 0;
@@ -596,7 +604,10 @@ var LongPoll = class {
 		if (this.readyState === 1) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
 	}
 	_flush() {
-		return this._flushing ??= this._post().finally(() => this._flushing = null);
+		this._flushing ??= this._post().finally(() => {
+			this._flushing = null;
+		});
+		return this._flushing;
 	}
 	async _post() {
 		let maxLength = 0;
@@ -617,15 +628,16 @@ var LongPoll = class {
 		let length = 0;
 		const end = this._lines.findIndex(({ text, alone }, at) => {
 			length += text.length + 1;
-			return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > maxLength);
+			const needsOwnPost = alone || this._lines[0]?.alone;
+			return at > 0 && (needsOwnPost || at === MAX_BATCH_LINES || length > maxLength);
 		});
 		return this._lines.splice(0, end < 0 ? this._lines.length : end);
 	}
 	async _request(body, contentType) {
-		const waits = body === void 0;
+		const isPoll = body === void 0;
 		const headers = { ...this._headers };
 		const controller = new AbortController();
-		if (waits) this._waiting = controller;
+		if (isPoll) this._waiting = controller;
 		else {
 			this._posting = controller;
 			Object.assign(headers, {
@@ -635,12 +647,12 @@ var LongPoll = class {
 		}
 		const deadline = new Deadline();
 		const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
-		wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
+		wait(isPoll ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
 		const maxKeptAlive = this.readyState === 1 ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
-		const keepalive = !waits && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
+		const keepalive = !isPoll && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
 		try {
 			const init = {
-				method: waits ? "GET" : "POST",
+				method: isPoll ? "GET" : "POST",
 				headers,
 				body,
 				signal: controller.signal,
@@ -649,9 +661,9 @@ var LongPoll = class {
 			const handleProgress = (retryAfter) => {
 				wait();
 				this._retryAfterMs = retryAfter * 1e3;
-				if (waits && this.readyState <= 1) this.onprogress?.();
+				if (isPoll && this.readyState <= 1) this.onprogress?.();
 			};
-			return await request(this._addressOf(waits), init, handleProgress) ?? NO_ANSWER;
+			return await request(this._addressOf(isPoll), init, handleProgress) ?? NO_ANSWER;
 		} catch {
 			return NO_ANSWER;
 		} finally {
@@ -696,7 +708,8 @@ function isFunction(given) {
 }
 function callable(params) {
 	if (typeof params === "function") return params;
-	const [object, read] = [Object(params), () => params];
+	const object = Object(params);
+	const read = () => params;
 	const proxy = new Proxy(read, {
 		get(_, key) {
 			if (key in object) return object[key];
@@ -814,7 +827,8 @@ var TokenState = class {
 			"fresh"
 		].includes(this.phase)) {
 			this.backOff(kind, now);
-			this.phase = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS ? "refused" : "waiting";
+			const isFinal = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS;
+			this.phase = isFinal ? "refused" : "waiting";
 		}
 		return this.phase === "refused";
 	}
@@ -869,39 +883,47 @@ var Rights = class {
 		const channel = this._channel;
 		const joinRef = channel.joinRef();
 		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
-		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
-		if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
+		const fail = (cause) => {
+			if (isCurrent()) channel.socket._report("reauth_error", cause);
+		};
+		const serverTakesReauth = isAsked || channel.socket._renewal.renewsChannels;
+		if (!isCurrent() || !isFunction(channel.params) || !serverTakesReauth) return;
 		whenGiven(channel.params, (payload) => {
 			if (!isCurrent()) return;
 			this.token.handleFetched();
 			const token = payload?.token;
-			if (!(token || isAsked) || token === this.sentToken && /^eyJ/.test(token)) return;
+			if (!token && !isAsked) return;
+			if (token === this.sentToken && /^eyJ/.test(token)) return;
 			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal("invalid")).receive("error", fail).send();
 		}, fail, this.token.takeSkipCache());
 	}
 	handleJoinReply({ status, response }) {
 		const channel = this._channel;
-		const isRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
+		const wasSocketRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
 		const kind = status === "error" ? refusalKind(response) : "other";
 		if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
 		else this._handleRefused(kind);
-		if (this._mayRenewalHelp(kind, isRenewed) && this._demandRenewal()) {
-			this.held = {
-				joinRef: channel.joinRef(),
-				response
-			};
-			return channel.socket._renewal.begin();
+		if (this._mayRenewalHelp(kind, wasSocketRenewed)) {
+			if (this._demandRenewal()) {
+				this.held = {
+					joinRef: channel.joinRef(),
+					response
+				};
+				return channel.socket._renewal.begin();
+			}
 		}
 		channel._joinPush.settle(status, response);
-		if (isRenewed && this.token.phase === "stale") this.renew();
+		if (wasSocketRenewed && this.token.phase === "stale") this.renew();
 	}
 	handleRenewal(isRenewed, endsPause) {
 		const { _channel: channel, held, token } = this;
 		this.held = void 0;
-		if (held && channel.isJoining() && held.joinRef === channel.joinRef()) {
+		const hasWaitingJoin = held && channel.isJoining() && held.joinRef === channel.joinRef();
+		const needsFreshToken = token.phase === "stale" || token.backoff;
+		if (hasWaitingJoin) {
 			if (isRenewed) channel._rejoin();
 			else channel._joinPush.settle("error", held.response);
-		} else if (isRenewed && endsPause && (token.phase === "stale" || token.backoff)) {
+		} else if (isRenewed && endsPause && needsFreshToken) {
 			if (channel.isErrored()) channel._rejoin();
 			else this.renew();
 		}
@@ -921,21 +943,24 @@ var Rights = class {
 			case "too many channels": return token.handleFailure();
 		}
 	}
-	_mayRenewalHelp(kind, isRenewed) {
+	_mayRenewalHelp(kind, wasSocketRenewed) {
 		const { socket } = this._channel;
 		if (!socket._canRenew()) return false;
 		const isUntried = socket._token.round === this.round;
+		const isRenewing = Boolean(socket._renewal.waiters);
 		switch (kind) {
-			case "no right": return isUntried || !isRenewed;
-			case "revoked token": return isUntried || !isRenewed && Boolean(socket._renewal.waiters);
+			case "no right": return isUntried || !wasSocketRenewed;
+			case "revoked token": return isUntried || !wasSocketRenewed && isRenewing;
 			default: return kind === "revoked socket";
 		}
 	}
 	_demandRenewal() {
 		const { _renewal: renewal, _token: token } = this._channel.socket;
-		if (token.round === this.round) token.expire();
-		else if (!renewal.waiters) token.handleRefusal("no right");
-		return Boolean(renewal.waiters) || token.isDue();
+		const isUntried = token.round === this.round;
+		const isRenewing = Boolean(renewal.waiters);
+		if (isUntried) token.expire();
+		else if (!isRenewing) token.handleRefusal("no right");
+		return isRenewing || token.isDue();
 	}
 };
 // crates/channels/js/wingbeat/channel.js
@@ -967,7 +992,9 @@ var Channel = class {
 			const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
 			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
 		};
-		this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
+		this._rejoinTimer = new Timer(() => {
+			if (socket.isConnected()) this._rejoin();
+		}, delayOf);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
 		this._joinPush.whenAnswered(({ status, response }) => {
@@ -985,17 +1012,17 @@ var Channel = class {
 		return this._joinPush;
 	}
 	leave(timeout = this.timeout) {
-		const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-		const waits = !this.isErrored() && this._buffer.length;
+		const isKnownToServer = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
+		const hasWaitingPushes = !this.isErrored() && this._buffer.length;
 		this.awaitAnswers();
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
 		if (!this._hasEnded()) this.state = "leaving";
 		this._joinedOnce = true;
 		const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-		if (known || waits) this._buffer.push(leave);
+		if (isKnownToServer || hasWaitingPushes) this._buffer.push(leave);
 		else leave.settle("ok", {});
-		if (known && !this._awaitsAnswers) this._flush();
+		if (isKnownToServer && !this._awaitsAnswers) this._flush();
 		return leave;
 	}
 	push(event, ...[payload = {}, timeout = this.timeout]) {
@@ -1042,7 +1069,9 @@ var Channel = class {
 		else answered?.settle(payload?.status, payload?.response);
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
-		if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
+		if (event === "phx_ask" && payload?.id && this.isJoined()) {
+			if (this._takeQuestion(payload)) return;
+		}
 		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
 		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
 	}
@@ -1118,8 +1147,12 @@ var Channel = class {
 		if (!this.isMember(topic, event, payload, join_ref)) return;
 		const isControl = event.startsWith("phx_");
 		if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
-		const place = event === "phx_history" ? payload : !isControl && ref && { at: ref };
-		if (place && this.history && !this.follow(place)) return;
+		let place;
+		if (event === "phx_history") place = payload;
+		else if (!isControl && ref) place = { at: ref };
+		if (place && this.history) {
+			if (!this.follow(place)) return;
+		}
 		this.trigger(event, payload, ref, join_ref);
 	}
 	follow({ at, self = this.history?.self }) {
@@ -1308,11 +1341,12 @@ var Fallback = class {
 		this.cancel();
 	}
 	handleClose() {
-		const now = this._onTrial;
+		const hasFailedTrial = this._onTrial;
 		this.cancel();
 		if (this._active && !this._opened) this._memory("removeItem");
-		this._active = now || this._active && this._opened && !this._proven;
-		return now;
+		const keepsPolling = this._active && this._opened && !this._proven;
+		this._active = hasFailedTrial || keepsPolling;
+		return hasFailedTrial;
 	}
 	cancel() {
 		this._deadline.cancel();
@@ -1335,7 +1369,10 @@ const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|c
 function filtered(event, payload) {
 	const isLogin = event === "phx_join" || event === "reauth";
 	if (!isLogin && bytesOf(payload)) return payload;
-	const hide = (key, value) => SECRET.test(key) || isLogin && (key || typeof value !== "object") ? "[FILTERED]" : value;
+	const hide = (key, value) => {
+		const isOuterObject = !key && typeof value === "object";
+		return SECRET.test(key) || isLogin && !isOuterObject ? "[FILTERED]" : value;
+	};
 	try {
 		return JSON.parse(JSON.stringify(payload, hide));
 	} catch {
@@ -1417,7 +1454,9 @@ function watchPage(leave, see, goOnline) {
 	if (!globalThis.document) return;
 	const watch = new AbortController();
 	const options = { signal: watch.signal };
-	const look = () => isHidden() || see();
+	const look = () => {
+		if (!isHidden()) see();
+	};
 	document.addEventListener("visibilitychange", look, options);
 	document.addEventListener("resume", look, options);
 	window.addEventListener("pagehide", leave, options);
@@ -1450,7 +1489,9 @@ var Connector = class {
 		this._stopCode = options.reconnectAfterNormalClose === false ? 1e3 : void 0;
 		this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
 		const delayOf = (tries) => socket._token.limit(socket.reconnectAfterMs(tries));
-		this._timer = new Timer(() => this._isVisible() && this._open(), delayOf);
+		this._timer = new Timer(() => {
+			if (this._isVisible()) this._open();
+		}, delayOf);
 	}
 	start() {
 		const { endPoint } = this._socket;
@@ -1460,7 +1501,9 @@ var Connector = class {
 		}
 		this._wanted = true;
 		this._unwatch?.();
-		this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible(), () => this._handleOnline());
+		this._unwatch = watchPage(() => {
+			if (!this._timer.isWaiting()) this._hangUp();
+		}, () => this._handleVisible(), () => this._handleOnline());
 		this._connect();
 	}
 	stop(code, reason) {
@@ -1500,7 +1543,8 @@ var Connector = class {
 	}
 	_open() {
 		const attempt = ++this._attempt;
-		this.needsParams = this._isDown = true;
+		this.needsParams = true;
+		this._isDown = true;
 		this.abandon();
 		if (attempt !== this._attempt) return;
 		this._isDown = false;
@@ -1530,7 +1574,9 @@ var Connector = class {
 		const attempt = this._attempt;
 		const skipCache = this._socket._token.takeSkipCache();
 		const { round } = this._socket._token;
-		const fail = (cause) => attempt === this._attempt && handleFailure(cause, round);
+		const fail = (cause) => {
+			if (attempt === this._attempt) handleFailure(cause, round);
+		};
 		const withParams = (params) => {
 			const withToken = (token) => {
 				if (attempt !== this._attempt) return;
@@ -1551,7 +1597,9 @@ var Connector = class {
 		this._hasOpened = false;
 		conn.binaryType = this._socket.binaryType;
 		conn.timeout = this._socket.longpollerTimeout;
-		conn.onopen = () => conn.protocol === "wingbeat.refusal" || this._handleOpen();
+		conn.onopen = () => {
+			if (conn.protocol !== "wingbeat.refusal") this._handleOpen();
+		};
 		conn.onerror = (event) => {
 			if (!(this._hasOpened || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
 			this._handleError(event);
@@ -1612,7 +1660,9 @@ var Connector = class {
 		const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
 		if (this._hasOpened && !isRefusal) this._endToken(false);
 		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
-		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
+		let fallsBack = false;
+		if (this._wanted && !hasAnswered) fallsBack = this._fallback.handleClose();
+		else this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
 		this._down(reason);
@@ -1731,7 +1781,8 @@ var Heartbeat = class {
 	probe(patienceMs = 0) {
 		if (!this._socket.isConnected() || this._hasFailed && !this._polls()) return;
 		const now = Date.now();
-		const ms = Math.max(patienceMs, this._probeMs()) + Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+		const uploadMs = Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+		const ms = Math.max(patienceMs, this._probeMs()) + uploadMs;
 		if (now + ms >= this._probeEndsAt) return;
 		this._probedAt = now;
 		this._probeEndsAt = now + ms;
@@ -1787,7 +1838,10 @@ var Heartbeat = class {
 		this._ref = this._socket.makeRef();
 		const sent = () => this._queued - this._waiting();
 		const before = this._waiting() ? sent() : 1e400;
-		this._deadline.start(this._socket.heartbeatTimeoutMs, () => this._hasHeard || sent() > before ? this._beat() : this._handleTimeout());
+		this._deadline.start(this._socket.heartbeatTimeoutMs, () => {
+			if (this._hasHeard || sent() > before) this._beat();
+			else this._handleTimeout();
+		});
 		this._send(this._ref);
 	}
 	_probeMs() {
@@ -1839,7 +1893,8 @@ var Renewal = class {
 		} else if (event === "phx_channel_expiring") {
 			const channel = socket.channels.find((channel) => channel.topic === payload?.topic && channel.isJoined());
 			const isForSocket = channel && payload.expires_in_ms === 0 && !channel._rights.sentToken;
-			if (isUrgent) (isForSocket ? socket._token : channel?._rights.token)?.expire();
+			const token = isForSocket ? socket._token : channel?._rights.token;
+			if (isUrgent) token?.expire();
 			if (isForSocket) this.begin();
 			else channel?._rights.renew(true);
 		} else if (this._sent && ref === this._sent.ref) {
@@ -1860,7 +1915,8 @@ var Renewal = class {
 		const isRefused = reply?.status === "error";
 		const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
 		this.renewsChannels = reply?.response?.renews_channels === true;
-		if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
+		const isExpected = isForJoins && !connector.login.hasToken;
+		if (isRefused && !isExpected) socket._report("reauth_error", reply.response);
 		if (round !== void 0 && round !== token.round) return;
 		if (token.phase === "stale" && socket.isConnected()) return this._fetch();
 		if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
@@ -2012,7 +2068,9 @@ var Socket = class {
 		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event) : this._buffer.length < this.maxBufferedMessages;
 		if (hasRoom && isOpen) {
 			this._logMessage("push", message);
-			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame, message.ref));
+			this.encode(message, (frame) => {
+				if (conn.readyState === 1) this._heartbeat.send(conn, frame, message.ref);
+			});
 		} else if (hasRoom) this._buffer.push(message);
 		return hasRoom;
 	}
@@ -2138,7 +2196,9 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		retryMs = 1e3 + Math.random() * 4e3;
 		const { signal } = request;
 		expectInput();
-		read(signal).catch((error) => signal.aborted || fail(error));
+		read(signal).catch((error) => {
+			if (!signal.aborted) fail(error);
+		});
 	}
 	async function read(signal) {
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});

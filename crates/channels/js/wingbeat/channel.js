@@ -156,10 +156,13 @@ export class Channel {
     this.timeout = socket.timeout;
     const delayOf = (/** @type {number} */ tries) => {
       const { token, isFetched } = this._rights;
+      // Add the token's pause only if the params come from a backend, which the pause protects.
       const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
       return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
     };
-    this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
+    this._rejoinTimer = new Timer(() => {
+      if (socket.isConnected()) this._rejoin();
+    }, delayOf);
     /** @type {Push<T["join"]>} */
     this._joinPush = new Push(this, "phx_join", {}, this.timeout);
     this._joinPush.cancel();
@@ -192,18 +195,18 @@ export class Channel {
    * @param {number} [timeout] milliseconds
    */
   leave(timeout = this.timeout) {
-    const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-    const waits = !this.isErrored() && this._buffer.length;
+    const isKnownToServer = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
+    const hasWaitingPushes = !this.isErrored() && this._buffer.length;
     this.awaitAnswers();
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     if (!this._hasEnded()) this.state = "leaving";
     this._joinedOnce = true;
     const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-    if (known || waits) this._buffer.push(leave);
+    if (isKnownToServer || hasWaitingPushes) this._buffer.push(leave);
     else leave.settle("ok", {});
     // A server handles the messages of a topic in order, so buffered pushes need not wait for the reply to the join.
-    if (known && !this._awaitsAnswers) this._flush();
+    if (isKnownToServer && !this._awaitsAnswers) this._flush();
     return leave;
   }
 
@@ -322,7 +325,10 @@ export class Channel {
     else answered?.settle(payload?.status, payload?.response);
     if (event === "phx_error") this._handleError();
     if (event === "phx_close") this._close();
-    if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
+    if (event === "phx_ask" && payload?.id && this.isJoined()) {
+      const hasHandler = this._takeQuestion(payload);
+      if (hasHandler) return;
+    }
     this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
     // Report a pending leave as successful: the channel has ended, and a closed channel gets no reply.
     if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
@@ -363,10 +369,14 @@ export class Channel {
   /** @internal */
   handleOpen() {
     this._rejoinTimer.reset();
-    if (!this.isErrored()) this._sendJoin();
-    // The server has probably accepted this connection only to refuse it again, so fetch no params yet.
-    else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) this._retryLater();
-    else this._rejoin();
+    if (!this.isErrored()) {
+      this._sendJoin();
+    } else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) {
+      // The server has probably accepted this connection only to refuse it again, so fetch no params yet.
+      this._retryLater();
+    } else {
+      this._rejoin();
+    }
   }
 
   /**
@@ -415,7 +425,10 @@ export class Channel {
     setTimeout(() => {
       this._awaitsAnswers = false;
       if (this.isLeaving() && this.socket.isConnected()) this._flush();
-      for (const next of this.socket.channels) if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
+      // A newer channel of this topic has held back its join until now.
+      for (const next of this.socket.channels) {
+        if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
+      }
       this.socket._disconnect();
     }, 0);
   }
@@ -444,10 +457,18 @@ export class Channel {
   handleMessage({ join_ref, ref, topic, event, payload }) {
     if (!this.isMember(topic, event, payload, join_ref)) return;
     const isControl = event.startsWith("phx_");
-    if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
+    // A leaving channel still needs control messages, such as the reply to its leave.
+    const isUnwanted = isControl ? this.isClosed() : this.isLeaving() || this._hasEnded();
+    if (isUnwanted) return;
+
     // The ref of a broadcast is its position in the history of the topic.
-    const place = event === "phx_history" ? payload : !isControl && ref && { at: ref };
-    if (place && this.history && !this.follow(place)) return;
+    let place;
+    if (event === "phx_history") place = payload;
+    else if (!isControl && ref) place = { at: ref };
+    if (place && this.history) {
+      const isStored = this.follow(place);
+      if (!isStored) return;
+    }
     this.trigger(event, payload, ref, join_ref);
   }
 

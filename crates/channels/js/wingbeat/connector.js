@@ -60,7 +60,9 @@ export class Connector {
     this._stopCode = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
     const delayOf = (/** @type {number} */ tries) => socket._token.limit(socket.reconnectAfterMs(tries));
-    this._timer = new Timer(() => this._isVisible() && this._open(), delayOf);
+    this._timer = new Timer(() => {
+      if (this._isVisible()) this._open();
+    }, delayOf);
   }
 
   /** Connects, and stays connected until `stop`. */
@@ -77,7 +79,9 @@ export class Connector {
     // client to wait before it reconnects, neither event ends that wait.
     this._unwatch?.();
     this._unwatch = watchPage(
-      () => this._timer.isWaiting() || this._hangUp(),
+      () => {
+        if (!this._timer.isWaiting()) this._hangUp();
+      },
       () => this._handleVisible(),
       () => this._handleOnline(),
     );
@@ -142,10 +146,11 @@ export class Connector {
     this._open();
   }
 
-  /** @internal */
+  /** Starts an attempt to connect: ends the old connection, gets the credentials, and opens a new one. @internal */
   _open() {
     const attempt = ++this._attempt;
-    this.needsParams = this._isDown = true;
+    this.needsParams = true;
+    this._isDown = true;
     this.abandon();
     // `abandon` has run the application's callbacks for the old connection. Stop if one of them called `disconnect`.
     if (attempt !== this._attempt) return;
@@ -161,6 +166,7 @@ export class Connector {
         if (isDown) this._skipHandshake();
         else this._dial(url, token);
       };
+      // In Firefox, first find out with a plain request whether the server is still down; see `outage.js`.
       whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
     }, fail);
   }
@@ -180,7 +186,9 @@ export class Connector {
     const attempt = this._attempt;
     const skipCache = this._socket._token.takeSkipCache();
     const { round } = this._socket._token;
-    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause, round);
+    const fail = (/** @type {unknown} */ cause) => {
+      if (attempt === this._attempt) handleFailure(cause, round);
+    };
     const withParams = (/** @type {Params} */ params) => {
       const withToken = (/** @type {string | null | undefined} */ token) => {
         if (attempt !== this._attempt) return;
@@ -204,7 +212,10 @@ export class Connector {
     this._hasOpened = false;
     conn.binaryType = this._socket.binaryType;
     conn.timeout = this._socket.longpollerTimeout;
-    conn.onopen = () => conn.protocol === REFUSAL || this._handleOpen();
+    conn.onopen = () => {
+      // With this subprotocol, the server has accepted the connection only to send its refusal; see `login.js`.
+      if (conn.protocol !== REFUSAL) this._handleOpen();
+    };
     conn.onerror = (event) => {
       // An error before `open` ends the attempt. Most transports report a close next, which has more details, but the
       // WebSocket of Node does not.
@@ -279,6 +290,7 @@ export class Connector {
     this._socket._heartbeat.stop();
     this._detach();
     if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
+
     // Update the fallback and the reconnect timer before the application's callbacks run, because a callback may
     // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
@@ -288,16 +300,22 @@ export class Connector {
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.
     const hasAnswered = retryAfterMs || (isRefusal && !this._fallback.isActive());
-    const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
+    let fallsBack = false;
+    if (this._wanted && !hasAnswered) fallsBack = this._fallback.handleClose();
+    else this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
+
+    // Notify the channels, and then the application.
     const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
     this._down(reason);
     for (const push of unanswered) push.giveUp();
     this._socket._renewal.finish();
     if (closed?.code === TOLD) {
-      // Pages show their login at 4403. So a refusal that is not final looks like any failed handshake.
-      if (isFinal) closed = { code: 4403, reason: closed.reason, wasClean: true };
-      else {
+      // Applications show their login page when they see the code 4403. So only a final refusal gets that code, and any
+      // other is reported like a failed handshake.
+      if (isFinal) {
+        closed = { code: 4403, reason: closed.reason, wasClean: true };
+      } else {
         this._socket._report("connection_error", new Error(closed.reason));
         closed = { code: 1006, reason: "", wasClean: false };
       }

@@ -86,13 +86,14 @@ export class Fallback {
    * @returns {boolean} whether to connect with long polling at once
    */
   handleClose() {
-    const now = this._onTrial;
+    const hasFailedTrial = this._onTrial;
     this.cancel();
     // Go back to the application's chosen transport if long polling has never opened, because then blocked WebSockets
     // are not the problem. Also go back if the chosen transport has worked once, because it may work again.
     if (this._active && !this._opened) this._memory("removeItem");
-    this._active = now || (this._active && this._opened && !this._proven);
-    return now;
+    const keepsPolling = this._active && this._opened && !this._proven;
+    this._active = hasFailedTrial || keepsPolling;
+    return hasFailedTrial;
   }
 
   /** Stops testing the current connection, so that its time limit no longer causes a switch to long polling. */

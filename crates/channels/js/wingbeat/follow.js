@@ -41,7 +41,9 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     retryMs = 1000 + Math.random() * 4000;
     const { signal } = request;
     expectInput();
-    read(signal).catch((error) => signal.aborted || fail(error));
+    read(signal).catch((error) => {
+      if (!signal.aborted) fail(error);
+    });
   }
 
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
@@ -71,8 +73,9 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     throw new Error("the server has ended the stream");
   }
 
-  /** Older servers also send blocks without data, and without an id. @param {Record<string, string>} block */
+  /** Servers of release 0.1.0 also send blocks without data, and without an id. @param {Record<string, string>} block */
   function handleBlock({ data, event, id, retry }) {
+    // A block with an event name concerns the stream itself, such as a keep-alive.
     const message = data && !event && JSON.parse(data);
     if (message?.event === "phx_close" && message.payload?.reason) state.expire();
     if (message) callSafely(onEvent, message);
@@ -111,6 +114,7 @@ function blockParser() {
     for (const line of lines) {
       const [prefix = "", name] = /^(data|event|id|retry): ?/.exec(line) ?? [];
       if (name) fields[name] = line.slice(prefix.length);
+      // An empty line ends the block.
       if (line) continue;
       yield fields;
       fields = {};

@@ -2,8 +2,9 @@
 // a timeout. Any message counts as such a sign, and so does progress in sending output that was buffered.
 //
 // A probe is an extra heartbeat that notices a dead connection sooner. A browser shows a WebSocket message only when it
-// is complete, so a large message on a slow link looks like silence. A probe therefore has a short timeout only if more
-// than silence speaks against the connection. Otherwise it waits as long as a regular heartbeat.
+// is complete, so a large message on a slow link looks like silence. A probe therefore has a short timeout only if there
+// is another reason to doubt the connection, such as a change of the network. Otherwise it waits as long as a regular
+// heartbeat.
 
 import { Deadline } from "./deadline.js";
 
@@ -84,7 +85,9 @@ export class Heartbeat {
   probe(patienceMs = 0) {
     if (!this._socket.isConnected() || (this._hasFailed && !this._polls())) return;
     const now = Date.now();
-    const ms = Math.max(patienceMs, this._probeMs()) + Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+    // The heartbeat waits behind earlier output, so add the time that a slow link needs for that output.
+    const uploadMs = Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+    const ms = Math.max(patienceMs, this._probeMs()) + uploadMs;
     if (now + ms >= this._probeEndsAt) return;
     this._probedAt = now;
     this._probeEndsAt = now + ms;
@@ -176,7 +179,11 @@ export class Heartbeat {
     // Only progress of output that is already buffered is a sign of life. The operating system accepts other output
     // even if the server is dead.
     const before = this._waiting() ? sent() : Infinity;
-    this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard || sent() > before ? this._beat() : this._handleTimeout()));
+    this._deadline.start(this._socket.heartbeatTimeoutMs, () => {
+      const isAlive = this._hasHeard || sent() > before;
+      if (isAlive) this._beat();
+      else this._handleTimeout();
+    });
     this._send(this._ref);
   }
 
@@ -209,7 +216,7 @@ export class Heartbeat {
     return this._socket.conn?.skipHeartbeat;
   }
 
-  /** @internal */
+  /** How many bytes the connection has buffered and not sent yet. @internal */
   _waiting() {
     return this._socket.conn?.bufferedAmount ?? 0;
   }

@@ -14,7 +14,11 @@ export function filtered(event, payload) {
   const isLogin = event === "phx_join" || event === "reauth";
   if (!isLogin && bytesOf(payload)) return payload;
   /** @type {(key: string, value: unknown) => unknown} */
-  const hide = (key, value) => (SECRET.test(key) || (isLogin && (key || typeof value !== "object")) ? "[FILTERED]" : value);
+  const hide = (key, value) => {
+    // `JSON.stringify` first passes the payload itself, with an empty key. Keep that object, so that its keys are logged.
+    const isOuterObject = !key && typeof value === "object";
+    return SECRET.test(key) || (isLogin && !isOuterObject) ? "[FILTERED]" : value;
+  };
   try {
     return JSON.parse(JSON.stringify(payload, hide));
   } catch {

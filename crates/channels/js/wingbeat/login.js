@@ -1,7 +1,10 @@
 // Tells a refused token from an outage.
 //
 // A browser hides the status of a failed handshake. So the client asks the server to accept the WebSocket, and to close
-// it at once with the code `TOLD`. Servers that do not know this request ignore it.
+// it at once with the code `TOLD` if it refuses the token. Servers that do not know this request ignore it.
+//
+// A client with an `authToken` asks with the subprotocol `REFUSAL`. Any other client asks with a param in the URL, and
+// only when a refusal is likely.
 
 import { encodeToken } from "./base64.js";
 import { LongPoll } from "./longpoll.js";
@@ -14,11 +17,11 @@ export const TOLD = 3003;
 
 /** @internal */
 export class Login {
-  /** Whether the latest connection has a token. A guest cannot be renewed. */
+  /** Whether the latest connection has a token. Without one, the user is a guest, whose connection cannot be renewed. */
   hasToken = false;
   /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
   _asksInUrl = false;
-  /** Whether the latest handshake did. Attempts with long polling may lie between two handshakes. */
+  /** The value of `_asksInUrl` at the latest handshake. Attempts with long polling may lie between two handshakes. */
   _hasAsked = false;
 
   /** Opens a connection. @param {import("./socket.js").Socket} socket @param {string} url @param {string} [token] */
@@ -28,8 +31,10 @@ export class Login {
     this.hasToken = Boolean(token || params.token);
     if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), REFUSAL]);
-    // Without `authToken`, the server may select no subprotocol, and a browser that has offered one then fails.
-    // Params with only other names are not for the standalone server, and may be a signature of the whole URL.
+
+    // Without `authToken`, ask in the URL: the server may select no subprotocol, and a browser that has offered one then
+    // fails. But leave the URL alone if it has params and none is `token`. Such params are not meant for the standalone
+    // server, and may include a signature of the whole URL.
     const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
     const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
     return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, undefined);
@@ -37,8 +42,8 @@ export class Login {
 
   /** Returns whether the end of a connection is a refusal. @param {number} code @param {boolean} hasOpened */
   handleClose(code, hasOpened) {
-    // A logout and an expiry close with 1001. Of failing attempts, only every second one asks, in case a server takes
-    // no further param.
+    // Ask next time if a refusal is likely: after a refusal, and after the code 1001, with which a logout or an expiry
+    // closes. While attempts fail, only every second one asks, in case the server rejects the additional param.
     this._asksInUrl = code === TOLD || code === 1001 || (!hasOpened && !this._hasAsked);
     const isRefusedPoll = code === 1008 && !hasOpened;
     return code === TOLD || code === 4401 || code === 4403 || isRefusedPoll;

@@ -42,7 +42,7 @@ const RETRY_DELAYS = [100, 500, 2000];
 const CURSOR = "_wingbeat_cursor";
 /**
  * The query param that asks the server to send binary messages as `{binary: base64}`. Without it, the server sends
- * plain base64 strings, which this client's first version expects.
+ * plain base64 strings, which the first builds of this client in release 0.1.0 expect.
  */
 const BINARY = "_wingbeat_binary";
 
@@ -136,7 +136,8 @@ export class LongPoll {
     // base64. So any other text must be the only message of its POST.
     const alone = !bytes && !text.startsWith("[");
     this.bufferedAmount += text.length;
-    if (this._lines.push({ text, alone }) === 1) setTimeout(() => this._flush(), 0);
+    this._lines.push({ text, alone });
+    if (this._lines.length === 1) setTimeout(() => this._flush(), 0);
   }
 
   /**
@@ -157,11 +158,17 @@ export class LongPoll {
     while (this.readyState < CLOSED) {
       const answer = await this._request();
       if (this.readyState === CLOSED) return;
-      const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : undefined;
-      if (retryAfterMs !== undefined) await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
-      // While closing, a poll that fails ends only the polls. The POSTs may still succeed.
-      else if (this.readyState === CLOSING && answer.status !== 200 && answer.status !== 204) return;
-      else this._handleAnswer(answer);
+      // Repeat a poll that got no response, if the server sends lost messages again and has not asked for a delay.
+      const mayRetry = answer.status === 0 && this._repeats && !this._retryAfterMs;
+      const delayMs = mayRetry ? RETRY_DELAYS[failures++] : undefined;
+      if (delayMs !== undefined) {
+        await new Promise((resolve) => setTimeout(resolve, delayMs));
+      } else if (this.readyState === CLOSING && answer.status !== 200 && answer.status !== 204) {
+        // While closing, a poll that fails ends only the polls. The POSTs may still succeed.
+        return;
+      } else {
+        this._handleAnswer(answer);
+      }
       if (answer.status !== 0) failures = 0;
     }
   }
@@ -174,6 +181,7 @@ export class LongPoll {
     if (status === 403) return this._fail(status, 1008, "forbidden");
     if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
     this._token = token ?? null;
+    // In Phoenix's protocol, 410 in answer to the first poll means that a new session has opened.
     if (status === 410) {
       this.readyState = OPEN;
       callSafely(() => this.onopen?.({}));
@@ -199,7 +207,10 @@ export class LongPoll {
 
   /** Sends all queued messages, one POST at a time, so that the server gets them in order. @internal */
   _flush() {
-    return (this._flushing ??= this._post().finally(() => (this._flushing = null)));
+    this._flushing ??= this._post().finally(() => {
+      this._flushing = null;
+    });
+    return this._flushing;
   }
 
   /** @internal */
@@ -212,6 +223,7 @@ export class LongPoll {
       const { status } = await this._request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
       // `bufferedAmount` does not include the line breaks.
       this.bufferedAmount -= body.length + 1 - lines.length;
+      // Size the next body so that it takes `BATCH_MS` at the speed of this one.
       maxLength = Math.min((body.length * BATCH_MS) / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
       if (status === 200) continue;
       this._lines = [];
@@ -231,7 +243,9 @@ export class LongPoll {
     let length = 0;
     const end = this._lines.findIndex(({ text, alone }, at) => {
       length += text.length + 1;
-      return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > maxLength);
+      const needsOwnPost = alone || this._lines[0]?.alone;
+      const isFull = at === MAX_BATCH_LINES || length > maxLength;
+      return at > 0 && (needsOwnPost || isFull);
     });
     return this._lines.splice(0, end < 0 ? this._lines.length : end);
   }
@@ -243,10 +257,10 @@ export class LongPoll {
    * @returns {Promise<Answer>}
    */
   async _request(body, contentType) {
-    const waits = body === undefined;
+    const isPoll = body === undefined;
     const headers = { ...this._headers };
     const controller = new AbortController();
-    if (waits) {
+    if (isPoll) {
       this._waiting = controller;
     } else {
       this._posting = controller;
@@ -256,21 +270,21 @@ export class LongPoll {
     }
     const deadline = new Deadline();
     const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
-    wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
+    wait(isPoll ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
     // With `keepalive`, the browser finishes the request even if the user leaves the page. Firefox and WebKit cancel other
     // requests when a navigation begins, which is before the page learns of it.
     const maxKeptAlive = this.readyState === OPEN ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
-    const keepalive = !waits && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
+    const keepalive = !isPoll && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
     try {
-      const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
+      const init = { method: isPoll ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
       const handleProgress = (/** @type {any} */ retryAfter) => {
         wait();
         this._retryAfterMs = retryAfter * 1000;
         // Only a poll counts as a sign of life: a POST may succeed on a new TCP connection while the poll waits on a
         // dead one.
-        if (waits && this.readyState <= OPEN) this.onprogress?.();
+        if (isPoll && this.readyState <= OPEN) this.onprogress?.();
       };
-      return (await request(this._addressOf(waits), init, handleProgress)) ?? NO_ANSWER;
+      return (await request(this._addressOf(isPoll), init, handleProgress)) ?? NO_ANSWER;
     } catch {
       return NO_ANSWER;
     } finally {

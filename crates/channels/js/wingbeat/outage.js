@@ -9,7 +9,7 @@ const REQUEST_TIMEOUT_MS = 2000;
 const MAX_PAUSE_MS = 180_000;
 
 export class Outage {
-  /** @type {string | undefined} what the requests ask for; undefined if there are none @internal */
+  /** @type {string | undefined} the URL for the requests; undefined in other browsers than Firefox @internal */
   _address;
   /**
    * Whether a request has worked. Until then, a failure may be due to CORS or to the page's security policy.
@@ -43,7 +43,7 @@ export class Outage {
     return isSameServer && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
   }
 
-  /** @internal */
+  /** Sends one request, and returns whether it shows that the server is down. @internal */
   async _isDown() {
     try {
       const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
@@ -51,6 +51,7 @@ export class Outage {
       this._isReadable ||= status < 500;
       return this._isReadable && status >= 500;
     } catch (error) {
+      // `fetch` reports a network error as a `TypeError`. A timeout is another kind of error.
       return this._isReadable && error instanceof TypeError;
     }
   }

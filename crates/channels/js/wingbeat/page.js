@@ -14,7 +14,9 @@ export function watchPage(leave, see, goOnline) {
   if (!globalThis.document) return;
   const watch = new AbortController();
   const options = { signal: watch.signal };
-  const look = () => isHidden() || see();
+  const look = () => {
+    if (!isHidden()) see();
+  };
   document.addEventListener("visibilitychange", look, options);
   // After a page was frozen, `resume` may be the only event: https://issues.chromium.org/issues/547062449
   document.addEventListener("resume", look, options);

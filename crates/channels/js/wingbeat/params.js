@@ -27,7 +27,8 @@ export function isFunction(given) {
  */
 export function callable(params) {
   if (typeof params === "function") return params;
-  const [object, read] = [Object(params), () => params];
+  const object = Object(params);
+  const read = () => params;
   const proxy = new Proxy(read, {
     get(_, key) {
       if (key in object) return object[key];

@@ -126,7 +126,8 @@ export class Presence {
    */
   static syncState(state, newState, onJoin, onLeave) {
     const known = table(state);
-    const [joins, leaves] = [table(), table(state)];
+    const joins = table();
+    const leaves = table(state);
     for (const [key, entry] of Object.entries(newState)) {
       const before = known[key];
       const joined = before ? metasBeyond(entry, before) : entry.metas;
@@ -192,7 +193,8 @@ export class Presence {
     // the diffs that followed it may be missing.
     if (this.channel.isJoining?.()) return;
     if (this.inPendingSyncState()) {
-      if (this._early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this._early.shift();
+      this._early.push([this.channel.joinRef(), diff]);
+      if (this._early.length > MAX_EARLY) this._early.shift();
       return;
     }
     this._apply(diff);

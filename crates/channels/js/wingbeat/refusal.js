@@ -25,11 +25,11 @@ export function refusalKind(response) {
     return stale === "socket" ? "revoked socket" : "revoked token";
   }
   if (stale) return "invalid token";
-  // This refusal is Phoenix's, and so has no field.
+  // This refusal has the same form as in Phoenix, so only its text identifies it.
   return response?.reason === "too many channels joined" ? "too many channels" : "other";
 }
 
-/** Earlier releases of the server name the stale token only in the reason. @param {any} reason */
+/** Servers up to 0.1.1 name the stale token only in the reason. @param {any} reason */
 function staleIn(reason) {
   if (/revoked for this topic$/.test(reason)) return "socket";
   return /^token (is|has) /.test(reason) ? "token" : undefined;

@@ -1,6 +1,9 @@
 // Sends fresh credentials over the open connection: when the server asks, when a join lacks a right, and when the
 // application wants it. Requests that come together share one renewal, because a server checks only one at a time.
 // A connection cannot change its user, so the credentials of another user lead to a new connection.
+//
+// `_fetch` asks the application for the credentials and sends them in a `reauth`. `finish` ends the renewal after the
+// reply, an error or a timeout. `token.js` explains the rounds and phases of a token.
 
 import { Deadline } from "./deadline.js";
 import { queryOf } from "./params.js";
@@ -8,7 +11,7 @@ import { refusalKind } from "./refusal.js";
 
 /** @import { TokenCall } from "./token.js" */
 
-/** This close to an expiry, the application must skip its cache, which may otherwise keep the token to its end. */
+/** If a token expires within this time, the application must skip its cache, which might return the same token. */
 const URGENT_MS = 20_000;
 
 /** @internal */
@@ -17,7 +20,10 @@ export class Renewal {
   waiters;
   /** The latest round of the socket's token that the server has accepted in a renewal. */
   acceptedRound = 0;
-  /** Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token. */
+  /**
+   * Whether the server has said that its channels accept a `reauth` that they have not asked for. Another server might
+   * treat it as an ordinary push, and broadcast the token.
+   */
   renewsChannels = false;
   /** Counts the changes of the user. A push is sent only for the user for whom it was made. */
   user = 0;
@@ -40,9 +46,10 @@ export class Renewal {
       this._fetch();
     } else if (event === "phx_channel_expiring") {
       const channel = socket.channels.find((channel) => channel.topic === payload?.topic && channel.isJoined());
-      // A channel without a token of its own is overdue if the socket's token is revoked for its topic.
+      // If a channel has no token of its own and no time left, the socket's token was revoked for the channel's topic.
       const isForSocket = channel && payload.expires_in_ms === 0 && !channel._rights.sentToken;
-      if (isUrgent) (isForSocket ? socket._token : channel?._rights.token)?.expire();
+      const token = isForSocket ? socket._token : channel?._rights.token;
+      if (isUrgent) token?.expire();
       if (isForSocket) this.begin();
       else channel?._rights.renew(true);
     } else if (this._sent && ref === this._sent.ref) {
@@ -58,24 +65,36 @@ export class Renewal {
     else this._fetch(waiters);
   }
 
-  /** @param {number} [round] @param {any} [reply] of the server, if there is one @returns {void} */
+  /**
+   * Ends the running renewal, unless a newer token is on its way or needed.
+   * @param {number} [round] of the token that this result is for
+   * @param {any} [reply] of the server, if there is one
+   * @returns {void}
+   */
   finish(round, reply) {
     const { _socket: socket, waiters = [] } = this;
     const { _connector: connector, _token: token } = socket;
     if (!socket.isConnected()) this._sent = undefined;
     const isRenewed = reply?.status === "ok";
     const isRefused = reply?.status === "error";
+    // Whether the renewal runs for refused joins that wait for it, and not for a call of `socket.reauth`.
     const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
     this.renewsChannels = reply?.response?.renews_channels === true;
-    if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
+    // A guest has no token to renew, so the refusal of a renewal for its joins is expected.
+    const isExpected = isForJoins && !connector.login.hasToken;
+    if (isRefused && !isExpected) socket._report("reauth_error", reply.response);
+
+    // If a later call of the application's function has begun, its result ends the renewal.
     if (round !== undefined && round !== token.round) return;
+    // If an even newer token was demanded meanwhile, the renewal goes on with that.
     if (token.phase === "stale" && socket.isConnected()) return this._fetch();
     if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
     if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
     this.waiters = undefined;
     this._deadline.cancel();
     for (const waiter of waiters) waiter(isRenewed);
-    // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
+    // A renewal for joins does not end the pauses of other channels. Otherwise each refused channel would make all
+    // others call the application's backend again.
     for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
   }
 
@@ -86,7 +105,8 @@ export class Renewal {
     if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
     else if (socket._token.isNewest(call)) this._changeUser();
     else if (call.round === socket._token.round) {
-      // A cache may still have an earlier user's token. After a late token, the later call decides.
+      // The token may be an earlier user's, from the application's cache. Ask for a fresh one before changing the user.
+      // The reply for an earlier round is ignored, because a later call has already begun.
       socket._token.expire();
       this._fetch();
     }
@@ -99,10 +119,11 @@ export class Renewal {
     this.user += 1;
     socket._expireTokens();
     socket._connector.abandon("user changed");
-    // Only now, because a callback may push, and that must not reach the former user's connection.
+    // Fail the pushes last, because their callbacks may push again, and that must not reach the former user's connection.
     for (const push of buffered) push.fail("user_changed");
   }
 
+  /** Asks the application for credentials, and sends them in a `reauth`. Starts the renewal's timeout again. */
   _fetch(waiters = this.waiters ?? []) {
     const socket = this._socket;
     const { _connector: connector, _token: token } = socket;

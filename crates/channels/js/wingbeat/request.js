@@ -26,7 +26,8 @@ export async function request(address, init, handleProgress) {
   const reader = globalThis.TextDecoder && response.body?.getReader?.();
   if (!reader) return response.json();
   const decoder = new TextDecoder();
-  for (let text = ""; ; ) {
+  let text = "";
+  while (true) {
     const { done, value } = await reader.read();
     progress();
     if (done) return JSON.parse(text);

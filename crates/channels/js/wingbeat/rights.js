@@ -1,4 +1,8 @@
 // Gets a channel the rights that it needs, from the token in its params and from the socket's token.
+//
+// If the server refuses a join for lack of a right, a newer token of the socket may have that right. The channel then
+// holds the refusal back from the application, and renews the socket (see `renewal.js`). If the renewal succeeds, the
+// channel joins again; otherwise the application gets the refusal. `token.js` explains rounds, phases and pauses.
 
 import { isFunction, whenGiven } from "./params.js";
 import { Push } from "./push.js";
@@ -24,19 +28,28 @@ export class Rights {
     this._channel = channel;
   }
 
-  /** Sends fresh params. Unless the server has asked for them, they must have a token. */
+  /**
+   * Gets fresh params from the application, and sends them in a `reauth` of the joined channel.
+   * @param {boolean} [isAsked] whether the server has asked for them; if not, they are sent only if they have a token
+   */
   renew(isAsked = false) {
     const channel = this._channel;
     const joinRef = channel.joinRef();
     const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
-    const fail = (/** @type {unknown} */ cause) => isCurrent() && channel.socket._report("reauth_error", cause);
-    if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
+    const fail = (/** @type {unknown} */ cause) => {
+      if (isCurrent()) channel.socket._report("reauth_error", cause);
+    };
+    const serverTakesReauth = isAsked || channel.socket._renewal.renewsChannels;
+    if (!isCurrent() || !isFunction(channel.params) || !serverTakesReauth) return;
     whenGiven(channel.params, (payload) => {
       if (!isCurrent()) return;
       this.token.handleFetched();
       const token = payload?.token;
+      if (!token && !isAsked) return;
       // The same JWT cannot extend the expiry, and would replace a later one that the application has pushed itself.
-      if (!(token || isAsked) || (token === this.sentToken && /^eyJ/.test(token))) return;
+      // Every JWT begins with "eyJ".
+      const isSameJwt = token === this.sentToken && /^eyJ/.test(token);
+      if (isSameJwt) return;
       new Push(channel, "reauth", payload ?? {}, channel.timeout)
         .receive("ok", () => this._handleAccepted(token))
         .receive("error", () => this.token.handleRefusal("invalid"))
@@ -45,35 +58,52 @@ export class Rights {
     }, fail, this.token.takeSkipCache());
   }
 
-  /** Passes on the reply to a join, unless a new token of the socket may change it. @param {any} reply */
+  /**
+   * Passes the reply to a join on to the application. Holds a refusal back if a new token of the socket may change it.
+   * @param {any} reply
+   */
   handleJoinReply({ status, response }) {
     const channel = this._channel;
-    const isRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
+    // Compute this first, because `_handleAccepted` clears `round`.
+    const wasSocketRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
     const kind = status === "error" ? refusalKind(response) : "other";
     if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
     else this._handleRefused(kind);
-    if (this._mayRenewalHelp(kind, isRenewed) && this._demandRenewal()) {
-      this.held = { joinRef: channel.joinRef(), response };
-      return channel.socket._renewal.begin();
+
+    if (this._mayRenewalHelp(kind, wasSocketRenewed)) {
+      const canRenewNow = this._demandRenewal();
+      if (canRenewNow) {
+        this.held = { joinRef: channel.joinRef(), response };
+        return channel.socket._renewal.begin();
+      }
     }
+
     channel._joinPush.settle(status, response);
-    if (isRenewed && this.token.phase === "stale") this.renew();
+    // A channel cannot send a `reauth` while it joins. If the socket was renewed meanwhile and the channel's own token
+    // is still outdated, renew that token now.
+    if (wasSocketRenewed && this.token.phase === "stale") this.renew();
   }
 
-  /** Called when a renewal of the socket has ended. @param {boolean} isRenewed @param {boolean} endsPause */
+  /**
+   * Called when a renewal of the socket has ended.
+   * @param {boolean} isRenewed whether the server has accepted the socket's credentials
+   * @param {boolean} endsPause whether a channel that needs a fresh token may fetch it at once
+   */
   handleRenewal(isRenewed, endsPause) {
     const { _channel: channel, held, token } = this;
     this.held = undefined;
-    if (held && channel.isJoining() && held.joinRef === channel.joinRef()) {
+    const hasWaitingJoin = held && channel.isJoining() && held.joinRef === channel.joinRef();
+    const needsFreshToken = token.phase === "stale" || token.backoff;
+    if (hasWaitingJoin) {
       if (isRenewed) channel._rejoin();
       else channel._joinPush.settle("error", held.response);
-    } else if (isRenewed && endsPause && (token.phase === "stale" || token.backoff)) {
+    } else if (isRenewed && endsPause && needsFreshToken) {
       if (channel.isErrored()) channel._rejoin();
       else this.renew();
     }
   }
 
-  /** @param {unknown} token */
+  /** Records that the server has accepted a join or a `reauth` with this token. @param {unknown} token */
   _handleAccepted(token) {
     this.token.reset();
     this.sentToken = token;
@@ -99,27 +129,35 @@ export class Rights {
   /**
    * Whether a new token of the socket may change a refusal.
    * @param {RefusalKind} kind
-   * @param {boolean} isRenewed whether the server has accepted a fresh token since the channel began to join
+   * @param {boolean} wasSocketRenewed whether the server has accepted a fresh token since the channel began to join
    */
-  _mayRenewalHelp(kind, isRenewed) {
+  _mayRenewalHelp(kind, wasSocketRenewed) {
     const { socket } = this._channel;
     if (!socket._canRenew()) return false;
+    // The socket has not asked for a fresh token since the channel began to join.
     const isUntried = socket._token.round === this.round;
+    const isRenewing = Boolean(socket._renewal.waiters);
     switch (kind) {
       case "no right":
-        return isUntried || !isRenewed;
+        return isUntried || !wasSocketRenewed;
       case "revoked token":
-        return isUntried || (!isRenewed && Boolean(socket._renewal.waiters));
+        // The fault is in the channel's own token. So try one renewal and wait for it, but start no second one.
+        return isUntried || (!wasSocketRenewed && isRenewing);
       default:
         return kind === "revoked socket";
     }
   }
 
-  /** Demands a fresh token of the socket. Returns whether a renewal is running, or may begin now. */
+  /**
+   * Marks the socket's token as outdated: at once the first time for this join, and later only after a pause.
+   * @returns whether a renewal is running, or may begin now
+   */
   _demandRenewal() {
     const { _renewal: renewal, _token: token } = this._channel.socket;
-    if (token.round === this.round) token.expire();
-    else if (!renewal.waiters) token.handleRefusal("no right");
-    return Boolean(renewal.waiters) || token.isDue();
+    const isUntried = token.round === this.round;
+    const isRenewing = Boolean(renewal.waiters);
+    if (isUntried) token.expire();
+    else if (!isRenewing) token.handleRefusal("no right");
+    return isRenewing || token.isDue();
   }
 }

@@ -127,7 +127,11 @@ function decodeBinary(frame) {
    */
   const split = (/** @type {number} */ count) => {
     let at = 1 + count;
-    const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, (at += length))));
+    const fields = Array.from(bytes.slice(1, at), (length) => {
+      const start = at;
+      at += length;
+      return decodeUtf8(bytes.subarray(start, at));
+    });
     if (at > bytes.length) throw new RangeError("binary message is cut");
     return [...fields, frame.slice(at)];
   };

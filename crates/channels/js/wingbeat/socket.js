@@ -212,8 +212,12 @@ export class Socket {
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
       // Check the connection again, because `encode` may be asynchronous.
-      this.encode(message, (frame) => conn.readyState === OPEN && this._heartbeat.send(conn, frame, message.ref));
-    } else if (hasRoom) this._buffer.push(message);
+      this.encode(message, (frame) => {
+        if (conn.readyState === OPEN) this._heartbeat.send(conn, frame, message.ref);
+      });
+    } else if (hasRoom) {
+      this._buffer.push(message);
+    }
     return hasRoom;
   }
 
@@ -347,7 +351,8 @@ export class Socket {
 
   /** @internal */
   _handleOpen() {
-    // Catch up on a `reauth` that came too late for this attempt, or whose call has failed.
+    // Renew the new connection if it still needs a fresh token: `reauth` was called too late for this attempt, or the
+    // application's function has failed to return a fresh token.
     if (this._token.phase === "failed" && !this._token.backoff) this._token.expire();
     if (this._token.phase === "stale") this._renewal.begin();
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));

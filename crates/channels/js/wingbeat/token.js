@@ -1,29 +1,41 @@
-// The one rule for the token of a socket, of a topic and of `follow`: when the application must skip its cache, and
-// when a refusal is final. The Rust client has the same in `session/token.rs`. Times come from `Date.now`.
+// Decides when the application must provide a fresh token, and when a refusal is final. The socket, each channel and
+// `follow` have a `TokenState` of their own. The Rust client has the same rule in `session/token.rs`.
+//
+// The client gets tokens from a function of the application, which may keep them in a cache.
+//
+// - A "call" is a call of that function. The client can tell it to skip its cache, and the token is then "fresh".
+// - A "round" begins with each call that skips the cache.
+// - If a fresh token does not help, the client waits for a "pause" before the next round. Pauses grow during a "series"
+//   of failures, to protect the application's backend.
+//
+// Times come from `Date.now`.
 
-/** A revocation also covers tokens that are signed up to this much later, if the signer's clock is behind. */
+/**
+ * If the clock of the backend that signs tokens is behind, a revocation also covers tokens that are signed up to this
+ * much later. So the refusal of a token that was fetched this soon after the first failure is not final.
+ */
 const DOUBT_MS = 4000;
-/** The refusal of an older token proves nothing: it may have expired during an outage, or while the device slept. */
+/** How long a token counts as fresh. An older one may simply have expired during an outage, or while the device slept. */
 const FRESH_FOR_MS = 30_000;
 const BASE_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
-/** The cap for an invalid token, which a function may also give during an outage of its backend. */
+/** The longest pause after an invalid token. The application may return such a token only while its backend is down. */
 const MAX_INVALID_PAUSE_MS = 30_000;
 /** A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected. */
 const RETRY_WITHIN_MS = 16_000;
 
 /**
- * A call of the application's function. One that may use the cache has the round of the latest that has not.
+ * A call of the application's function. A call that may use the cache belongs to the latest round.
  * @typedef {{round: number, skipCache: boolean}} TokenCall
  */
 
 /** @internal */
 export class TokenState {
   /**
-   * - `cached`: nothing speaks against the application's cache.
+   * - `cached`: the application may use its cache.
    * - `stale`: the next call skips the cache.
    * - `fetching`, then `fresh`: that call is running, or has returned.
-   * - `failed`: it has not returned. The next call has got no argument, in case the function fails because of that.
+   * - `failed`: that call has not returned. A later call has used the cache, in case only skipping the cache fails.
    * - `waiting`: that call has not helped. The first call after a pause skips the cache again.
    * - `refused`: the same, and the refusal is final.
    * @type {"cached" | "stale" | "fetching" | "fresh" | "failed" | "waiting" | "refused"}
@@ -50,6 +62,7 @@ export class TokenState {
     return skipCache && round === this.round && this.phase !== "stale";
   }
 
+  /** Whether the next call must skip the cache. */
   isDue(now = Date.now()) {
     return this.phase === "stale" || (["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now));
   }
@@ -63,7 +76,8 @@ export class TokenState {
   limit(delay, now = Date.now()) {
     const { pause = 0, until = 0 } = this.backoff ?? {};
     const left = until + BASE_PAUSE_MS / 2 - now;
-    return this.phase === "waiting" && pause <= DOUBT_MS && left > 0 ? Math.min(delay, left) : delay;
+    const isFirstPause = this.phase === "waiting" && pause <= DOUBT_MS;
+    return isFirstPause && left > 0 ? Math.min(delay, left) : delay;
   }
 
   handleFetched() {
@@ -79,8 +93,9 @@ export class TokenState {
   }
 
   /**
-   * Returns whether the refusal is final. It is temporary if the server has named a time to try again.
-   * @param {"temporary" | "invalid" | "no right"} kind
+   * Called when the server has refused the token. Returns whether the refusal is final, which it is if the token was
+   * fresh, and was fetched at least `DOUBT_MS` after the series of failures began.
+   * @param {"temporary" | "invalid" | "no right"} kind "temporary" if the server has named a time to try again
    */
   handleRefusal(kind, now = Date.now()) {
     if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
@@ -89,7 +104,8 @@ export class TokenState {
     if (kind === "temporary" || this.phase === "cached" || isOutage) this.phase = "stale";
     else if (["fetching", "failed", "fresh"].includes(this.phase)) {
       this.backOff(kind, now);
-      this.phase = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS ? "refused" : "waiting";
+      const isFinal = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS;
+      this.phase = isFinal ? "refused" : "waiting";
     }
     return this.phase === "refused";
   }
@@ -108,7 +124,7 @@ export class TokenState {
     if (["fetching", "failed", "fresh"].includes(this.phase)) this.phase = "stale";
   }
 
-  /** A connection has ended without a refusal. That ends a series of failures, but no demand for a fresh token. */
+  /** Called when a connection has ended without a refusal. Ends the series of failures; a fresh token may still be due. */
   handleEnd() {
     this.backoff = undefined;
     // After a call that has failed or hangs, connect with the cached token, and renew the open connection.
@@ -117,7 +133,7 @@ export class TokenState {
     else if (this.phase === "waiting" || this.phase === "refused") this.phase = "stale";
   }
 
-  /** Ends a series of failures, but keeps a demand for which no call has begun. */
+  /** Ends the series of failures. A stale token stays stale, because no call has fetched its replacement yet. */
   reset() {
     this.backoff = undefined;
     if (this.phase !== "stale") this.phase = "cached";
@@ -129,7 +145,7 @@ export class TokenState {
     this.phase = "stale";
   }
 
-  /** @param {number} now */
+  /** The current series of failures. Begins one if there is none. @param {number} now */
   _series(now) {
     this.backoff ??= { since: now, pause: BASE_PAUSE_MS, until: now };
     return this.backoff;
