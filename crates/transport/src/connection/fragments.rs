@@ -54,6 +54,7 @@ impl ConnectionMut<'_> {
             connection.is_streaming = true;
             connection.rare_mut().unfinished = Some(UnfinishedMessage { by, ..UnfinishedMessage::default() });
         }
+        // The message counts as one queued message, with its last fragment.
         self.take_corked(start, u32::from(is_final));
         if is_final {
             self.finish_message();

@@ -1,4 +1,7 @@
 //! The limits on connections, in total and from one address.
+//!
+//! Each connection holds a `ConnectionPermit` from the `ConnectionQuota`, and is counted until it drops the permit. In
+//! this file, `taken` is the number of permits in use, and `most` is a limit.
 
 use std::collections::HashMap;
 use std::collections::hash_map::{Entry, RandomState};
@@ -182,6 +185,7 @@ impl ConnectionQuota {
         // Unlock this map of addresses before the old permit is dropped. The permit's `drop` locks one of the maps,
         // too, and would deadlock on the same one.
         drop(shard);
+        // The old permit subtracts one when it is replaced below, so the total stays the same.
         self.taken.fetch_add(1, Ordering::Relaxed);
         *permit = ConnectionPermit(group);
         true

@@ -96,6 +96,7 @@ impl ConnectionMut<'_> {
     /// input again in the server's memory budget.
     pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
+        // Only a connection with an incomplete message or with rarely needed state can have timers to update.
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() || self.life.has_timer_state() {
             self.life.end_silence();
             self.watch_message();
@@ -104,7 +105,8 @@ impl ConnectionMut<'_> {
         self.connection.left_over
     }
 
-    /// Starts the timeout of an incomplete message, or ends it.
+    /// Starts the timeout of an incomplete message, or ends it. A message is incomplete while the decoder is inside it,
+    /// or while its parts are collected in `gathered`.
     #[cold]
     fn watch_message(&mut self) {
         let gathers = self.rare.as_ref().is_some_and(|rare| !rare.gathered.is_empty());

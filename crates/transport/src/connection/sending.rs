@@ -1,4 +1,14 @@
 //! Adds messages to the output of a connection, and applies its limits if the peer does not read.
+//!
+//! Nothing here is on the wire yet: to *send* a message is to queue it, and `writing.rs` *writes* the queue to the
+//! socket, usually at the end of the worker's turn. `touch` asks for that write. A frame is queued in one of two ways:
+//!
+//! - As a copy in the *cork*, the write buffer that all connections of the worker share during a turn. This is cheapest
+//!   for small frames, but the frame can no longer be dropped.
+//! - By reference (`push_shared`). This needs no copy, and the frame can be dropped until its first byte is written.
+//!
+//! The output is *blocked* while the socket accepts no data. A connection `is_streaming` while it sends a message in
+//! fragments. It has a `pool` of compressors only if compression was negotiated.
 
 use std::fmt;
 use std::ops::Range;
@@ -25,8 +35,14 @@ const CONTROL_HEADER_BYTES: usize = 2;
 /// Payloads of at least this size are usually not copied into the cork, the turn's shared write buffer.
 const LARGE_BYTES: usize = 64 << 10;
 
-/// How long a stream without a kernel's buffer may refuse output before its peer counts as slow.
-const BURST_TIME: Duration = Duration::from_secs(1);
+/// How long a stream over HTTP may refuse output before its peer counts as slow; see `try_keep_for_http_stream`.
+const HTTP_GRACE_TIME: Duration = Duration::from_secs(1);
+
+/// The queue counts messages as well as bytes. This is the count for bytes that complete one message.
+const ONE_MESSAGE: u32 = 1;
+
+/// The count for bytes that add no message to the queue, such as a control frame or the first part of a message.
+const NO_MESSAGE: u32 = 0;
 
 /// Where the frames of a broadcast are in the cork, the turn's shared write buffer; `None` until a frame is copied
 /// there. The ranges are valid only until the cork is cleared, so do not keep them beyond one broadcast.
@@ -95,15 +111,16 @@ impl ConnectionMut<'_> {
         sender: SenderKind<'_>,
         corked: &mut CorkedFrames,
     ) -> Result<(), SendError> {
-        // The usual case in a broadcast: the frame is small, and was already copied into the cork buffer for an earlier
-        // receiver.
+        // The usual case in a broadcast: the connection has no compression, and the frame is small and was already
+        // copied into the cork for an earlier receiver. Unlike `cork_frame`, this does not call `note_broadcast`. That
+        // note matters only for output that a socket refuses, and this socket is not blocked.
         let bytes = message.as_frame().len();
         if let Some(range) = &corked.plain
             && self.connection.pool.is_none()
             && bytes < SHARED_FROM_BYTES
             && self.takes_at_once(bytes, sender)
         {
-            self.connection.output.push_corked(range.clone(), 1);
+            self.connection.output.push_corked(range.clone(), ONE_MESSAGE);
             self.touch();
             return Ok(());
         }
@@ -120,6 +137,7 @@ impl ConnectionMut<'_> {
         let Some((frame, bits)) = self.deflated(message) else {
             return self.send_frame(message.as_frame(), sender, &mut corked.plain);
         };
+        // A frame in the cork that was compressed for another window size is of no use to this connection.
         if std::mem::replace(&mut corked.bits, bits) != bits {
             corked.deflated = None;
         }
@@ -151,7 +169,8 @@ impl ConnectionMut<'_> {
             self.send_frame(&[&start[..], &end[..]].concat().into(), SenderKind::Handler, &mut None)?;
         } else {
             self.make_space(start.len() + end.len(), SenderKind::Handler)?;
-            self.write_corked(0, |_, cork| cork.extend_from_slice(&start));
+            // The message is counted once, with its end.
+            self.write_corked(NO_MESSAGE, |_, cork| cork.extend_from_slice(&start));
             self.connection.output.push_shared(&end, DropPolicy::Keep, &mut self.turn.store);
         }
         if deflated.is_some() {
@@ -173,28 +192,34 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             return self.hold_back(frame, sender);
         }
-        if self.connection.output.is_blocked && self.buffer_burst(frame, sender, corked) {
+        if self.connection.output.is_blocked && self.try_keep_for_http_stream(frame, sender, corked) {
             return Ok(());
         }
         self.make_space(frame.len(), sender)?;
 
         let is_blocked = self.connection.output.is_blocked;
         let is_droppable = sender.may_drop(self.connection);
-        // A frame of at least this size is queued by reference.
+        // A frame of at least this size is queued by reference, and a smaller one is copied. The first arm that matches
+        // decides.
         let shared_from_bytes = match sender {
+            // Always by reference, because the frame may have to be dropped later.
             _ if is_blocked && is_droppable => 0,
+            // A long-poll session keeps its output in memory until the client polls. It shares a referenced frame with
+            // the other sessions, but would need its own copy of bytes from the cork.
             _ if self.connection.stream.is_long_poll() => SHARED_FROM_BYTES,
+            // The socket will probably accept the frame in this turn, so copy all but the largest.
             SenderKind::Handler | SenderKind::Other if !is_blocked && !is_droppable => LARGE_BYTES,
             _ => SHARED_FROM_BYTES,
         };
         if frame.len() < shared_from_bytes {
-            self.cork_frame(frame, 1, corked);
+            self.cork_frame(frame, ONE_MESSAGE, corked);
         } else {
             let policy = sender.policy(self.connection);
             self.connection.output.push_shared(frame, policy, &mut self.turn.store);
         }
 
         if is_blocked && is_droppable {
+            // Nothing was added to the cork, and a write must wait for the socket, so `touch` is not needed.
             self.note_congestion();
         } else {
             self.touch();
@@ -206,6 +231,8 @@ impl ConnectionMut<'_> {
     #[inline]
     fn cork_frame(&mut self, frame: &Bytes, messages: u32, corked: &mut Option<Range<u32>>) {
         if let Some(range) = corked {
+            // The frame has several receivers. If it has to be stored for slow ones, the store then keeps it apart from
+            // their private messages, so that one receiver does not keep the messages of another in memory.
             self.turn.store.note_broadcast(range.start as usize..range.end as usize);
         }
         let cork = &mut self.turn.cork;
@@ -217,24 +244,36 @@ impl ConnectionMut<'_> {
         self.connection.output.push_corked(range.clone(), messages);
     }
 
-    /// Stands in for the kernel's buffer, which lets a fast WebSocket get a whole burst of droppable messages. Long
-    /// polling, server-sent events and HTTP/2 take only a little in each turn, however fast their client is. So the
-    /// beginning of their queue is never dropped. Returns whether `frame` has become part of it.
+    /// Queues a droppable frame as one that must be kept, if the stream goes over HTTP and has only just become
+    /// blocked. Returns whether it has queued `frame`.
+    ///
+    /// If many messages come at once, a WebSocket's socket takes them into the kernel's buffer. Long polling,
+    /// server-sent events and HTTP/2 have no such buffer: they take only a little in each turn, however fast their
+    /// client is. Without this rule, even their fast clients would lose messages. The rule has nothing to do with
+    /// `begin_burst`, which raises the limits of a full queue for messages that must not be dropped.
     #[cold]
-    fn buffer_burst(&mut self, frame: &Bytes, sender: SenderKind<'_>, corked: &mut Option<Range<u32>>) -> bool {
+    fn try_keep_for_http_stream(
+        &mut self,
+        frame: &Bytes,
+        sender: SenderKind<'_>,
+        corked: &mut Option<Range<u32>>,
+    ) -> bool {
         let Connection { stream, output, options, life, .. } = &*self.connection;
-        let is_buffered = stream.goes_over_http()
+        // Frames that are kept in this way cannot be dropped to make space. So they may fill only half of the queue's
+        // limits, and the other half is left for later messages.
+        let may_keep = stream.goes_over_http()
             && life.is_open()
             && sender.may_drop(self.connection)
-            && output.blocked_at().is_none_or(|at| self.turn.deadlines.now.saturating_sub(at) < ticks(BURST_TIME))
+            && output.blocked_at().is_none_or(|at| self.turn.deadlines.now.saturating_sub(at) < ticks(HTTP_GRACE_TIME))
             && output.held() + frame.len() <= options.max_output_bytes / 2
             && output.messages() < options.max_output_messages / 2;
-        if !is_buffered {
+        if !may_keep {
             return false;
         }
         if frame.len() < SHARED_FROM_BYTES {
-            // The message counts as sent, so that it leaves the limit on queued messages to those that follow.
-            self.cork_frame(frame, 0, corked);
+            // The frame is not counted as a queued message, so it does not use up `max_output_messages`. The write will
+            // then not count it in the statistics either. So count one message now; its bytes follow with the write.
+            self.cork_frame(frame, NO_MESSAGE, corked);
             self.turn.stats.count_written(0, 1);
         } else {
             self.connection.output.push_shared(frame, DropPolicy::Keep, &mut self.turn.store);
@@ -291,6 +330,8 @@ impl ConnectionMut<'_> {
         let policy = sender.policy(self.connection);
         let mut dropped = Vec::new();
         let mut verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
+        // Before giving up on the peer, try again with the higher limits that the options allow for a burst of
+        // messages.
         if verdict == SpaceVerdict::Full && self.begin_burst() {
             verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
         }
@@ -320,6 +361,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn send(&mut self, message: Message<'_>, sender: SenderKind<'_>) -> Result<(), SendError> {
         let payload = message.as_bytes();
         self.make_space(payload.len() + HEADER_BYTES, sender)?;
+        // Compression was negotiated.
         if self.connection.pool.is_some() {
             return self.send_compressed(message, self.connection.compression);
         }
@@ -327,7 +369,7 @@ impl ConnectionMut<'_> {
         if payload.len() >= LARGE_BYTES {
             self.send_large(opcode, payload);
         } else {
-            self.write_corked(1, |_, cork| encode_server_frame(opcode, payload, cork));
+            self.write_corked(ONE_MESSAGE, |_, cork| encode_server_frame(opcode, payload, cork));
         }
         Ok(())
     }
@@ -349,7 +391,7 @@ impl ConnectionMut<'_> {
                 sent.map_err(|_| SendError::Closed)?;
             }
         }
-        self.take_corked(start, 1);
+        self.take_corked(start, ONE_MESSAGE);
         Ok(())
     }
 
@@ -362,16 +404,25 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if !connection.output.is_empty() {
             frame.extend_from_slice(payload);
-            connection.output.push_owned(frame, 1, &mut self.turn.store);
+            connection.output.push_owned(frame, ONE_MESSAGE, &mut self.turn.store);
             return self.touch();
         }
         let pieces = [&frame[..], payload].into_iter();
         let length = frame.len() + payload.len();
-        let written =
-            connection.output.write_through(&mut connection.stream, &mut self.turn.store, pieces, length, |_| 1);
-        self.note_written(written, length, 1);
-        let taken = self.taken_of(length);
-        self.turn.watcher.note_written(self.index, [&frame[..], payload], taken);
+        // If the socket accepts only a part, this one message stays queued, however large the part is.
+        let messages_left = |_written_bytes| ONE_MESSAGE;
+        let outcome = connection.output.write_through(
+            &mut connection.stream,
+            &mut self.turn.store,
+            pieces,
+            length,
+            messages_left,
+        );
+        self.handle_write_outcome(outcome, length, ONE_MESSAGE as usize);
+
+        // Show the observer the part of the frame that the socket has accepted.
+        let accepted = self.accepted_bytes(length);
+        self.turn.watcher.note_written(self.index, [&frame[..], payload], accepted);
     }
 
     /// Sends a Ping or a Pong. It may go between the fragments of a message.
@@ -385,7 +436,7 @@ impl ConnectionMut<'_> {
         } else {
             self.make_space(bytes, SenderKind::Handler)?;
         }
-        self.write_corked(0, |_, cork| encode_server_frame(opcode, payload, cork));
+        self.write_corked(NO_MESSAGE, |_, cork| encode_server_frame(opcode, payload, cork));
         Ok(())
     }
 }

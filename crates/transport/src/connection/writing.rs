@@ -1,5 +1,10 @@
 //! Writes the output of a connection. All messages of one turn usually leave in one write, at the end of the turn. If
 //! a write fails, the connection stays until its input has ended.
+//!
+//! The queued output lies in the *cork*, the write buffer that all connections of the worker share during a turn, or in
+//! the worker's store once the socket has refused it. The output is then *blocked* until the socket is writable again.
+//! *Answers* are the messages that a handler sends to its own connection; see `output/answers.rs`. The `watcher` passes
+//! the written frames to the application's observer, if there is one.
 
 use std::io;
 
@@ -91,21 +96,21 @@ impl ConnectionMut<'_> {
         let length = answers.len(&self.turn.cork);
         let messages = answers.messages() as usize;
         let pieces = answers.pieces(&self.turn.cork, input);
-        let kept = |written| answers.messages_after(written);
+        let messages_left = |written| answers.messages_after(written);
         let written = self.connection.output.write_through(
             &mut self.connection.stream,
             &mut self.turn.store,
             pieces,
             length,
-            kept,
+            messages_left,
         );
         if written.is_ok() && self.turn.watcher.is_on() {
-            let taken = self.taken_of(length);
-            self.turn.watcher.note_written(self.index, answers.pieces(&self.turn.cork, input), taken);
+            let accepted = self.accepted_bytes(length);
+            self.turn.watcher.note_written(self.index, answers.pieces(&self.turn.cork, input), accepted);
         }
         answers.discard(&mut self.turn.cork);
         self.turn.answers = answers;
-        self.note_written(written, length, messages);
+        self.handle_write_outcome(written, length, messages);
         self.after_write();
     }
 
@@ -124,6 +129,7 @@ impl ConnectionMut<'_> {
         true
     }
 
+    /// Leaves a large write to a later turn. Returns `false`, and does nothing, if the output has no large piece.
     #[cold]
     fn postpone(&mut self) -> bool {
         let output = &mut self.connection.output;
@@ -158,7 +164,7 @@ impl ConnectionMut<'_> {
             let bytes = connection.output.len();
             let messages = connection.output.messages();
             let written = connection.output.write(&mut connection.stream, &self.turn.cork, &mut self.turn.store);
-            self.note_written(written, bytes, messages);
+            self.handle_write_outcome(written, bytes, messages);
         }
         self.after_write();
     }
@@ -173,28 +179,29 @@ impl ConnectionMut<'_> {
         let offered = output.len();
         if let Some(range) = output.corked_only() {
             self.write_now();
-            let taken = self.taken_of(offered);
-            self.turn.watcher.note_written(self.index, [&self.turn.cork[range]], taken);
+            let accepted = self.accepted_bytes(offered);
+            self.turn.watcher.note_written(self.index, [&self.turn.cork[range]], accepted);
         } else {
             // The write frees the queued bytes, so copy them first for the observer.
             let mut bytes = self.turn.watcher.take_buffer();
             output.for_each(&self.turn.cork, |slice| bytes.extend_from_slice(slice));
             self.write_now();
-            let taken = self.taken_of(offered);
-            self.turn.watcher.note_written(self.index, [&bytes[..]], taken);
+            let accepted = self.accepted_bytes(offered);
+            self.turn.watcher.note_written(self.index, [&bytes[..]], accepted);
             self.turn.watcher.keep_buffer(bytes);
         }
     }
 
     /// How many of the `offered` bytes the socket has accepted: all that are not queued now. After a failure this is
     /// unknown, and 0 is returned.
-    pub(crate) fn taken_of(&self, offered: usize) -> usize {
+    pub(crate) fn accepted_bytes(&self, offered: usize) -> usize {
         if self.connection.life.is_output_lost() { 0 } else { offered.saturating_sub(self.connection.output.len()) }
     }
 
-    /// Handles the result of a write. `bytes` and `messages` are the size of the output queue before the write.
+    /// Counts a write in the statistics, and handles a blocked socket or an error. `bytes` and `messages` are the size
+    /// of the output queue before the write.
     #[inline]
-    pub(crate) fn note_written(&mut self, written: io::Result<WriteOutcome>, bytes: usize, messages: usize) {
+    pub(crate) fn handle_write_outcome(&mut self, written: io::Result<WriteOutcome>, bytes: usize, messages: usize) {
         match written {
             Ok(WriteOutcome::All) => self.turn.stats.count_written(bytes, messages),
             Ok(WriteOutcome::Blocked) => {
@@ -209,6 +216,8 @@ impl ConnectionMut<'_> {
         }
     }
 
+    /// Records that the socket is full, after it has accepted `written_bytes`, which may be 0. Resumes reading if that
+    /// had stopped only until the peer read more of its answers.
     pub(crate) fn note_blocked(&mut self, written_bytes: usize) {
         let limits = self.connection.options.output_limits();
         let was_held_back = self.connection.output.holds_back_requests();
@@ -224,17 +233,19 @@ impl ConnectionMut<'_> {
         self.note_congestion();
     }
 
+    /// Does what had to wait for a write: wakes waiting senders, ends a congestion, or sends the FIN of a closed
+    /// connection. Usually nothing waits.
     #[inline]
     fn after_write(&mut self) {
         let connection = &*self.connection;
         let is_plain = connection.life.is_open() && !connection.output.is_waited_for && !connection.congested;
         if !is_plain {
-            self.after_rare_write();
+            self.after_write_slowly();
         }
     }
 
     #[inline(never)]
-    fn after_rare_write(&mut self) {
+    fn after_write_slowly(&mut self) {
         let connection = &mut *self.connection;
         if connection.output.is_waited_for && connection.has_space() {
             connection.settle_waiting(Ok(()));
@@ -256,6 +267,7 @@ impl ConnectionMut<'_> {
             return;
         }
         self.life.note_fin_sent();
+        // Both sides have sent their FIN, and all input is read, so the socket can be dropped.
         if self.hung_up && !self.readable {
             self.give_up(Cause::Lost, None);
         }

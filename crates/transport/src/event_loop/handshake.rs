@@ -1,6 +1,9 @@
 //! Reads the PROXY header and the request head on connections of the server's own listeners. Requests that are not for
 //! a WebSocket mount are passed to hyper. After a refused request, all further input is ignored, because it may be a
 //! smuggled second request.
+//!
+//! The *preamble* is the PROXY header. A *reserve* is a small number of connections beyond the limits, each for one
+//! short request; see `server/reserve.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,8 +68,10 @@ impl Handshakes {
             // If the address in the PROXY header is another trusted proxy, do not count it: the client's address comes
             // with the request.
             let trust = &self.server.listener(connection.listener).trust;
-            let names_others = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
-            if !names_others && !self.server.quota.assign(&mut connection.permit, client.ip()) {
+            let is_another_proxy = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
+            if !is_another_proxy && !self.server.quota.assign(&mut connection.permit, client.ip()) {
+                // The client's address has too many connections. Let this one into the reserve, with a short timeout.
+                // If that is full, too, refuse it. No response is possible before a TLS handshake.
                 let reserve = &self.server.reserves[usize::from(connection.listener)];
                 let Ok(permit) = reserve.take(QuotaExceeded::Address) else {
                     let is_told = !connection.stream.is_encrypted()
@@ -80,9 +85,9 @@ impl Handshakes {
             }
         }
         // With TLS, the session begins with the bytes after the header.
-        let is_taken = connection.stream.end_preamble(&input[header.bytes..]);
-        connection.readable |= is_taken;
-        Some(if is_taken { input.len() } else { header.bytes })
+        let has_tls_taken_rest = connection.stream.end_preamble(&input[header.bytes..]);
+        connection.readable |= has_tls_taken_rest;
+        Some(if has_tls_taken_rest { input.len() } else { header.bytes })
     }
 
     /// Like [`take_preamble`](Self::take_preamble), for the request head. The first `seen` bytes were checked before.
@@ -99,7 +104,7 @@ impl Handshakes {
         }
 
         let limits = self.server.head_limits;
-        // The blank line after the head may begin in the last bytes that were checked.
+        // The head ends with the four bytes `\r\n\r\n`, of which up to three may be among the bytes that were checked.
         let fresh = &input[seen.saturating_sub(3).min(input.len())..];
         if !may_complete_head(fresh) && input.len() <= limits.max_bytes {
             return None;
@@ -118,6 +123,8 @@ impl Handshakes {
         }
     }
 
+    /// Asks the WebSocket mount for the request's path to decide, or passes the connection to hyper if there is none.
+    /// `used` is the size of the head in `input`. Returns how many bytes of `input` are handled.
     fn route(&self, mut cx: Context<'_>, head: http::request::Parts, input: &[u8], used: usize) -> Option<usize> {
         let listener = Some(cx.connection_ref().listener);
         let Some((AnyMount::Socket(mount), path_params)) = self.server.find_route(head.uri.path(), listener) else {
@@ -129,7 +136,7 @@ impl Handshakes {
         let mut connection = cx.connection();
         let peer_addr = connection.peer_addr();
         let scheme = scheme(connection.stream.is_encrypted());
-        // An open connection saves the memory for an address that its socket can tell.
+        // Without a PROXY header, the socket knows the peer's address. Free the stored copy, to save memory.
         if self.server.listener(connection.listener).proxies.is_none() {
             connection.forget_peer_addr();
         }
@@ -164,6 +171,7 @@ impl Handshakes {
         Some(used)
     }
 
+    /// The limit because of which the connection was accepted only into a reserve; `None` for an ordinary connection.
     fn reserve_cause(&self, connection: &Connection) -> Option<QuotaExceeded> {
         self.server.reserve_cause(connection.listener, &connection.permit, connection.stream.descriptor())
     }

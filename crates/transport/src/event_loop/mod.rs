@@ -6,6 +6,9 @@
 //! ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones large writes, and
 //! makes the small ones first. New connections and uploads are read after the other connections, as far as the
 //! [`ReadQueues`] allow.
+//!
+//! Between the steps of a turn, `carry_out` runs the commands and callbacks that handlers have caused meanwhile. A
+//! worker with nothing to do may *spin*: it polls for a short time before it sleeps.
 
 pub(crate) mod handshake;
 pub(crate) mod opening;
@@ -56,12 +59,14 @@ const MIN_READ_BYTES: usize = 4 << 10;
 const WRITES_PER_TURN: usize = 128;
 /// How many times a spinning worker polls before it lets other tasks run.
 const POLLS_PER_YIELD: usize = 16;
+/// The connection index that the watchdog gets for work that belongs to no connection.
+const NO_CONNECTION: u32 = 0;
 
 pub(crate) struct EventLoop {
     turn: Turn,
     handshakes: Handshakes,
     /// The connections whose input takes long to handle, and is read after that of the others.
-    waiting: ReadQueues,
+    read_queues: ReadQueues,
     acceptors: Acceptors,
     /// The read buffer that all connections share.
     buffer: Vec<u8>,
@@ -86,6 +91,7 @@ impl EventLoop {
         watchdog: Watchdog,
     ) -> io::Result<Self> {
         let server = &handshakes.server;
+        // All workers have the same certificates, so only the first reports them.
         if id.index() == 0 {
             for tls in server.listeners.iter().filter_map(|listener| listener.tls.as_ref()) {
                 tls.report();
@@ -111,7 +117,7 @@ impl EventLoop {
             acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
-            waiting: ReadQueues::default(),
+            read_queues: ReadQueues::default(),
             publisher: StatsPublisher::default(),
             waker: Waker::noop().clone(),
             is_woken: false,
@@ -155,7 +161,7 @@ impl EventLoop {
     }
 
     fn has_work(&self) -> bool {
-        self.turn.has_work() || !self.waiting.is_empty()
+        self.turn.has_work() || !self.read_queues.is_empty()
     }
 
     /// Drops the remaining connections and tasks.
@@ -264,8 +270,9 @@ impl EventLoop {
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
         let begun = clock::now();
-        self.waiting.begin_turn(begun);
+        self.read_queues.begin_turn(begun);
         if let Some(pauses) = &self.pauses {
+            // Time in which the worker did not run must not count towards the timeouts of its connections.
             self.turn.state.deadlines.skip(pauses.begin_turn(begun));
         }
         self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
@@ -277,14 +284,16 @@ impl EventLoop {
         }
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
-            let is_deferred =
-                self.turn.connection(index).is_some_and(|mut connection| self.waiting.defer(index, &mut connection));
+            let is_deferred = self
+                .turn
+                .connection(index)
+                .is_some_and(|mut connection| self.read_queues.defer(index, &mut connection));
             if !is_deferred {
                 self.serve_connection(index);
             }
         }
-        if !self.waiting.is_empty() {
-            self.serve_waiting(begun);
+        if !self.read_queues.is_empty() {
+            self.serve_read_queues(begun);
         }
 
         // Work that is due at a certain time.
@@ -295,7 +304,7 @@ impl EventLoop {
         self.shut_down(begun);
 
         // Output.
-        self.turn.watchdog.note(WorkerActivity::Other, 0);
+        self.turn.watchdog.note(WorkerActivity::Other, NO_CONNECTION);
         self.turn.flush(WRITES_PER_TURN);
         self.turn.write_postponed();
         self.turn.carry_out();
@@ -334,18 +343,18 @@ impl EventLoop {
 
     /// Reads the connections that wait in the read queues. Each queue gets a limited time, which depends on how long
     /// this turn has taken since `begun`.
-    fn serve_waiting(&mut self, begun: Instant) {
+    fn serve_read_queues(&mut self, begun: Instant) {
         let mut now = clock::now();
         let taken = now.saturating_duration_since(begun);
         for kind in CostlyInput::ALL {
             let until = now + ReadQueues::share(kind, taken);
             while now < until
-                && let Some(index) = self.waiting.pop(kind)
+                && let Some(index) = self.read_queues.pop(kind)
             {
                 if let Some(mut connection) = self.turn.connection(index) {
                     connection.is_queued = false;
                 }
-                self.turn.watchdog.note(WorkerActivity::Other, 0);
+                self.turn.watchdog.note(WorkerActivity::Other, NO_CONNECTION);
                 self.serve_connection(index);
                 self.turn.register(index);
                 now = clock::now();
@@ -354,7 +363,7 @@ impl EventLoop {
     }
 
     fn accept(&mut self) {
-        if !self.waiting.has_space_for_handshakes() {
+        if !self.read_queues.has_space_for_handshakes() {
             self.acceptors.retry_at.get_or_insert_with(clock::now);
             return;
         }
@@ -369,7 +378,8 @@ impl EventLoop {
         if event.is_writable {
             connection.handle_writable();
         } else if event.is_readable && connection.output.is_blocked {
-            // This input may stay unread. That depends on the output budget, which may have changed.
+            // The peer is alive, even if this input stays unread because the output is blocked. Whether it is read
+            // depends on the output budget, which may have changed. `note_blocked` checks that, with 0 bytes written.
             connection.connection.life.note_alive(connection.turn.deadlines.now);
             connection.note_blocked(0);
         }
@@ -377,7 +387,7 @@ impl EventLoop {
         // once, instead of queueing the connection for later.
         let is_last_input = event.has_ended && CostlyInput::of(&connection) != Some(CostlyInput::Handshake);
         let has_input = event.is_readable || event.has_ended;
-        if is_last_input || (has_input && !self.waiting.defer(index, &mut connection)) {
+        if is_last_input || (has_input && !self.read_queues.defer(index, &mut connection)) {
             self.serve_connection(index);
         }
     }
@@ -413,7 +423,9 @@ impl EventLoop {
             Err(error) if error.kind() == ErrorKind::Interrupted => return true,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 connection.readable = false;
-                // Without a budget, tokio's streams also refuse to return input that has arrived.
+                // The output is lost and no input is left, so the connection is over. But a stream of tokio also
+                // reports `WouldBlock` when the task has used up its cooperative budget, although input may have
+                // arrived.
                 if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
                     connection.give_up(Cause::Lost, None);
                 }
@@ -454,6 +466,7 @@ impl EventLoop {
         is_drained
     }
 
+    /// Stores the undecoded `rest` in the connection, and counts it in the input budget if necessary.
     fn keep_input(&mut self, index: u32, rest: &[u8]) {
         if self.turn.connection(index).is_some_and(|mut connection| connection.keep_input(rest))
             && let Some(mut cx) = self.turn.context(index)
@@ -512,6 +525,7 @@ impl EventLoop {
         self.turn.carry_out();
     }
 
+    /// Checks the timers of a connection that was due at `tick`, unless it has been scheduled for another tick since.
     fn check_connection(&mut self, index: u32, tick: Tick) {
         let Some(mut cx) = self.turn.context(index) else { return };
         if !cx.connection_ref().is_scheduled_for(tick) {

@@ -1,5 +1,8 @@
 //! Carries out what a mount has answered: opens the connection, or refuses the request. Also opens connections whose
 //! handshake hyper or the application has already done.
+//!
+//! A *mount* is what the application serves at a path. The HTTP responses here are queued with `write_corked(0, ..)`,
+//! where 0 says that the bytes contain no WebSocket message.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -162,6 +165,7 @@ impl Adoption {
         }
         let shutdown = turn.local::<Shutdown>();
         if let Some(mut cx) = turn.context_of(id) {
+            // This closes the connection only if the server is shutting down.
             shutdown.send_away(&mut cx);
         }
     }

@@ -5,6 +5,8 @@
 //! here. So a small answer needs no change to the connection's output, and a large payload from the input is not
 //! copied. The answers are added to the connection's output at the end of the run, or before the handler does anything
 //! else.
+//!
+//! Such a payload is *lent*: only its frame header is in the cork, and the payload is written from the input buffer.
 
 use std::ops::Range;
 
@@ -56,6 +58,7 @@ impl AnswerBuffer {
     #[inline]
     pub(crate) fn begin(&mut self, space: usize, cork: &[u8]) {
         self.space = space.min(WRITE_FROM_BYTES + ONE_MORE_BYTES);
+        // `low` is at least 1, so that `have_space` is false without any space.
         self.low = self.space.saturating_sub(WRITE_FROM_BYTES).max(1);
         self.start = cork.len();
     }
@@ -99,6 +102,8 @@ impl AnswerBuffer {
         Ok(())
     }
 
+    /// Adds a message without copying its payload. Returns `false` if the payload does not lie within `input`, which
+    /// the addresses of the two slices show.
     #[inline(never)]
     fn lend(&mut self, message: Message<'_>, input: &[u8], cork: &mut Vec<u8>) -> bool {
         let payload = message.as_bytes();

@@ -1,6 +1,9 @@
 //! The part of the output queue that a connection keeps because its socket accepts no more data. Some of its messages
 //! may be dropped, but only while none of their bytes is written: after half a frame, the peer could not decode the
 //! next one.
+//!
+//! The queue is a list of *segments*. A segment refers to bytes in the *cork*, the turn's shared write buffer, or in
+//! the worker's `OutputStore`. A segment with a `DropTag` is one message that may be dropped.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,7 +20,7 @@ pub(super) struct Backlog {
     pub(super) bytes: usize,
     pub(super) messages: usize,
     pub(super) burst_limits: Option<OutputLimits>,
-    /// By how much the answers to a peer that is behind have outrun its reading.
+    /// The bytes of answers that were queued for a slow peer, less the bytes that the socket has accepted since.
     pub(super) unread_answer_bytes: usize,
     /// The worker's output budget was short at the connection's last output or input.
     pub(super) is_budget_short: bool,
@@ -26,6 +29,7 @@ pub(super) struct Backlog {
     pub(super) progressed_at: Option<u32>,
     /// The tick in which the socket first refused output.
     pub(super) blocked_at: Option<u32>,
+    /// The chunks of the store into which this connection's output is copied.
     open: OpenChunks,
     /// The size of the received input that the connection cannot handle yet, and keeps while this output waits. It
     /// counts in the worker's output budget.
@@ -35,7 +39,7 @@ pub(super) struct Backlog {
     charge: Option<Charge>,
     /// The number of `segments` at the front that are known not to refer to the turn's shared write buffer. `keep` need
     /// not check them again.
-    kept: usize,
+    stored_segments: usize,
     /// The number and size of the queued messages that may be dropped, for each message group (see `Shedding`). There
     /// are few groups, usually one.
     droppable: Vec<Droppable>,
@@ -247,8 +251,8 @@ impl Backlog {
     /// Removes a segment of which nothing is written.
     fn remove(&mut self, index: usize) -> Option<Segment> {
         let segment = self.segments.remove(index)?;
-        if index < self.kept {
-            self.kept -= 1;
+        if index < self.stored_segments {
+            self.stored_segments -= 1;
         }
         self.bytes -= segment.data.len();
         self.messages -= segment.messages as usize;
@@ -290,6 +294,7 @@ impl Backlog {
             {
                 self.uncount(tag.group, length);
             }
+            // Borrow the segment again, because `uncount` has needed all of `self`.
             let Some(segment) = self.segments.front_mut() else { return };
             if written < length {
                 segment.data.advance(written);
@@ -298,16 +303,16 @@ impl Backlog {
             written -= length;
             self.messages -= segment.messages as usize;
             self.segments.pop_front();
-            self.kept = self.kept.saturating_sub(1);
+            self.stored_segments = self.stored_segments.saturating_sub(1);
         }
     }
 
     /// Copies the queued bytes that still lie in `cork`, the turn's shared write buffer, into `store`, so that the
     /// buffer can be cleared.
     pub(super) fn keep(&mut self, cork: &[u8], store: &mut OutputStore) {
-        let mut unkept = self.segments.iter().skip(self.kept);
-        if let Some(first) = unkept.position(|segment| matches!(segment.data, SegmentData::Corked(_))) {
-            for segment in self.segments.split_off(self.kept + first) {
+        let mut unchecked = self.segments.iter().skip(self.stored_segments);
+        if let Some(first) = unchecked.position(|segment| matches!(segment.data, SegmentData::Corked(_))) {
+            for segment in self.segments.split_off(self.stored_segments + first) {
                 let SegmentData::Corked(range) = segment.data else {
                     self.segments.push_back(segment);
                     continue;
@@ -316,11 +321,12 @@ impl Backlog {
                 while !range.is_empty() {
                     let piece = store.copy(cork, range.clone(), &mut self.open);
                     range.start += piece.range.len();
+                    // A range may be split into several pieces. Its messages are counted with the last one.
                     self.append(piece, if range.is_empty() { segment.messages } else { 0 });
                 }
             }
         }
-        self.kept = self.segments.len();
+        self.stored_segments = self.segments.len();
         self.update_charge(store);
     }
 

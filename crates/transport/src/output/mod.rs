@@ -5,6 +5,9 @@
 //! and all receivers of a broadcast share the same range. Only when the socket accepts no more data does the output
 //! move to the worker's [`OutputStore`], and the connection keeps a list of its parts there, the *backlog*. Then
 //! [`Output::make_space`] decides which messages are queued and which are dropped.
+//!
+//! A message may be dropped only if its sender allows that. Such messages belong to a numbered *group*, whose
+//! `Shedding` says how much of the group may be queued, and which messages are dropped first.
 
 pub(crate) mod answers;
 mod backlog;
@@ -128,16 +131,16 @@ impl Output {
 
 /// Methods for a peer that reads more slowly than the server sends.
 impl Output {
-    /// The higher limits of a queue that holds a burst.
+    /// The raised limits of a queue that was full of messages that must not be dropped; see `slow_reader.rs`.
     pub(crate) fn burst_limits(&self) -> Option<OutputLimits> {
         self.backlog.as_ref()?.burst_limits
     }
 
     pub(crate) fn begin_burst(&mut self, limits: OutputLimits) {
-        self.sealed().burst_limits = Some(limits);
+        self.sealed_backlog().burst_limits = Some(limits);
     }
 
-    /// Records that answers have made the queue grow from `before_bytes`.
+    /// Records that the handler's answers to the peer's messages have made the queue grow from `before_bytes`.
     pub(crate) fn count_answers(&mut self, before_bytes: usize) {
         let added_bytes = self.undroppable_bytes().saturating_sub(before_bytes);
         if added_bytes > 0 {
@@ -145,7 +148,8 @@ impl Output {
         }
     }
 
-    /// Whether the peer asks faster than it reads, or the worker has little memory for answers.
+    /// Whether the server should stop reading from the peer: it sends requests faster than it reads the answers, or the
+    /// worker has little memory for answers.
     pub(crate) fn holds_back_requests(&self) -> bool {
         let Some(backlog) = &self.backlog else { return false };
         backlog.unread_answer_bytes > PAUSE_OUTPUT_BYTES || backlog.is_budget_short
@@ -264,6 +268,7 @@ impl Output {
         if self.drop_any(lacking, dropped) { SpaceVerdict::Taken } else { refuse(dropped) }
     }
 
+    /// Drops messages of any group to free `lacking`. Returns whether there is enough space now.
     fn drop_any(&mut self, lacking: Excess, dropped: &mut Vec<DroppedMessages>) -> bool {
         lacking == Excess::NONE || self.backlog.as_mut().is_some_and(|backlog| backlog.drop_any(lacking, dropped))
     }
@@ -293,23 +298,24 @@ impl Output {
             DropPolicy::Drop { group, shedding } => Some(DropTag::new(group, shedding.when_shed)),
             DropPolicy::Keep | DropPolicy::Await => None,
         };
-        let backlog = self.sealed();
+        let backlog = self.sealed_backlog();
         backlog.push(SegmentData::Stored(store.share(frame)), 1, tag);
         backlog.update_charge(store);
     }
 
     /// Adds `bytes`, which are whole frames or their unwritten rest, as `messages` messages.
     pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32, store: &mut OutputStore) {
-        self.sealed().push(SegmentData::Stored(store.adopt(bytes)), messages, None);
+        self.sealed_backlog().push(SegmentData::Stored(store.adopt(bytes)), messages, None);
     }
 
     /// Appends the range in `corked` to the list of older messages in `backlog`, so that other data can be queued after
     /// it. Returns that list.
-    fn sealed(&mut self) -> &mut Backlog {
+    fn sealed_backlog(&mut self) -> &mut Backlog {
         self.seal();
         self.backlog.get_or_insert_default()
     }
 
+    /// Moves the range in `corked` to the end of the backlog. No bytes are copied.
     #[inline]
     fn seal(&mut self) {
         if self.corked.is_empty() {
@@ -333,6 +339,7 @@ impl Output {
         cork: &[u8],
         store: &mut OutputStore,
     ) -> io::Result<WriteOutcome> {
+        // The usual case: all output is one range of the cork.
         if self.backlog.is_none() {
             let range = self.corked.start as usize..self.corked.end as usize;
             let length = range.len();
@@ -340,14 +347,14 @@ impl Output {
             if written == length {
                 self.corked = 0..0;
                 self.corked_messages = 0;
-                return Ok(self.note(stream.has_unsent()));
+                return Ok(self.set_blocked(stream.has_unsent()));
             }
             self.corked.start += written as u32;
         }
         self.seal();
         let is_blocked = self.write_backlog(stream, cork)?;
         self.copy_from_cork(cork, store);
-        Ok(self.note(is_blocked))
+        Ok(self.set_blocked(is_blocked))
     }
 
     /// Copies the queued bytes that lie in `cork`, the turn's shared write buffer, into `store`. Nothing is written.
@@ -360,14 +367,14 @@ impl Output {
 
     /// Records whether a write has left output, and returns that as its outcome.
     #[inline]
-    fn note(&mut self, is_blocked: bool) -> WriteOutcome {
+    fn set_blocked(&mut self, is_blocked: bool) -> WriteOutcome {
         self.is_blocked = is_blocked;
         if is_blocked { WriteOutcome::Blocked } else { WriteOutcome::All }
     }
 
     /// Writes `pieces`, `length` bytes in total, without a copy. Only what the socket does not accept is copied and
-    /// queued. `kept` is called with the number of written bytes, and returns how many messages are left. The queue
-    /// must be empty before.
+    /// queued. In that case, `messages_left` gets the number of written bytes, and returns how many messages are not
+    /// completely written. The queue must be empty before.
     ///
     /// # Errors
     /// The error of the operating system. The connection is then lost.
@@ -377,7 +384,7 @@ impl Output {
         store: &mut OutputStore,
         mut pieces: impl Iterator<Item = &'a [u8]> + 'a,
         length: usize,
-        kept: impl FnOnce(usize) -> u32,
+        messages_left: impl FnOnce(usize) -> u32,
     ) -> io::Result<WriteOutcome> {
         let mut total = 0;
         loop {
@@ -390,7 +397,7 @@ impl Output {
                 asked += piece.len();
             }
             if count == 0 {
-                return Ok(self.note(stream.has_unsent()));
+                return Ok(self.set_blocked(stream.has_unsent()));
             }
             let written = write(|| stream.write_vectored(&slices[..count]))?;
             total += written;
@@ -404,8 +411,8 @@ impl Output {
                 for piece in pieces {
                     bytes.extend_from_slice(piece);
                 }
-                self.push_owned(bytes, kept(total), store);
-                return Ok(self.note(true));
+                self.push_owned(bytes, messages_left(total), store);
+                return Ok(self.set_blocked(true));
             }
         }
     }

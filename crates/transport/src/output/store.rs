@@ -82,7 +82,8 @@ impl OutputStore {
         }
     }
 
-    /// Records that `range` of the turn's shared write buffer has several receivers.
+    /// Records that `range` of the turn's shared write buffer has several receivers. `copy` then keeps these bytes
+    /// apart from private messages; see `OpenChunks`.
     pub(crate) fn note_broadcast(&mut self, range: Range<usize>) {
         match self.broadcasts.last_mut() {
             Some(last) if range.start <= last.end => last.end = last.end.max(range.end),

@@ -4,6 +4,8 @@
 //!
 //! The worker shares itself with these tasks through the thread-local `WORKER`. On any other thread, a send falls back to
 //! a command in the worker's inbox.
+//!
+//! A *loop* is such a task: the application's async function that receives from a `WebSocket` and sends to it.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -103,9 +105,11 @@ impl Drop for PendingWrite {
 }
 
 impl ConnectionHandle {
-    /// Sends for a task that waits for space. A command is needed only on another thread, or behind a job.
+    /// Sends for a task that waits for space. Falls back to a command if the task runs on another thread, or if a job
+    /// in the inbox must run first.
     pub(crate) fn send_directly(&self, message: Message<'_>) -> Sent {
-        with_worker(|worker| self.send_on(worker, message, false))
+        let must_yield = false;
+        with_worker(|worker| self.send_on(worker, message, must_yield))
             .unwrap_or_else(|| self.begin_send(EncodedMessage::new(message)).map(Some))
     }
 
@@ -144,7 +148,8 @@ impl ConnectionHandle {
         if bytes == 0 {
             self.inbox.post_even_if_full(Command::Run(job))?;
         } else {
-            self.inbox.post_in_order(job, bytes, false)?;
+            let is_refusable = false;
+            self.inbox.post_in_order(job, bytes, is_refusable)?;
         }
         Ok(outcome)
     }
@@ -181,7 +186,8 @@ impl ConnectionHandle {
         }
         turn.relieve_cork();
         let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| {
-            // A task that computes between its sends must not hold back the earlier ones.
+            // If the clock has advanced since the last send, the task may be computing between its sends. Make it
+            // yield, so that its earlier messages are written.
             let is_overdue = is_new_tick && !connection.output.is_empty();
             send(connection, message, must_yield || is_overdue)
         });
@@ -189,7 +195,8 @@ impl ConnectionHandle {
         Some(sent)
     }
 
-    /// Call this after a task has changed the connection's output.
+    /// Call this after a task has changed the connection's output. Enforces the output budget, and sees to it that the
+    /// output is written: by the worker's next turn, or by `write_after` at the end of the task's poll.
     #[inline]
     fn leave_rest_to_writer(&self, worker: &mut dyn RestingWorker) {
         worker.turn().keep_budget();
@@ -209,6 +216,8 @@ fn write(connection: &mut ConnectionMut<'_>) -> Result<(), SendError> {
 
 /// Adds `message` to the output, and decides whether its sender must wait before it sends the next one.
 fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: bool) -> Sent {
+    // Only an encoded frame can wait for the end of a fragmented message. A connection with compression, which has a
+    // `pool`, takes this path, too.
     if connection.is_streaming || connection.pool.is_some() {
         connection.send_encoded(&EncodedMessage::new(message), SenderKind::Waiting, &mut CorkedFrames::default())?;
     } else {

@@ -2,6 +2,9 @@
 //!
 //! Both share a [`LoopQueue`] behind a lock. The handler fills it through its [`Feeder`], which also pauses reading while
 //! the queue is full. [`Supply`] says when the task must call the handler back. `mod.rs` has a diagram.
+//!
+//! The *loop* is that task. The *peer's end* is its Close or FIN, which the server holds back until the loop has taken
+//! the messages before it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -121,7 +124,8 @@ impl LoopQueue {
 
     #[inline]
     fn push(&mut self, incoming: Incoming) {
-        // Most loops never have two messages waiting, and an idle one keeps the memory of its queue.
+        // Allocate for one message instead of the default four. Most loops never have two waiting, and an idle
+        // connection keeps this memory.
         if self.messages.capacity() == 0 {
             self.messages.reserve_exact(1);
         }
@@ -194,9 +198,10 @@ impl Feeder {
             let claim = self.claim.get_or_insert_with(|| Box::new(cx.claim_input()));
             claim.set(claim.bytes() + bytes);
         }
-        let is_full = self.regulate(&mut queue);
+        let is_full = self.update_supply(&mut queue);
         LoopQueue::wake(queue);
         if is_full {
+            // Move what the handler has sent to the output, and execute its commands, before reading is paused.
             cx.settle();
             let mut connection = cx.connection();
             connection.life.pause(PauseReason::LoopFull);
@@ -246,13 +251,14 @@ impl Feeder {
         } else if connection.life.has_dropped_input(connection.turn.deadlines.now) {
             queue.supply = Supply::Ended;
             LoopQueue::wake(queue);
-        } else if !self.regulate(&mut queue) {
+        } else if !self.update_supply(&mut queue) {
             connection.change_life(|life| life.resume(PauseReason::LoopFull));
         }
     }
 
-    /// Asks the task to report an empty queue, if the handler needs that. Returns whether the queue is full.
-    fn regulate(&self, queue: &mut LoopQueue) -> bool {
+    /// Sets `Supply::AwaitsEmpty` if the handler must learn when the queue is empty: to resume reading, or to release
+    /// its claim in the input budget. Returns whether the queue is full.
+    fn update_supply(&self, queue: &mut LoopQueue) -> bool {
         let large_bytes = self.claim.as_deref().map_or(0, Claim::bytes);
         let is_full = queue.waiting() >= MAX_WAITING || large_bytes >= MAX_WAITING_BYTES;
         if is_full || self.claim.is_some() {

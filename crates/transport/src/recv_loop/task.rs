@@ -99,7 +99,8 @@ impl LoopQueue {
     }
 }
 
-/// Call this when the connection has ended.
+/// Call this when the connection has ended. If the callback has not noticed that after `TIME_TO_NOTICE`, a shutdown no
+/// longer waits for it.
 pub(crate) fn watch_for_dormancy(queue: &Arc<Mutex<LoopQueue>>) {
     let is_unaware = |queue: &LoopQueue| queue.socket_use == SocketUse::Unaware && queue.delays_shutdown();
     if !is_unaware(&queue.lock()) {
@@ -129,7 +130,7 @@ pub(crate) fn spawn_loop(callback: Pin<Box<dyn Future<Output = ()> + Send>>, que
     tokio::spawn(LoopTask { callback, end: CallbackEnd(queue) });
 }
 
-/// With one more word, tokio would double the memory of the task.
+/// The future of the task. Keep it this small: with one more word, tokio would allocate twice the memory for it.
 struct LoopTask {
     callback: Pin<Box<dyn Future<Output = ()> + Send>>,
     end: CallbackEnd,

@@ -1,4 +1,7 @@
 //! Accepts connections from listeners, and adds them to a worker, unless there are too many.
+//!
+//! A connection needs a *permit*, which counts it towards the limits. Beyond the limits, a few more get a permit from a
+//! *reserve*, for one short request; see `reserve.rs`. All others are *turned away*.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -159,6 +162,7 @@ impl Arrival {
                 let step = if listener.proxies.is_some() { OpeningStep::Preamble } else { OpeningStep::Head };
                 (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(step))
             }
+            // A refusal would need a TLS handshake first, so the socket is just closed.
             Err(_) if listener.tls.is_some() => (None, None),
             Err(QuotaExceeded::Server) => (turn_away(server, socket, FULL_HEAD), None),
             Err(QuotaExceeded::Address) => (turn_away(server, socket, too_many_response().as_bytes()), None),
@@ -183,6 +187,7 @@ impl Arrival {
         let Some((stream, permit)) = self.stream else { return };
         let mut connection = turn.insert(stream, self.options, permit);
         let Some(step) = self.step else {
+            // The refusal is written already. Ignore all input until the client closes the connection.
             connection.linger();
             let index = connection.index;
             return turn.register(index);

@@ -151,7 +151,7 @@ impl Shutdown {
             .min()
     }
 
-    /// Holds back `drain` for as long as this worker has connections.
+    /// Keeps `drain` until this worker has no connections. The drain begins when its last reference is dropped.
     pub(crate) fn drain_when_empty(&self, drain: Arc<PendingDrain>) {
         self.pending_drain.replace(Some(drain));
     }
@@ -239,6 +239,7 @@ impl Shutdown {
 }
 
 impl ShutdownProgress {
+    /// Closes the due batch of the group at `index`, and plans the next one.
     fn close_batch_of(&mut self, index: usize, turn: &mut Turn, now: Instant) {
         let group = &mut self.groups[index];
         let closes_all = group.close_all_at <= now;
@@ -276,6 +277,7 @@ impl ShutdownProgress {
         (0, closed)
     }
 
+    /// Closes a connection with the code and reason of its group, or refuses its request if that is not decided yet.
     fn send_away(&self, cx: &mut Context<'_>) {
         let group = self.groups.iter().find(|group| group.has(cx.connection_ref()));
         let (code, reason) = match group {
@@ -319,6 +321,7 @@ fn drop_without_request(turn: &mut Turn) {
 fn groups(turn: &Turn, asked: &Drain, listening: &Arc<AtomicUsize>, now: Instant) -> Vec<DrainGroup> {
     let workers = turn.workers.len();
     let group = |drainer, plan: Drain| {
+        // The plan's batch is for the whole server, so each worker closes its share.
         let batch = plan.batch.div_ceil(workers).max(1);
         let within = plan.within.min(asked.within);
         let plan = Drain { batch, within, ..plan };
@@ -357,6 +360,7 @@ fn plan(drainer: &dyn Drainer, asked: &Drain) -> Drain {
 
 impl DrainGroup {
     fn new(drainer: Option<Arc<dyn Drainer>>, plan: Drain, listening: Arc<AtomicUsize>, now: Instant) -> Self {
+        // Batches get half of the time. The other half is for the peers' answers and the handlers' last tasks.
         let close_all_at = now + plan.within / 2;
         Self {
             drainer,

@@ -39,7 +39,8 @@ impl Turn {
         !state.touched.is_empty() || !state.postponed.is_empty() || !state.unread.is_empty() || self.has_pending()
     }
 
-    /// Executes the pending commands first, and then the pending callbacks.
+    /// Executes the pending commands first, and then the pending callbacks. Also removes the connections that were lost
+    /// meanwhile. Call this only between callbacks.
     #[inline]
     pub(crate) fn carry_out(&mut self) {
         if self.has_pending() {

@@ -7,6 +7,9 @@
 //!
 //! So a worker's own commands overtake the commands in its inbox. For a job that must not overtake them, the worker
 //! posts a [`Command::Mark`] to its inbox, and executes all commands before that marker first.
+//!
+//! The inbox is limited by the number of commands, and by their memory, which is counted in two *accounts*: one for
+//! small commands, and one for large ones.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -285,6 +288,7 @@ impl Inbox {
         Arc::as_ptr(&self.0) as usize
     }
 
+    /// Whether the caller runs in a turn of this inbox's worker.
     fn is_current(&self) -> bool {
         CURRENT_INBOX.get() == self.identity()
     }
@@ -298,7 +302,8 @@ impl Inbox {
             Command::Send { message, .. } | Command::Reply { message, .. } => message.share_bytes(),
             _ => 0,
         };
-        // These commands may take twice the memory, so that a flood of broadcasts does not refuse a bystander's reply.
+        // Broadcasts are refused once the account is full; see `is_full_for`. The commands here are refused only at
+        // twice that size, so that a flood of broadcasts does not keep out the reply to an unrelated client.
         let account = self.0.account(COMMAND_BYTES + bytes);
         let is_full =
             self.waiting() >= self.0.max_waiting || (account.is_full() && account.bytes() / 2 >= account.max_bytes());
@@ -312,6 +317,7 @@ impl Inbox {
         } else if self.0.sender.is_closed() {
             Err(SendError::Closed)
         } else if self.is_full_for(0) || self.is_full_for(max_bytes.min(LARGE_BYTES)) {
+            // The account for the smallest possible message is full, or that for the largest.
             Err(SendError::Busy)
         } else {
             Ok(())
@@ -323,7 +329,8 @@ impl Inbox {
     }
 
     /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
-    /// in the inbox. `bytes` is the memory of the job's messages.
+    /// in the inbox. `bytes` is the memory of the job's messages. Unless `is_refusable` is set, a full inbox takes the
+    /// job, too.
     pub(crate) fn post_in_order(&self, job: Job, bytes: usize, is_refusable: bool) -> Result<(), SendError> {
         if !self.is_current() {
             return if is_refusable && self.is_full_for(bytes) {
@@ -392,7 +399,7 @@ impl InboxReceiver {
         } else {
             self.state.large.remove(bytes);
         }
-        // Lower the account in steps, because the senders use it, too.
+        // Subtract small commands from their account in batches, because other threads change the same counter.
         if self.taken.is_empty() || self.executed_bytes >= LARGE_BYTES {
             self.state.small.remove(std::mem::take(&mut self.executed_bytes));
         }
@@ -424,15 +431,16 @@ impl Turn {
         for _ in 0..waiting {
             let Ok((command, bytes)) = self.inbox.receiver.try_recv() else { return false };
             self.inbox.state.waiting.fetch_sub(1, Ordering::Relaxed);
-            let is_simple = match &command {
-                // The handler of a loop sends nothing, so it does not matter when it gets an info.
+            let may_apply_now = match &command {
+                // A handler that only feeds the queue of a `WebSocket` sends nothing itself. So the task's message
+                // cannot overtake anything if that handler gets the info later.
                 Command::Info { to, .. } => {
                     self.find(*to).is_none_or(|connection| connection.life.recipient() != Recipient::Callbacks)
                 }
                 Command::Run(_) | Command::RunLater(_) | Command::Mark => false,
                 _ => true,
             };
-            if !is_simple {
+            if !may_apply_now {
                 self.inbox.taken.push((command, bytes));
                 return false;
             }

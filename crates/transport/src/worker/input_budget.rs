@@ -1,5 +1,8 @@
 //! Counts the input of a connection in the server's budget. Reading pauses while a large message waits for memory, and
 //! the connection is closed if the budget refuses the message.
+//!
+//! A `Claim` is an amount of memory that is counted in the budget. A connection has one for the input that it keeps
+//! while reading is paused. Its `arrival` has another, for the large message that it is receiving.
 
 use crate::budget::{ArrivingMessage, Claim, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
@@ -56,7 +59,7 @@ impl Context<'_> {
             return;
         }
 
-        let is_session = connection.stream.is_long_poll();
+        let is_long_poll = connection.stream.is_long_poll();
         self.connection().rare_mut().arrival.take_if(|message| message.state() == MessageState::Complete);
         let claimed_bytes = if counts_rest { rest_bytes } else { 0 };
         if !self.own_claim().set(claimed_bytes) {
@@ -68,7 +71,7 @@ impl Context<'_> {
             connection.rare_mut().arrival = None;
             connection.rare_mut().input.take_if(|claim| claim.is_unused());
             connection.trim_rare();
-        } else if is_session {
+        } else if is_long_poll {
             self.change_arrival(|message| message.count(progress.buffer_bytes));
         } else {
             self.change_arrival(|message| message.handle_progress(progress));
@@ -109,12 +112,14 @@ impl Context<'_> {
         connection.rare_mut().check_at = next;
         let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
         let is_paused = connection.life.is_paused() || (connection.readable && connection.may_read());
-        // Clients with a shorter timeout also give up sooner on their heartbeats. A sixth of the default idle timeout
-        // is `MAX_WAIT`.
+        // A message waits for memory for at most a sixth of the idle timeout, which is `MAX_WAIT` by default. The
+        // client's heartbeats wait behind it, and a client with a shorter timeout gives up on them sooner.
         let max_wait = MAX_WAIT.min(TICK * connection.life.max_silence() / 6);
         self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
 
+    /// Applies `change` to the arriving message, and acts on its new state: closes the connection, logs the wait for
+    /// memory, or resumes reading.
     fn change_arrival(&mut self, change: impl FnOnce(&mut ArrivingMessage) -> MessageState) {
         let message = self.arriving_message();
         let was_waiting = message.state() == MessageState::Waiting;
@@ -141,9 +146,11 @@ impl Context<'_> {
         });
     }
 
+    /// The budget's record of the arriving message. If there is none, this creates it and schedules its first check.
     fn arriving_message(&mut self) -> &mut ArrivingMessage {
         if self.connection_ref().arrival().is_none() {
-            let message = Box::new(ArrivingMessage::new(self.own_claim(), 1));
+            let copies = 1;
+            let message = Box::new(ArrivingMessage::new(self.own_claim(), copies));
             let mut connection = self.connection();
             connection.rare_mut().check_at = connection.turn.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
             connection.rare_mut().arrival = Some(message);

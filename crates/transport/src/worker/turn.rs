@@ -4,6 +4,9 @@
 //! While a callback runs, its handler is taken out of the slab. So the callback has access to the whole worker, and may
 //! send to any of its connections. Callbacks never nest: to call another handler, a callback posts a command, which is
 //! executed afterwards.
+//!
+//! A *turn* is one pass of the worker's event loop. Messages that are sent in it are collected in the *cork*, one write
+//! buffer for all connections. The connections with new output are listed in `touched`, and `flush` writes them.
 
 use std::any::{Any, TypeId};
 use std::cell::LazyCell;
@@ -377,6 +380,7 @@ impl Turn {
                     left += 1;
                 }
             }
+            // Output that the sockets have refused takes memory. Drop slow peers if it exceeds the worker's budget.
             self.keep_budget();
         }
         self.keep_budget();

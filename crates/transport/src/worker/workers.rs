@@ -167,7 +167,9 @@ impl Workers {
         worker: WorkerId,
         job: impl FnOnce(&mut Turn) + Send + 'static,
     ) -> Result<(), SendError> {
-        self.inbox(worker).post_in_order(Box::new(job), 0, true)
+        let message_bytes = 0;
+        let is_refusable = true;
+        self.inbox(worker).post_in_order(Box::new(job), message_bytes, is_refusable)
     }
 
     /// As [`run`](Self::run), but also works if the worker's inbox is full. Use it only for jobs that must not be lost

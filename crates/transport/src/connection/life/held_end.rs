@@ -60,8 +60,8 @@ pub(super) struct HeldEnd {
     wait: HoldWait,
 }
 
-/// What the server waits for. The loop may wait for the peer only once for each message, because a stream of output
-/// never stops waiting.
+/// What the server waits for while it holds back the peer's end. It extends the hold for a slow peer only once for each
+/// message that the loop takes. Otherwise a loop that sends without end would hold it for ever.
 #[derive(Clone, Copy, Debug)]
 enum HoldWait {
     /// For the loop to take its next message.

@@ -2,6 +2,10 @@
 //!
 //! A peer that reads queued output is alive, even if it sends nothing: it can answer a Ping or a Close only after it
 //! has read everything before it.
+//!
+//! Each connection has one `SilenceRule`. When the peer has been silent for the rule's time, a *check* calls
+//! `handle_silence`. The peer's *system* is its operating system, whose TCP acknowledgements show how much output has
+//! arrived.
 
 use std::time::Duration;
 
@@ -264,7 +268,8 @@ impl LifeMut<'_> {
     /// [`READER_TIMEOUT`] once it has been behind. The first check since its last input counts `silent_for` as over.
     pub(super) fn is_dead(&mut self, silent_for: Duration, queues: &Queues, peer: &PeerProgress) -> bool {
         let sent = peer.sent;
-        // An application that waits for space in the output waits for the peer, which is no excuse for that peer.
+        // Silence is not the peer's fault while the server leaves its input unread. The exception is a full output
+        // queue: the server then waits for the peer to read.
         let is_excused = self.life.keeps_input_waiting(queues) && !queues.is_full;
         let last_check = &mut self.life.timers_mut().silence;
         let alive_at = match *last_check {

@@ -8,6 +8,8 @@
 //!
 //! The handler gets `handle_close` when the connection reaches `Lingering`. In any phase, the worker drops the socket
 //! at once if a read fails, and at the deadline of a drain or shutdown.
+//!
+//! A *loop* is a task of the application that takes the messages of a `WebSocket` from a queue; see `held_end.rs`.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -18,7 +20,8 @@ use super::{Action, EndAction, Life, LifeMut, PauseReason, PauseReasons, PeerEnd
 use crate::closed::{Cause, Closed, EndLimit};
 use crate::connection::deadlines::{NEVER, Tick};
 
-/// The first byte says which phase it is, so that a broadcast needs no other.
+/// The phase of a connection. `repr(u8)` puts the variant into the first byte, so that a broadcast loads only that byte
+/// to see whether the connection is open.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum Phase {

@@ -1,4 +1,8 @@
 //! The state that the two ends of an in-memory connection share.
+//!
+//! One end is the *worker*, which reads and writes WebSocket frames as on a socket. The other is the *client*: code in
+//! this process, such as a long-poll session, that sends and receives whole messages. Output that the client has not
+//! taken yet is a *copy*, and counts in the worker's output budget.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -219,7 +223,9 @@ impl MemoryState {
     /// Keeps a reference to `frame`, which is a whole frame or the rest of the incomplete one. Returns the number of
     /// bytes used: at most the header, if the frame does not complete a message.
     pub(super) fn handle_frame(&mut self, frame: &Arc<StoredFrame>) -> usize {
-        // A server's header has 4 bytes if the length takes 16 bits, and else 10 (RFC 6455 §5.2).
+        // Find the start of the payload. The rest of an incomplete frame has no header. A server's header has 4 bytes
+        // if its second byte is 126, which announces a length of 16 bits, and else 10 (RFC 6455 §5.2). Only large
+        // frames come here.
         let start = match frame.bytes[1] {
             _ if self.protocol.is_receiving() => 0,
             126 => 4,
@@ -239,7 +245,8 @@ impl MemoryState {
     /// `lines` instead of being queued as messages.
     fn decode(&mut self, input: &mut [u8], lines: &mut Vec<u8>) -> Result<usize, ProtocolError> {
         let (count, received) = if self.takes_lines {
-            match self.protocol.handle_fragment(false, input, &mut self.unread)? {
+            let checks_text = false;
+            match self.protocol.handle_fragment(checks_text, input, &mut self.unread)? {
                 (count, Some(ReceivedFragment::Fragment(part))) => {
                     lines.extend_from_slice(part.bytes());
                     if part.is_final {

@@ -1,5 +1,8 @@
 //! The thread that observes the workers. It counts its checks instead of reading a clock, so that a process that was
 //! stopped as a whole does not look stuck afterwards.
+//!
+//! A worker has two counters: `turns` is odd during a turn of its event loop, and `wakes` is odd while its thread is
+//! awake. If neither has changed since the last check, an awake worker has made no progress.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
