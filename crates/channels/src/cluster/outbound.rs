@@ -1,4 +1,7 @@
 //! This node's side of a cluster: it puts messages into envelopes, and gives them to the adapter.
+//!
+//! An *envelope* is the encoded form of a message between nodes. The *adapter* connects the node to its broker, such as
+//! Redis. A *subsystem* is a part of Wingbeat with a protocol of its own between nodes, such as presence.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -89,6 +92,7 @@ impl Cluster {
         let mut sender = InboxSender::new(subsystem, &self.local.context.memory);
         let inbox = sender.add_inbox();
         self.register(subsystem, move |envelope| {
+            // 0 is the index of the only inbox.
             sender.send(0, envelope);
         });
         inbox

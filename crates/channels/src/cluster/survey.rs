@@ -97,6 +97,7 @@ impl Surveys {
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
         let is_connected = self.cluster.adapter().is_connected();
+        // `|_| true` selects all other nodes, whatever their settings.
         let mut awaited = if is_connected { self.cluster.nodes().names(|_| true) } else { Vec::new() };
         let mut question = self.ask(&SurveyMessage::Ask(()));
         let asked_at = Instant::now();
@@ -128,6 +129,7 @@ impl Surveys {
         Some(count)
     }
 
+    /// Sends `message` to all other nodes. Their answers arrive in the returned guard.
     fn ask(&self, message: &SurveyMessage) -> SurveyGuard<'_> {
         let (sender, answers) = mpsc::unbounded_channel();
         let question = SurveyGuard { surveys: self, id: random_u64().to_string(), answers };

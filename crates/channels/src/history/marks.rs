@@ -84,8 +84,9 @@ impl Marks {
         }
     }
 
-    /// Whether this log lacks the entry of `position`. Of a trimmed entry, only the runs can tell: they are complete
-    /// from the end of the oldest one. Before that, an unknown entry counts as lost only if `is_suspected`.
+    /// Whether this log lacks the entry of `position`. If that entry was trimmed, its mark can only be in the
+    /// `MarkRuns`, which have all entries after the end of their oldest run. For an even older entry, the node cannot
+    /// tell, and counts it as lost only if the caller already suspects a loss (`is_suspected`).
     pub(super) fn has_lost(&self, position: Position, is_suspected: bool) -> bool {
         let offset = position.place.offset;
         let has_runs = matches!(self, Self::Each { runs, .. } if runs.newest().any(|run| run.last_offset < offset));

@@ -5,6 +5,8 @@
 //! such a message nor log a warning, and none of their clients can guess the id. No application can forge a note,
 //! because an application's `disconnect` always has a JSON payload in the log.
 //!
+//! The first byte of the payload says what follows:
+//!
 //! ```text
 //! 0  JSON
 //! 1  checkpoint u64, number u32, 1 if it is the last part, bytes of the checkpoint
@@ -24,6 +26,7 @@ use crate::envelope::Envelope;
 
 const TOPIC_PREFIX: &str = "phx_log:";
 
+/// The values of the payload's first byte.
 const JSON: u8 = 0;
 const PART: u8 = 1;
 

@@ -4,6 +4,9 @@
 //! Most members are *in step*: they get each message when the worker delivers it, and need no state in this module. The
 //! worker skips the other members until they are in step again. Broadcasts that are not in the log, such as those of
 //! presence, reach all members.
+//!
+//! A *member* is one joined channel of a client. A *position* names a message in the log, and a *gap* tells a client
+//! that it may have missed messages. A member that is not in step has a `Standing`: behind, ahead or paused.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::HashMap;
@@ -46,7 +49,7 @@ pub(crate) struct WorkerProgress {
     nearest_ahead: Cell<Option<LogPlace>>,
     timer: Cell<AheadTimer>,
     /// The members that have joined again lately, by the sender id that their earlier messages carry.
-    returned: RefCell<Authors<MemberId>>,
+    rejoined: RefCell<Authors<MemberId>>,
 }
 
 type OutOfStep = HashMap<MemberId, (Member, Standing)>;
@@ -72,6 +75,7 @@ struct AheadMember {
     check_at: Option<Instant>,
 }
 
+/// The state of the timer that checks the members that are ahead. `Wanted` means that the worker has yet to start it.
 #[derive(Clone, Copy, Debug, Default)]
 enum AheadTimer {
     #[default]
@@ -107,11 +111,12 @@ impl WorkerProgress {
                 FeedItem::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
                 FeedItem::Passed(position) => self.move_to(position, feed, members),
                 FeedItem::Gap(upto) => {
-                    self.pass(upto, feed, members);
+                    self.release_overtaken(upto, feed, members);
                     self.deliver_gap(upto, members);
                 }
                 FeedItem::Pause => self.delivered.set(None),
                 FeedItem::Resume(position) => {
+                    // Clear all standings first, so that the gap reaches every member.
                     self.out_of_step.take();
                     self.deliver_gap(position, members);
                 }
@@ -139,10 +144,11 @@ impl WorkerProgress {
     pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl MemberSink, now: Instant) {
         self.timer.set(AheadTimer::Off);
         let delivered = self.delivered(feed);
-        for AheadMember { topic, member, heard, check_at } in self.ahead() {
+        for AheadMember { topic, member, heard, check_at } in self.members_ahead() {
             let standing = match delivered {
                 _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
                 None => Some(Standing::Paused),
+                // The node has read that position by now, and only this worker is late. No further check is needed.
                 Some(_) if feed.state().marks.check(heard) == PositionCheck::Known => {
                     Some(Standing::Ahead { heard, check_at: None })
                 }
@@ -174,6 +180,8 @@ impl WorkerProgress {
         Some(*standing)
     }
 
+    /// Sets the standing of `member`; `None` puts it in step. For a member that is ahead, this also asks for the timer,
+    /// see [`take_timer`](Self::take_timer).
     pub(super) fn set(&self, topic: &Topic, member: Member, standing: Option<Standing>) {
         let Some(standing) = standing else { return self.forget(topic, member.id) };
         if let Standing::Ahead { heard, check_at } = standing {
@@ -196,20 +204,22 @@ impl WorkerProgress {
     /// Remembers that `member` has the sender id `author`, so that it does not get its own messages that are still on
     /// their way through the log.
     pub(super) fn note_author(&self, author: Author, member: MemberId, now: Instant) {
-        self.returned.borrow_mut().add(author, member, now);
+        self.rejoined.borrow_mut().add(author, member, now);
     }
 
+    /// The member that has joined again with this sender id, if any.
     pub(super) fn find_author(&self, author: Option<Author>) -> Option<MemberId> {
-        self.returned.borrow().get(author?)
+        self.rejoined.borrow().get(author?)
     }
 
+    /// As [`delivered`](Self::delivered), but the position may belong to a log that has been replaced.
     fn reached(&self, feed: &Feed) -> Option<Position> {
         self.delivered.get().or_else(|| feed.first_position())
     }
 
     fn move_to(&self, position: Position, feed: &Feed, members: &mut impl MemberSink) {
         let before = self.delivered.get();
-        self.pass(position, feed, members);
+        self.release_overtaken(position, feed, members);
         // Store the position only if no other was stored meanwhile. In a callback, sending a gap first runs the
         // worker's own jobs, which may deliver later messages.
         if self.delivered.get() == before {
@@ -222,9 +232,10 @@ impl WorkerProgress {
             members.send(broadcast, None);
             return;
         };
-        self.pass(position, feed, members);
+        self.release_overtaken(position, feed, members);
         let excluded = self.excluded(broadcast.topic(), position.place, author);
         let congested = members.send(broadcast, if excluded.is_empty() { None } else { Some(&excluded) });
+        // `excluded` borrows `out_of_step`, which `set` changes below.
         drop(excluded);
         for member in congested {
             let behind = self.reached(feed).map(|heard| Standing::Behind { heard, author: None });
@@ -246,12 +257,12 @@ impl WorkerProgress {
 
     /// Call this before the worker moves on to `next`. Members that were ahead of the worker, but are before `next`,
     /// get new messages again. If their position is from another log, they first get a gap.
-    fn pass(&self, next: Position, feed: &Feed, members: &mut impl MemberSink) {
+    fn release_overtaken(&self, next: Position, feed: &Feed, members: &mut impl MemberSink) {
         if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
             return;
         }
         let (passed, still_ahead): (Vec<_>, _) =
-            self.ahead().into_iter().partition(|ahead| ahead.heard.place < next.place);
+            self.members_ahead().into_iter().partition(|ahead| ahead.heard.place < next.place);
         self.nearest_ahead.set(still_ahead.iter().map(|ahead| ahead.heard.place).min());
         for AheadMember { topic, member, heard, .. } in passed {
             self.forget(&topic, member.id);
@@ -265,7 +276,7 @@ impl WorkerProgress {
     }
 
     /// The members that are [ahead](Standing::Ahead).
-    fn ahead(&self) -> Vec<AheadMember> {
+    fn members_ahead(&self) -> Vec<AheadMember> {
         let mut ahead = Vec::new();
         for (topic, members) in &*self.out_of_step.borrow() {
             for (member, standing) in members.values() {
@@ -284,7 +295,7 @@ impl WorkerProgress {
 
     fn excluded(&self, topic: &Topic, place: LogPlace, author: Option<Author>) -> Excluded<'_> {
         let out_of_step = Ref::filter_map(self.out_of_step.borrow(), |topics| topics.get(topic)).ok();
-        Excluded { out_of_step, place, returned: self.find_author(author) }
+        Excluded { out_of_step, place, rejoined: self.find_author(author) }
     }
 }
 
@@ -292,12 +303,12 @@ impl WorkerProgress {
 pub(crate) struct Excluded<'a> {
     out_of_step: Option<Ref<'a, OutOfStep>>,
     place: LogPlace,
-    returned: Option<MemberId>,
+    rejoined: Option<MemberId>,
 }
 
 impl Excluded<'_> {
     pub(crate) fn contains(&self, member: MemberId) -> bool {
-        if self.returned == Some(member) {
+        if self.rejoined == Some(member) {
             return true;
         }
         match self.out_of_step.as_ref().and_then(|members| members.get(&member)) {
@@ -307,6 +318,6 @@ impl Excluded<'_> {
     }
 
     fn is_empty(&self) -> bool {
-        self.out_of_step.is_none() && self.returned.is_none()
+        self.out_of_step.is_none() && self.rejoined.is_none()
     }
 }

@@ -24,6 +24,7 @@ pub(super) struct FeedQueues {
     busy: Vec<usize>,
     /// The position after the newest queued item; `None` before the first item, and after a [`FeedItem::Pause`].
     last: Option<Position>,
+    /// The serial number of the item that was queued last.
     newest: Serial,
     /// Counts only the largest queue. The other queues hold its newest messages, and share their memory.
     account: QueueAccount,
@@ -70,6 +71,7 @@ impl FeedQueues {
         for worker in (0..self.by_worker.len()).filter(|worker| to.contains(*worker)) {
             let queue = &mut self.by_worker[worker];
             if queue.items.is_empty() {
+                // The worker may have skipped messages while its queue was empty, so first tell it where the log is.
                 if let Some(last) = self.last {
                     queue.items.push_back((self.newest, FeedItem::Passed(last)));
                 }

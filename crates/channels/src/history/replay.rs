@@ -1,7 +1,11 @@
 //! Sends one client the messages that it has missed, as fast as it reads them. This file does no IO.
 //!
-//! In the turn in which the client gets its last missed message, it also begins to get new messages from its worker.
-//! Between two turns, the worker could deliver a new message, and the client would miss it.
+//! The call that sends the client its last missed message also makes it get new messages from its worker. If those were
+//! two calls, the worker could deliver a new message between them, and the client would miss it.
+//!
+//! A *member* is one joined channel of a client. Its `Standing` says whether it is behind or ahead of its worker, or
+//! paused. With the standing `None`, it gets each new message from the worker. A *gap* tells the client that it may
+//! have missed messages.
 
 use std::time::Instant;
 
@@ -66,10 +70,12 @@ impl Replay<'_> {
             progress.note_author(author, member.id, now);
         }
         let answer = progress.delivered(feed).and_then(|delivered| {
+            // If a broadcast to this topic has bypassed the log, the history is incomplete, so the client gets a gap.
             let request = if feed.has_stray(history, topic) { &request.with_gap() } else { request };
             let may_get = |record: &KeptRecord| self.may_get(record, request.author);
             Some((delivered, feed.state().answer(history, topic, request, delivered, may_get, now)?))
         });
+        // Without an answer, the node is reading the log from the start. The member gets a gap after that.
         let Some((delivered, Recovery { state, after, missed })) = answer else {
             progress.set(topic, member, Some(Standing::Paused));
             return index;

@@ -1,6 +1,10 @@
 //! The part of the log that a node has read: the recent messages of all topics with history, and their order. Offsets
 //! are counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot
 //! be read. This file does no IO.
+//!
+//! An *entry* of the log has an *offset*, a *mark* (a random identifier), and any number of messages. A *place* is an
+//! offset and the index of a message in that entry. A *position* is a place together with the mark of its entry;
+//! clients send one to say what they have got. A client that may have missed messages is told of a *gap*.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -103,6 +107,7 @@ impl LogState {
     ) -> Self {
         let last = LogPlace::end_of(marks.last());
         let memory = |(_, limits): &(TopicPattern, History)| {
+            // Revocations are kept in `Self::revocations`, so the memory of their history gets no space.
             let limits = if limits.has_revocations { limits.with_max_messages(0).with_max_bytes(0) } else { *limits };
             HistoryMemory::new(limits, last, epoch)
         };
@@ -160,16 +165,16 @@ impl LogState {
         self.last = reading.place;
         let Self { marks, memories, checkpoints, revocations, of_revocations, .. } = self;
         let Some(note) = note else { return };
-        // Only a shared log has runs, and only a shared log has notes.
+        // The log of a single node has no `MarkRuns`, but it has no notes either.
         let Some(runs) = marks.runs() else { return };
         let revocations = if of_revocations.is_some() { Some(revocations) } else { None };
         match note {
             Note::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
             Note::Claim { id, seen, of } => checkpoints.handle_claim(id, seen, of, memories, reading),
             Note::Part(part) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
-            Note::Strays { broadcasts, patterns: of_strays, .. } => {
+            Note::Strays { broadcasts, patterns: bypassed_patterns, .. } => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
-                    if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
+                    if bypassed_patterns.iter().any(|pattern| history.overlaps(pattern)) {
                         memory.bypassed.raise_floor(reading.place);
                     }
                     for (topic, _) in broadcasts.iter().filter(|(topic, event)| history.keeps(topic, event)) {
@@ -195,6 +200,7 @@ impl LogState {
         let describe = |(index, memory): (usize, &mut HistoryMemory)| {
             memory.expire(now.instant);
             let has_revocations = Some(index) == self.of_revocations;
+            // A checkpoint of revocations has no `MarkRuns`, because no client has a position in them.
             let (bytes, oldest, runs) = if has_revocations {
                 (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs)
             } else {
@@ -249,6 +255,7 @@ impl LogState {
 
     /// Decides which messages a client gets that joins `topic` on a worker that has delivered everything up to
     /// `delivered`. `None` if that is a position in another log.
+    /// `hears` says whether this client may get a message.
     pub(crate) fn answer(
         &mut self,
         HistoryId(index): HistoryId,
@@ -281,6 +288,7 @@ impl LogState {
         }
 
         let mut bytes = 0;
+        // The message that crosses the limit is still taken, so a step is never empty because of one large message.
         let fits = |record: &&KeptRecord| {
             let has_space = bytes < BYTES_PER_STEP;
             bytes += record.len();

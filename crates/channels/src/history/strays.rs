@@ -4,6 +4,8 @@
 //! Connected clients get such a broadcast as usual. Clients that were away must get a gap, on every node and also
 //! later, so this node reports the topic in the log, with a [`Note::Strays`]. Until the node has read that report back,
 //! it looks up joining clients' topics in this list.
+//!
+//! The code calls such a broadcast a *stray*. A *gap* tells a client that it may have missed messages.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -27,6 +29,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// that report back; see the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct BypassReports {
+    /// The broadcasts for the next report.
     waiting: BypassReport,
     /// The id and the content of the report of bypassed broadcasts that the node has appended and not read back yet.
     sent: Option<(u64, BypassReport)>,
@@ -39,6 +42,7 @@ struct BypassReport {
     /// exclude some of them.
     events: HashMap<Topic, HashSet<String>>,
     bytes: usize,
+    /// The patterns of the histories in which any topic may be affected.
     patterns: HashSet<String>,
     /// Whether this node itself may not have received some of these broadcasts. Its connected clients then need a gap,
     /// too.
@@ -56,6 +60,7 @@ impl BypassReports {
                 *bytes += topic.len() + event.len();
                 events.entry(topic.clone()).or_default().insert(event.to_owned());
             }
+            // The topic is unknown, or the report is full, so name the whole history.
             _ if patterns.contains(pattern) => {}
             _ => {
                 patterns.insert(pattern.to_owned());
@@ -72,29 +77,32 @@ impl BypassReports {
 
     pub(super) fn contains(&self, topic: &str, pattern: &str) -> bool {
         self.waiting.contains(topic, pattern)
-            || self.sent.as_ref().is_some_and(|(_, batch)| batch.contains(topic, pattern))
+            || self.sent.as_ref().is_some_and(|(_, report)| report.contains(topic, pattern))
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.sent.is_none() && self.waiting.is_empty()
     }
 
+    /// Returns the report that the node must append now, if any. A new report begins only after the previous one has
+    /// been read back. Until then, the previous one is repeated with the same id.
     pub(super) fn poll_note(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
         let pause = if self.sent.is_some() { RETRY_AFTER } else { INTERVAL };
         if self.is_empty() || self.sent_at.is_some_and(|at| now < at + pause) {
             return None;
         }
         self.sent_at = Some(now);
-        let (id, batch) = self.sent.get_or_insert_with(|| (random(), std::mem::take(&mut self.waiting)));
-        let broadcasts = batch.events.iter().flat_map(|(topic, events)| events.iter().map(move |event| (topic, event)));
+        let (id, report) = self.sent.get_or_insert_with(|| (random(), std::mem::take(&mut self.waiting)));
+        let broadcasts =
+            report.events.iter().flat_map(|(topic, events)| events.iter().map(move |event| (topic, event)));
         let broadcasts = broadcasts.map(|(topic, event)| (topic.to_string(), event.clone())).collect();
-        Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
+        Some(Note::Strays { id: *id, broadcasts, patterns: report.patterns.iter().cloned().collect() })
     }
 
     /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns `true` only
     /// for a report of this node itself, and only if its connected clients may have missed these broadcasts.
     pub(super) fn handle_read(&mut self, id: u64) -> bool {
-        self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, batch)| batch.is_missed)
+        self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, report)| report.is_missed)
     }
 }
 

@@ -77,13 +77,14 @@ impl HistorySummary {
     }
 
     pub(super) fn has_topic(&self, topic: &str) -> bool {
-        includes(&self.pattern, topic) && !self.except.iter().any(|earlier| includes(earlier, topic))
+        pattern_matches(&self.pattern, topic) && !self.except.iter().any(|earlier| pattern_matches(earlier, topic))
     }
 
     /// Whether this history keeps every topic and event that `other` keeps, whatever their limits.
     pub(super) fn includes(&self, other: &Self) -> bool {
+        // Topics that this history leaves out are no obstacle if `other` does not keep them either.
         let is_left_out_too = |pattern: &String| {
-            !other.overlaps(pattern) || other.except.iter().any(|of_other| includes(of_other, pattern))
+            !other.overlaps(pattern) || other.except.iter().any(|of_other| pattern_matches(of_other, pattern))
         };
         self.spans(other) && self.except.iter().all(is_left_out_too)
     }
@@ -91,18 +92,19 @@ impl HistorySummary {
     /// As [`includes`](Self::includes), but ignores `except`: some of the topics may belong to earlier histories of the
     /// same node.
     pub(crate) fn spans(&self, other: &Self) -> bool {
-        includes(&self.pattern, &other.pattern)
+        pattern_matches(&self.pattern, &other.pattern)
             && self.without_events.iter().all(|event| other.without_events.contains(event))
     }
 
     pub(super) fn overlaps(&self, pattern: &str) -> bool {
-        includes(&self.pattern, pattern) || includes(pattern, &self.pattern)
+        pattern_matches(&self.pattern, pattern) || pattern_matches(pattern, &self.pattern)
     }
 
     pub(super) fn max_age(&self) -> Duration {
         Duration::from_millis(self.max_age_ms)
     }
 
+    /// The limits on the number of messages, on their age in milliseconds, and on their bytes.
     pub(super) fn limits(&self) -> [u64; 3] {
         [self.max_messages, self.max_age_ms, self.max_bytes]
     }
@@ -114,7 +116,7 @@ impl HistorySummary {
 }
 
 /// Whether `pattern` matches `other`: a topic, or all topics of another pattern.
-fn includes(pattern: &str, other: &str) -> bool {
+fn pattern_matches(pattern: &str, other: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => other.starts_with(prefix),
         None => pattern == other,

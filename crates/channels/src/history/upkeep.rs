@@ -1,5 +1,9 @@
 //! Decides when a node asks the broker for its capacity, checks what the shared log still has, and trims the log.
 //! These calls have a task of their own, so that they delay neither appending nor reading. This file does no IO.
+//!
+//! The log's *bounds* are its first and last offset. To *trim* is to drop its oldest entries. The log's *share* is the
+//! number of bytes that it may take in the broker. The reader is *in step* while it has read all old entries, and has
+//! no reason to doubt that the broker still has the same log.
 
 use std::time::{Duration, Instant};
 
@@ -41,15 +45,15 @@ pub(crate) enum UpkeepStep {
 pub(crate) struct LogUpkeep {
     capacity_at: Instant,
     bounds_at: Instant,
-    /// The time of the next *look*: the check whether the log has entries to trim.
-    look_at: Instant,
-    /// The size of the entries that the node has read since its last look.
+    /// When to check next whether the log has entries to trim.
+    trim_check_at: Instant,
+    /// The size of the entries that the node has read since that was last checked.
     read_bytes: usize,
     /// Whether the broker has had its chance to name its capacity, so that the node can choose the log's limits.
     pub(crate) has_asked_capacity: bool,
     /// The offset of the newest checkpoint, and of the newest entry, when the node last asked for the bounds.
-    checkpoint: u64,
-    last: u64,
+    checkpoint_when_asked: u64,
+    last_when_asked: u64,
     /// Whether the broker has just shown that the log still has all that the node has read.
     may_trim: bool,
     /// Since when the reader has not been in step with the broker.
@@ -62,11 +66,11 @@ impl LogUpkeep {
         Self {
             capacity_at: now,
             bounds_at: now + BOUNDS_INTERVAL,
-            look_at: now,
+            trim_check_at: now,
             read_bytes: 0,
             has_asked_capacity: false,
-            checkpoint: 0,
-            last: 0,
+            checkpoint_when_asked: 0,
+            last_when_asked: 0,
             may_trim: false,
             out_of_step_since: None,
             last_check: LastCheck::default(),
@@ -82,6 +86,7 @@ impl LogUpkeep {
         running: &[HistorySummary],
         now: Moment,
     ) -> UpkeepStep {
+        // Only the step right after the bounds may trim. Later, the broker may have another log.
         let may_trim = std::mem::take(&mut self.may_trim);
         if !is_in_step {
             self.out_of_step_since.get_or_insert(now.instant);
@@ -101,38 +106,41 @@ impl LogUpkeep {
             return UpkeepStep::Trim { first };
         }
         if self.capacity_at <= now.instant {
+            // This shorter delay applies if the call fails. `handle_capacity` replaces it with `CAPACITY_INTERVAL`.
             self.capacity_at = now.instant + BOUNDS_INTERVAL;
             return UpkeepStep::Capacity;
         }
-        if now.instant < self.look_at {
-            return UpkeepStep::Wait(self.look_at);
+        if now.instant < self.trim_check_at {
+            return UpkeepStep::Wait(self.trim_check_at);
         }
 
-        self.look_at = now.instant + TRIM_INTERVAL;
+        self.trim_check_at = now.instant + TRIM_INTERVAL;
         self.read_bytes = 0;
         let checkpoint = feed.state().checkpoints.newest_checkpoint();
         let is_due = self.bounds_at <= now.instant || self.last_check.needs_bounds();
         let has_entries_to_trim = feed.trim_offset(running, now).is_some();
-        let has_new_checkpoint = checkpoint != self.checkpoint;
+        let has_new_checkpoint = checkpoint != self.checkpoint_when_asked;
         if !(is_due || has_entries_to_trim || has_new_checkpoint) {
-            return UpkeepStep::Wait(self.look_at);
+            return UpkeepStep::Wait(self.trim_check_at);
         }
         self.bounds_at = now.instant + BOUNDS_INTERVAL;
-        self.checkpoint = checkpoint;
-        self.last = feed.state().last().place.offset;
+        self.checkpoint_when_asked = checkpoint;
+        self.last_when_asked = feed.state().last().place.offset;
         UpkeepStep::Bounds
     }
 
-    /// Returns whether a look is due. A burst must not wait for the timer, because only trims bound some logs.
+    /// Records that the node has read `bytes` from the log. Returns whether the task must run now, to check for entries
+    /// to trim. In a burst, that check must not wait for the timer, because some brokers drop entries only when a node
+    /// trims.
     pub(crate) fn handle_read(&mut self, bytes: usize, feed: &Feed, now: Instant) -> bool {
         self.read_bytes = self.read_bytes.saturating_add(bytes);
         if bytes > 0 {
             self.last_check.end_wait_for_entry();
         }
         if self.read_bytes > feed.share_bytes() / 16 || self.last_check.has_found_other_log() {
-            self.look_at = now;
+            self.trim_check_at = now;
         }
-        self.look_at <= now
+        self.trim_check_at <= now
     }
 
     pub(crate) fn handle_capacity(&mut self, capacity: LogCapacity, feed: &Feed, now: Instant) {
@@ -142,8 +150,9 @@ impl LogUpkeep {
     }
 
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Moment) {
-        // Other bounds mean that the log was replaced, or that the node has fallen behind. The reader handles both.
-        self.may_trim = self.last <= bounds.last && bounds.first <= feed.state().last().place.offset;
+        // Trim only if the log still contains the last entry that the node has read. Otherwise the log was replaced, or
+        // the node has fallen behind. The reader handles both.
+        self.may_trim = self.last_when_asked <= bounds.last && bounds.first <= feed.state().last().place.offset;
         let is_last_check = self.last_check.needs_bounds();
         self.last_check.handle_bounds(self.may_trim, now.instant);
         if self.may_trim {
@@ -179,7 +188,7 @@ impl LogUpkeep {
     pub(crate) fn handle_ending(&mut self, feed: &Feed, is_in_step: bool, now: Instant) {
         feed.handle_ending();
         self.last_check.request_bounds();
-        self.look_at = now;
+        self.trim_check_at = now;
         if !is_in_step {
             self.last_check.handle_failure();
         }
@@ -195,8 +204,9 @@ impl LogUpkeep {
         self.last_check.is_pending()
     }
 
-    /// Whether a node that shuts down must keep running. Only lost revocations are worth waiting for a broker that has
-    /// stopped answering. A mere check waits for a connection only at the start of an outage.
+    /// Whether a node that shuts down must keep running. If the log lacks revocations, it always must. For other writes
+    /// and for its last check, it waits only while the broker answers. For the check, it waits at most
+    /// `RECONNECT_WITHIN` for a lost connection.
     pub(crate) fn delays_end(&self, feed: &Feed, is_connected: bool, is_answering: bool, now: Moment) -> bool {
         let is_absent = !is_connected && self.out_of_step_since.is_some_and(|at| at + RECONNECT_WITHIN <= now.instant);
         let has_work = (!is_absent && self.is_checking()) || feed.is_writing(now);

@@ -1,5 +1,7 @@
 //! The users who have a socket on any node. Nodes replicate this set with the code for presences, but in a separate
 //! state that no client or presence tracker can read. This file does no IO.
+//!
+//! A *tick* is one period of `ONLINE_TICK`. A *replica* is one process of a node, from its start to its end.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -49,14 +51,19 @@ impl WireMeta for () {
 
 impl ConnectedUsers {
     pub(super) fn new(replica: Replica, has_cluster: bool) -> Self {
+        let max_silent_ticks = 2;
+        let forget_after = 6 * ONLINE_GONE_AFTER;
         let options = ReplicationOptions::new()
-            .with_broadcast_period(ONLINE_TICK, 2)
-            .with_down_period(ONLINE_GONE_AFTER, 6 * ONLINE_GONE_AFTER);
+            .with_broadcast_period(ONLINE_TICK, max_silent_ticks)
+            .with_down_period(ONLINE_GONE_AFTER, forget_after);
         let mut state = PresenceSet::new(replica.clone());
         if has_cluster {
             state.replicate(replica, options.max_delta_size);
         }
-        let replication = Replication::new(options, SHARDS, usize::MAX, 0, Duration::ZERO);
+        // Each tick sets the real size limit of messages. Heartbeats follow the ticks, so they need no random delay.
+        let max_message_bytes = usize::MAX;
+        let random = 0;
+        let replication = Replication::new(options, SHARDS, max_message_bytes, random, Duration::ZERO);
         Self { state, replication, has_cluster, visitors: Vec::new() }
     }
 
@@ -91,6 +98,8 @@ impl ConnectedUsers {
             changes.entry(id).or_insert(false);
         }
         for (id, is_connected) in changes {
+            // Join even a user who is not connected. If that succeeds, the user was not listed, so the socket has
+            // opened and closed within this tick.
             let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
             if !is_connected {
                 if has_come {
@@ -103,7 +112,7 @@ impl ConnectedUsers {
         }
         if self.has_cluster {
             self.replication.set_max_message_bytes(output.max_message_bytes);
-            movements.extend(send(self.replication.handle_timeout(&mut self.state, now), output));
+            movements.extend(queue_messages(self.replication.handle_timeout(&mut self.state, now), output));
         }
         movements
     }
@@ -116,7 +125,7 @@ impl ConnectedUsers {
         output: &mut OnlineOutput,
     ) -> Result<Vec<UserMovement>, String> {
         let result = self.replication.handle_message(&mut self.state, message, now);
-        Ok(send(result.map_err(|error| error.to_string())?, output))
+        Ok(queue_messages(result.map_err(|error| error.to_string())?, output))
     }
 
     pub(super) fn say_goodbye(&self, output: &mut OnlineOutput) {
@@ -126,7 +135,7 @@ impl ConnectedUsers {
 
 /// Queues the messages of `result` for the other nodes, and returns the users who have come or left according to its
 /// diff.
-fn send(result: ReplicationOutput<()>, output: &mut OnlineOutput) -> Vec<UserMovement> {
+fn queue_messages(result: ReplicationOutput<()>, output: &mut OnlineOutput) -> Vec<UserMovement> {
     for (to, message) in result.messages {
         output.messages.push((to.node().map(Into::into), Payload::Binary(message)));
     }

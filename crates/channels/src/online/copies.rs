@@ -33,6 +33,7 @@ pub(super) struct LedgerReplica {
     /// yet.
     unsent: Vec<LedgerEntry>,
     peers: BTreeMap<Box<str>, LedgerPeer>,
+    /// The earliest time at which this node asks for a whole copy again.
     asks_from: Duration,
     has_cluster: bool,
 }
@@ -188,6 +189,8 @@ impl LedgerReplica {
                 self.version = to;
                 return effect;
             }
+            // The update does not follow the version of this node. If the sender is ahead, a later tick asks for a
+            // whole copy.
             LedgerMessage::Update { to, .. } => peer.version = to,
             LedgerMessage::Ask(()) => self.send_copy(Some(node), output),
             LedgerMessage::Copy { version, part, is_last, entries } => {

@@ -1,4 +1,8 @@
 //! Runs an [`OnlineNode`]: gives it ticks and messages, sends its output, and calls the reporter.
+//!
+//! The *reporter* is the application's code that learns who has come online or gone offline. Only the node that has won
+//! an election calls it, and a *term* is one period in which a node does so. Before a call, a *confirmation* checks
+//! that the broker has the change, so that another node can repeat the call if this one crashes.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -68,6 +72,8 @@ impl OnlineDriver {
         let service = self.service.clone();
         let elect = async {
             let Some(OnlineLink { election, .. }) = service.link.get() else { return pending().await };
+            // `keep` calls its argument when the lease is in doubt. That is not needed here, because each tick checks
+            // the lease.
             tokio::join!(election.keeper.keep(|_| {}), election.run())
         };
         tokio::select! {
@@ -83,7 +89,7 @@ impl OnlineDriver {
         // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
         self.receive();
         self.node.say_goodbye();
-        self.send();
+        self.send_and_log();
         if let Some(link) = service.link.get().filter(|link| link.is_connected()) {
             let _ = timeout(patience, link.election.keeper.resign()).await;
         }
@@ -144,13 +150,14 @@ impl OnlineDriver {
         }
         self.node.handle_tick(changes, self.standing(), now());
         if self.node.term() != term {
+            // Dropping the old set cancels the calls of the term that has ended.
             self.calls = JoinSet::new();
         }
         if let Some(link) = self.service.link.get() {
             *link.election.candidate.lock() = self.node.candidate();
         }
         self.service.is_ready.store(self.node.is_ready, Ordering::Relaxed);
-        self.send();
+        self.send_and_log();
     }
 
     fn receive(&mut self) {
@@ -163,7 +170,7 @@ impl OnlineDriver {
         }
     }
 
-    fn send(&mut self) {
+    fn send_and_log(&mut self) {
         for (to, message) in self.node.take_messages() {
             if let Some(link) = self.service.link.get() {
                 link.send(to.as_deref(), message.borrow());
@@ -180,7 +187,7 @@ impl OnlineDriver {
 
     /// Asks whether the broker has the queued changes. That takes round trips, in which ticks and calls must go on.
     fn begin_confirmation(&mut self) {
-        self.send();
+        self.send_and_log();
         if !self.confirmation.is_empty() || !self.node.begin_confirmation() {
             return;
         }
@@ -198,7 +205,7 @@ impl OnlineDriver {
 
     /// Allows the calls for all queued changes, once the broker has these changes. Cancel-safe.
     async fn confirm(&mut self) {
-        // The running confirmation may be older than some changes.
+        // Cancel the running confirmation, because it may have begun before some changes were sent.
         self.confirmation = JoinSet::new();
         self.begin_confirmation();
         if let Some(Ok(true)) = self.confirmation.join_next().await {
@@ -214,7 +221,8 @@ impl OnlineDriver {
         }
     }
 
-    /// Without an adapter, this node has always won the election.
+    /// The state of the lease and of the election. Without an adapter, this node has always won, so fixed numbers stand
+    /// in for both.
     fn standing(&self) -> Standing {
         match self.service.link.get() {
             Some(link) => link.standing(),

@@ -6,6 +6,10 @@
 //! - **The broker has a change before the reporter gets it.** If another node takes over, it repeats the change with
 //!   the same key.
 //! - **Time is counted in ticks.** If this process is paused, the other nodes do not seem silent.
+//!
+//! The *reporter* is the application's code that gets the reports. The *ledger*, of which every node has a copy,
+//! records who is reported online and which reports are queued. `Differences` has the users whose real state differs
+//! from the ledger. A node needs a *lease* from the broker to run for election.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -75,6 +79,7 @@ pub(super) struct OnlineNode {
 }
 
 enum ReportingRole {
+    /// This node only keeps its copy of the ledger up to date.
     Following,
     /// This node won the election at this time, and waits for the last messages of the node that has reported before.
     Elected(Duration),
@@ -159,6 +164,7 @@ impl OnlineNode {
         match self.copies.handle_message(node, message, self.now, &mut self.output) {
             LedgerEffect::None => {}
             LedgerEffect::Arrived(ids) => self.note_arrivals(ids),
+            // Another node has changed the ledger, so this node must not report.
             effect => {
                 self.differences.handle_effect(&effect);
                 if let LedgerEffect::Replaced { missing, .. } = effect {
@@ -180,6 +186,7 @@ impl OnlineNode {
 
         self.watch_broker(standing.lease);
         let complete_until = self.lease.and(self.connected.complete_until(self.now));
+        // `planted!` switches on a deliberate bug, to check that the simulation finds it. It is `false` outside tests.
         let complete_until = if planted!(IgnoresLateNodes) { Some(self.now) } else { complete_until };
         self.update_role(standing.generation, complete_until);
 
@@ -261,6 +268,7 @@ impl OnlineNode {
         }
     }
 
+    /// Records the current lease. Without one, postpones `settled_from`. With one, finds out whether the node is ready.
     fn watch_broker(&mut self, lease: Option<u64>) {
         // Another lease than at the last tick means that there was an outage in between.
         self.lease = lease.filter(|lease| self.lease.is_none_or(|last| last == *lease));
@@ -283,6 +291,7 @@ impl OnlineNode {
         if matches!(self.role, ReportingRole::Following) {
             self.role = ReportingRole::Elected(self.now);
         }
+        // Begin to report once this node has all changes that the other nodes had made by the time of the election.
         if matches!(self.role, ReportingRole::Elected(at) if complete_until >= Some(at)) {
             self.output.notices.push(OnlineNotice::Reporting);
             let term = self.copies.begin(generation, (self.random)(), &mut self.output);

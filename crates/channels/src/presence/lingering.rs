@@ -88,6 +88,7 @@ impl Lingering {
     }
 
     /// When the next presence ends.
+    /// Also drops the outdated entries at the front of `ends`.
     pub(super) fn next(&mut self) -> Option<Instant> {
         while let Some((until, key, owner)) = self.ends.front() {
             if is_kept(&self.by_key, *until, key, *owner) {

@@ -4,6 +4,10 @@
 //! changes are collected for the topic's next diff. Nothing is published while a shard is locked. Code of the
 //! application does not run on the stack of the caller that changes a presence, because the caller may hold locks of
 //! its own.
+//!
+//! A *diff* lists the joins and leaves of one topic. A *tracker*, also called a consumer, is code of the application
+//! that gets the diffs. A *shard* holds some of the topics under one lock; `index` is always the number of the topic's
+//! shard.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -75,7 +79,7 @@ impl PresenceService {
     }
 
     fn send(&self, topic: &Topic, event: &str, payload: impl IntoPayload) {
-        // The event is broadcast only on this node, because other nodes compute their own diffs (row T17).
+        // The event is broadcast only on this node, because other nodes compute their own diffs.
         if let Err(error) = self.pubsub.local_broadcast(topic, event, payload, None) {
             warn_throttled!(topic = topic.as_str(), event, %error, "a presence event did not reach all subscribers");
         }
@@ -95,15 +99,17 @@ impl DiffPublisher {
                 continue;
             }
             let mut publishing =
-                Box::pin(publish_one(self.service.clone(), self.index, self.topic.clone(), to_publish));
+                Box::pin(fetch_and_announce(self.service.clone(), self.index, self.topic.clone(), to_publish));
+            // On a worker, try to finish at once, which saves a task if `fetch` does not wait. Elsewhere, do not even
+            // poll, because that would run the application's code.
             if call_site == CallSite::Elsewhere || poll_once(&mut publishing).is_pending() {
-                return self.go_on(publishing);
+                return self.continue_in_task(publishing);
             }
         }
     }
 
     /// Moves the publisher to a task on a worker, which awaits `publishing` and then publishes the remaining changes.
-    fn go_on(self, publishing: impl Future<Output = ()> + Send + 'static) {
+    fn continue_in_task(self, publishing: impl Future<Output = ()> + Send + 'static) {
         let service = self.service.clone();
         let index = self.index;
         service.spawn_guarded(index, async move {
@@ -123,8 +129,8 @@ impl Drop for DiffPublisher {
     }
 }
 
-/// Publishes one diff.
-async fn publish_one(service: Arc<PresenceService>, index: usize, topic: Topic, mut due: DueChanges) {
+/// Lets the application's `fetch` add its data to one diff, and then sends the diff.
+async fn fetch_and_announce(service: Arc<PresenceService>, index: usize, topic: Topic, mut due: DueChanges) {
     due.changes.joins = due.rule.fetch(FetchFor::Diff, &topic, due.changes.joins).await;
     due.changes.leaves = due.rule.fetch(FetchFor::Diff, &topic, due.changes.leaves).await;
     announce(&service, index, topic, due);

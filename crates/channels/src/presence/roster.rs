@@ -3,6 +3,9 @@
 //! To save memory, all keys are in one vector of slots. With [`INDEXED`] or more keys, a hash table with linear probing
 //! finds them. Each entry of the table is the index of a slot, in four bytes, so code that moves a slot must update the
 //! table. Callers pass in the hash of a key, because all topics share one hasher.
+//!
+//! A *slot* holds one key with its presences, which the code calls `members`. A *place* is an index into the hash
+//! table. A *dot* identifies one presence.
 
 use std::hash::{BuildHasher, RandomState};
 use std::slice;
@@ -13,6 +16,7 @@ use super::delta::PresenceKey;
 /// A topic with at least this many keys gets a hash table to find them. With fewer keys, a linear search is as fast.
 const INDEXED: usize = 9;
 
+/// The value of an unused entry in the hash table.
 const EMPTY: u32 = u32::MAX;
 
 /// A stored presence.
@@ -44,6 +48,7 @@ pub(super) struct TopicRoster<M> {
     slots: Vec<KeySlot<M>>,
     /// The hash table: the indexes of the slots, by the hash of their keys. Its length is a power of two, or 0.
     table: Box<[u32]>,
+    /// The number of presences of all keys.
     members: u32,
 }
 
@@ -123,10 +128,11 @@ impl<M> TopicRoster<M> {
         if self.slots.len() < INDEXED {
             return;
         }
+        // Grow the table when it is more than three quarters full.
         if self.slots.len() * 4 > self.table.len() * 3 {
             self.rebuild(hasher, (self.slots.len() * 2).next_power_of_two());
         } else {
-            self.place(hash, slot);
+            self.add_to_table(hash, slot);
         }
     }
 
@@ -162,15 +168,15 @@ impl<M> TopicRoster<M> {
             KeyPresences::One(member) => slice::from_mut(member),
             KeyPresences::Many(members) => members,
         };
-        let place = members.iter_mut().find(|member| member.dot == dot)?;
-        Some(std::mem::replace(place, member))
+        let stored = members.iter_mut().find(|member| member.dot == dot)?;
+        Some(std::mem::replace(stored, member))
     }
 
     /// Removes a slot, whose entry in the hash table is at `place`. The last slot of the vector moves to the freed
     /// index.
     fn take_slot(&mut self, hasher: &RandomState, slot: usize, place: usize) -> KeySlot<M> {
         if !self.table.is_empty() {
-            self.vacate(hasher, place);
+            self.remove_from_table(hasher, place);
             let last = self.slots.len() - 1;
             if slot != last {
                 let place = self.place_of(hash(hasher, &self.slots[last].key), last as u32);
@@ -178,6 +184,8 @@ impl<M> TopicRoster<M> {
             }
         }
         let taken = self.slots.swap_remove(slot);
+        // Drop the table only one key below the size at which it is built, so that a key that comes and goes does not
+        // rebuild it each time. Halve a table that is less than an eighth full.
         if self.slots.len() + 1 < INDEXED {
             self.table = Box::default();
         } else if self.slots.len() * 8 < self.table.len() {
@@ -217,14 +225,14 @@ impl<M> TopicRoster<M> {
         place
     }
 
-    fn place(&mut self, hash: u32, slot: usize) {
+    fn add_to_table(&mut self, hash: u32, slot: usize) {
         let place = self.place_of(hash, EMPTY);
         self.table[place] = slot as u32;
     }
 
     /// Removes the entry at the position `hole` from the hash table. Moves later entries back if the empty position
     /// would end a search for them too early.
-    fn vacate(&mut self, hasher: &RandomState, mut hole: usize) {
+    fn remove_from_table(&mut self, hasher: &RandomState, mut hole: usize) {
         let mask = self.table.len() - 1;
         let mut place = hole;
         loop {
@@ -248,7 +256,7 @@ impl<M> TopicRoster<M> {
         self.table = vec![EMPTY; places].into();
         for slot in 0..self.slots.len() {
             let hash = hash(hasher, &self.slots[slot].key);
-            self.place(hash, slot);
+            self.add_to_table(hash, slot);
         }
     }
 }

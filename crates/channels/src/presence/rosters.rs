@@ -1,5 +1,8 @@
 //! The rosters of all topics of one shard. A roster holds the presences of one topic, and exists only while the topic
 //! has a presence. This file does no IO.
+//!
+//! A *shard* holds the presences of some of the topics. A *key* usually names a user, who can have several presences
+//! (`members`) in a topic. A *dot* identifies one presence.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};

@@ -26,6 +26,7 @@ struct Sharing {
     service: Weak<PresenceService>,
     /// For each shard: which of this node's changes the adapter has read so far.
     cursors: Vec<SharingCursor>,
+    /// The presences of the other system, by the id that the bridge has given them.
     foreign: HashMap<u64, (Topic, PresenceKey)>,
     hasher: RandomState,
     /// Whether the bridge still waits for the first presences of the other system. Until then it counts as one more
@@ -35,6 +36,7 @@ struct Sharing {
 
 #[derive(Clone, Debug, Default)]
 struct SharingCursor {
+    /// The value of the shard's clock, which counts its joins and leaves, up to which the adapter has read.
     clock: u64,
     /// The presences of this node that the adapter has got, each identified by the clock value of its join.
     shared: BTreeSet<u64>,
@@ -57,6 +59,7 @@ impl PresenceService {
         // shuts down when its `PubSub` is dropped.
         let kept = (guard, self.pubsub.clone());
         let mut alive = self.alive.subscribe();
+        // This task only keeps both alive until the service ends. Any worker will do, so it takes the first.
         self.spawn(0, async move {
             let _ = alive.changed().await;
             drop(kept);
@@ -79,6 +82,7 @@ impl SharedPresences for Sharing {
                 shard.state.section(shard.state.replica(), cursor.clock)
             };
             let Some(section) = section else { continue };
+            // Each shard has its own clock, so combine the clock value with the shard to get a unique id.
             let id = |clock: u64| clock * shards + index as u64;
             changes.leaves.extend(cursor.take_removed(&section).into_iter().map(id));
             for SentPresence { clock, topic, key, meta } in section.values {

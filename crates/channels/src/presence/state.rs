@@ -12,6 +12,9 @@
 //! - **The presences of a replica that is down are kept, but not listed.** They are stored separately, so that lists
 //!   and counts need not check which replicas are up.
 //!
+//! A *section* has the changes of one replica in a range of its clock. A node's *context* for a replica is the clock
+//! value up to which it has seen all changes. The *cloud* has the ranges that it has seen beyond a missing change.
+//!
 //! This file does no IO. Changes by other replicas are returned as a [`ShardDiff`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -106,17 +109,17 @@ impl<M: Clone> PresenceSet<M> {
         if self.meta(topic, owner, key).is_some() {
             return Err(AlreadyTracked);
         }
-        let dot = self.tick();
+        let dot = self.advance_clock();
         self.insert(topic, key, StoredPresence { dot, owner, meta });
         Ok(())
     }
 
     /// Removes the presence that `owner` tracks as `key`, and returns its meta; `None` if there is none.
     pub(crate) fn leave(&mut self, topic: &str, owner: u64, key: &str) -> Option<M> {
-        let dot = self.own(topic, owner, key)?.dot;
+        let dot = self.find_own(topic, owner, key)?.dot;
         let place = self.rosters.place(topic, key)?;
         let (_, _, member) = self.take(place, dot)?;
-        let tick = self.tick();
+        let tick = self.advance_clock();
         if let Some(removals) = &mut self.removals {
             removals.push(RemovedDot { left_at: tick.clock(), joined_at: dot.clock() });
         }
@@ -127,10 +130,10 @@ impl<M: Clone> PresenceSet<M> {
     /// `owner` does not track `key`. This is a leave and a join in one step, and takes two clock values. The presence
     /// keeps its position in the list of the key, as in Phoenix (the transcript `presence_v2`).
     pub(crate) fn update(&mut self, topic: &Topic, owner: u64, key: &PresenceKey, meta: M) -> Option<M> {
-        let before = self.own(topic, owner, key)?.dot;
+        let before = self.find_own(topic, owner, key)?.dot;
         let place = self.rosters.place(topic, key)?;
-        let left = self.tick();
-        let dot = self.tick();
+        let left = self.advance_clock();
+        let dot = self.advance_clock();
         self.footprint.keep(topic, key, &meta);
         let replaced = self.rosters.replace(place, before, StoredPresence { dot, owner, meta })?;
         self.footprint.release(topic, key, &replaced.meta);
@@ -146,7 +149,7 @@ impl<M: Clone> PresenceSet<M> {
     /// Gives the presence that `owner` tracks as `key` to `new_owner`. This is no change for other nodes, because
     /// owners are not replicated.
     pub(crate) fn hand_over(&mut self, topic: &str, key: &str, owner: u64, new_owner: u64) {
-        let Some(member) = self.own(topic, owner, key).cloned() else { return };
+        let Some(member) = self.find_own(topic, owner, key).cloned() else { return };
         let place = self.rosters.place(topic, key).expect("a topic has a roster");
         self.rosters.replace(place, member.dot, StoredPresence { owner: new_owner, ..member });
     }
@@ -175,7 +178,7 @@ impl<M: Clone> PresenceSet<M> {
 
     /// The meta that `owner`, which is on this node, tracks as `key`.
     pub(crate) fn meta(&self, topic: &str, owner: u64, key: &str) -> Option<&M> {
-        self.own(topic, owner, key).map(|member| &member.meta)
+        self.find_own(topic, owner, key).map(|member| &member.meta)
     }
 
     /// How many presences a topic has, on all nodes that are up.
@@ -194,13 +197,13 @@ impl<M: Clone> PresenceSet<M> {
         self.rosters.topics()
     }
 
-    fn own(&self, topic: &str, owner: u64, key: &str) -> Option<&StoredPresence<M>> {
+    fn find_own(&self, topic: &str, owner: u64, key: &str) -> Option<&StoredPresence<M>> {
         let is_own = |member: &&StoredPresence<M>| member.owner == owner && member.dot.replica() == ReplicaIndex::OWN;
         self.members(topic, key).iter().find(is_own)
     }
 
     /// Advances the clock of this node's own replica, and returns the new dot.
-    fn tick(&mut self) -> Dot {
+    fn advance_clock(&mut self) -> Dot {
         let own = self.replicas[0].as_mut().expect("a state knows itself");
         let clock = own.seen.context() + 1;
         own.seen.observe(clock - 1, clock);
@@ -211,6 +214,7 @@ impl<M: Clone> PresenceSet<M> {
         let dot = member.dot;
         self.footprint.keep(topic, key, &member.meta);
         let place = self.rosters.insert(topic, key, member);
+        // This node's own presences are looked up by their dots only if the state is replicated.
         if (dot.replica() != ReplicaIndex::OWN || self.removals.is_some())
             && let Some(Some(known)) = self.replicas.get_mut(dot.replica().slot())
         {
@@ -241,7 +245,7 @@ impl<M: Clone> PresenceSet<M> {
 }
 
 /// The bounds of the clock values after `from` up to `to`. The range may be empty.
-fn dots(from: u64, to: u64) -> (Bound<u64>, Bound<u64>) {
+fn clock_range(from: u64, to: u64) -> (Bound<u64>, Bound<u64>) {
     (Bound::Excluded(from), Bound::Included(to))
 }
 
@@ -394,6 +398,7 @@ impl<M: Clone> PresenceSet<M> {
             }
         }
         let seen = &mut self.known_mut(index).seen;
+        // The joins of these removed presences may still arrive. Mark them as seen, so that they are then ignored.
         if is_beyond_gap {
             for clock in removed {
                 seen.observe(clock - 1, clock);
@@ -408,11 +413,12 @@ impl<M: Clone> PresenceSet<M> {
     fn gone(&self, index: ReplicaIndex, from: u64, to: u64, values: &[SentPresence<M>]) -> Vec<u64> {
         let known = self.known(index);
         let is_gone = |clock: &u64| values.binary_search_by_key(clock, |value| value.clock).is_err();
-        let held = known.dots.range(dots(from, to)).map(|(clock, _)| *clock);
-        let hidden = known.hidden.range(dots(from, to)).map(|(clock, _)| *clock);
+        let held = known.dots.range(clock_range(from, to)).map(|(clock, _)| *clock);
+        let hidden = known.hidden.range(clock_range(from, to)).map(|(clock, _)| *clock);
         held.chain(hidden).filter(is_gone).collect()
     }
 
+    /// Removes the presence of another replica that joined at `clock`. Returns its leave if it was listed.
     fn remove(&mut self, index: ReplicaIndex, clock: u64) -> Option<PresenceChange<M>> {
         if let Some(value) = self.known_mut(index).hidden.remove(&clock) {
             self.release_hidden(&value);
@@ -422,6 +428,7 @@ impl<M: Clone> PresenceSet<M> {
         Some(PresenceChange { topic, key, meta: member.meta, is_back: false })
     }
 
+    /// Stores a presence of another replica. Returns its join, unless the replica is down.
     fn add(&mut self, index: ReplicaIndex, value: SentPresence<M>) -> Option<PresenceChange<M>> {
         if !self.known(index).is_up {
             self.hide(index, value);
@@ -457,11 +464,11 @@ impl<M: Clone> PresenceSet<M> {
             removed = joins.filter(|joined_at| *joined_at <= since).collect();
             removed.sort_unstable();
         }
-        let values = known.dots.range(dots(from, to)).filter_map(|(clock, place)| {
+        let values = known.dots.range(clock_range(from, to)).filter_map(|(clock, place)| {
             let (topic, key, member) = self.rosters.by_dot(*place, Dot::new(index, *clock))?;
             Some(SentPresence { clock: *clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() })
         });
-        let hidden = known.hidden.range(dots(from, to)).map(|(_, value)| value.clone());
+        let hidden = known.hidden.range(clock_range(from, to)).map(|(_, value)| value.clone());
         let values = values.chain(hidden).collect();
         Some(Section { replica: replica.clone(), from, to, removed, values })
     }

@@ -304,6 +304,8 @@ impl Journal {
         if is_new && is_after_start { Some(removal) } else { None }
     }
 
+    /// Stores a removal, and returns whether it is new. One that cannot be stored counts as new. Forgets the oldest
+    /// removals of all processes while the journal exceeds its memory limit.
     fn add_dated(&mut self, run: NodeRunId, at: DatedNumber, removal: &Removal, now: Time) -> bool {
         self.mention(run, now);
         let is_new = self.change(run, |series| series.add(at, removal)).unwrap_or(true);
@@ -323,6 +325,8 @@ impl Journal {
         }
     }
 
+    /// Runs `change` on the removals of the process `run`; `None` if that is unknown. Also updates the count of memory,
+    /// and restarts the wait for missing removals if `change` has made progress.
     fn change<R>(&mut self, run: NodeRunId, change: impl FnOnce(&mut RemovalSeries) -> R) -> Option<R> {
         let RunRemovals { series, has_asked, waited, .. } = self.sources.get_mut(&run)?;
         let bytes = series.bytes;

@@ -52,6 +52,7 @@ const MAX_TICK: Duration = Duration::from_secs(10);
 /// [module](self).
 pub(super) struct CatchUp {
     local: Arc<LocalDelivery>,
+    /// The random id of this process. A node that restarts has a new one, and numbers its removals anew.
     run: NodeRunId,
     journal: Mutex<Journal>,
     /// Held from choosing the number of a removal until the journal has the removal. The journal's own lock cannot be
@@ -86,7 +87,7 @@ impl CatchUp {
         // Removals from the first builds of 0.1.0 and from `direct_broadcast` have no id in their origin, so they
         // always count as new.
         let Some(label) = RemovalId::from_origin(origin) else { return true };
-        label.run != self.run && self.change(|journal, now| journal.add(label, removal, now))
+        label.run != self.run && self.update_journal(|journal, now| journal.add(label, removal, now))
     }
 
     pub(super) fn handle_message(&self, node: &str, message: CatchUpMessage) {
@@ -97,7 +98,7 @@ impl CatchUp {
         {
             return;
         }
-        for removal in self.change(|journal, now| journal.handle_message(node, message, now)) {
+        for removal in self.update_journal(|journal, now| journal.handle_message(node, message, now)) {
             let broadcast = self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None);
             // Ignore an error: it means that the workers have ended, or are closing all sockets with an id anyway.
             let _ = self.local.deliver(&broadcast);
@@ -106,11 +107,11 @@ impl CatchUp {
     }
 
     pub(super) fn handle_disconnected(&self) {
-        self.change(Journal::handle_disconnected);
+        self.update_journal(Journal::handle_disconnected);
     }
 
     pub(super) fn handle_connected(&self) {
-        self.change(Journal::handle_connected);
+        self.update_journal(Journal::handle_connected);
     }
 
     /// Call this once a second.
@@ -118,12 +119,14 @@ impl CatchUp {
         let ticked_at = self.ticked_at.lock().replace((std::time::Instant::now(), Instant::now()));
         let since_tick = ticked_at.map(|(real, of_tokio)| real.elapsed().min(of_tokio.elapsed()));
         if let Some(pause) = since_tick.filter(|time| *time > MAX_TICK) {
-            self.change(|journal, now| journal.handle_pause(now - millis(pause), now));
+            self.update_journal(|journal, now| journal.handle_pause(now - millis(pause), now));
         }
-        self.change(Journal::handle_tick);
+        self.update_journal(Journal::handle_tick);
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut Journal, Time) -> R) -> R {
+    /// Runs `change` on the locked journal, with the current time. If the journal then finds that this node has missed
+    /// removals for good, makes all users of this node log in again.
+    fn update_journal<R>(&self, change: impl FnOnce(&mut Journal, Time) -> R) -> R {
         let mut journal = self.journal.lock();
         let now = millis(self.started_at.elapsed());
         let result = change(&mut journal, now);
@@ -165,7 +168,8 @@ impl Cluster {
         if sent.is_err() && !was_connected {
             return sent;
         }
-        catch_up.change(|journal, now| journal.add(label, removal, now));
+        catch_up.update_journal(|journal, now| journal.add(label, removal, now));
+        // Only the nodes that subscribe to the topic have got the kick, so send all nodes a copy. Its age is 0.
         if route.is_some() && adapter.routes_by_topic() {
             let record = RemovalRecord::new(AgedNumber(label.number, 0), removal);
             let copy = CatchUpMessage::Copy { run: label.run, record };
@@ -174,6 +178,7 @@ impl Cluster {
         sent
     }
 
+    /// Encodes a removal. Its `label` (this process and the removal's number) takes the place of the sender's name.
     fn labelled_envelope(
         &self,
         label: RemovalId,
@@ -185,7 +190,7 @@ impl Cluster {
 
     /// Tells the other nodes which removals this node has. `is_last` means that this node will make no more removals.
     pub(super) fn offer_removals(&self, is_last: bool) {
-        self.nodes().catch_up.change(|journal, _| journal.announce(is_last));
+        self.nodes().catch_up.update_journal(|journal, _| journal.announce(is_last));
         self.send_catch_up();
     }
 
@@ -193,7 +198,8 @@ impl Cluster {
     /// requests, so a lost message does no harm.
     pub(super) fn send_catch_up(&self) {
         let max_bytes = MAX_ANSWER_BYTES.min(self.adapter().max_envelope_bytes() / 2);
-        for (to, message) in self.nodes().catch_up.change(|journal, now| journal.take_messages(max_bytes, now)) {
+        for (to, message) in self.nodes().catch_up.update_journal(|journal, now| journal.take_messages(max_bytes, now))
+        {
             self.send_announcement(to.as_deref(), &Announcement::Removals(message));
         }
     }

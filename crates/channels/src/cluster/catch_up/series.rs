@@ -1,4 +1,7 @@
 //! The numbered removals that one node process has made, as far as this node has received them.
+//!
+//! A *removal* is a logout or a kick. Its time is an age in messages between nodes (`AgedNumber`), because their clocks
+//! differ, and a time on the clock of this node here (`DatedNumber`).
 
 use std::collections::BTreeMap;
 
@@ -99,6 +102,7 @@ impl RemovalSeries {
     pub(super) fn forget(&mut self, last: DatedNumber) -> bool {
         self.hear_of(last);
         let since_start = self.complete.number.max(self.before_start);
+        // Begin with the number of removals that could be missing, and subtract each that the node has.
         let mut lacking = last.number.saturating_sub(since_start);
         while let Some(oldest) = self.removals.first_entry().filter(|oldest| *oldest.key() <= last.number) {
             let (number, (_, removal)) = oldest.remove_entry();

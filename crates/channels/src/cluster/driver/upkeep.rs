@@ -1,4 +1,8 @@
 //! The task that asks the broker for the log's capacity and bounds, and trims the log.
+//!
+//! `LogUpkeep` chooses each step, and this task does its IO. The *capacity* is the space that the broker has, and the
+//! *share* is the part of it that the log may take. The *bounds* are the log's first and last offset. To *trim* is to
+//! drop the oldest entries.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -35,7 +39,8 @@ impl SharedLogDriver {
             self.log_share_if_changed(&mut logged_share_bytes);
             let running = self.nodes.histories();
             let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), &running, now());
-            // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
+            // Wake the task that appends, and a shutdown that waits. The last step, or the time alone, may have made a
+            // message for other nodes due, or may allow the shutdown to continue.
             self.filled.notify_one();
             self.settled.notify_waiters();
             let result = match step {
@@ -71,8 +76,8 @@ impl SharedLogDriver {
         }
     }
 
-    /// The share depends on the settings, on the broker's limits and on the histories of all nodes, so an operator
-    /// cannot easily compute it.
+    /// Logs the size of the share, because an operator cannot easily compute it: it depends on the settings, on the
+    /// limits of the broker, and on the histories of all nodes.
     fn log_share_if_changed(&self, logged_bytes: &mut Option<usize>) {
         if !self.upkeep.lock().has_asked_capacity {
             return;
@@ -105,7 +110,8 @@ fn warn_if_refused(chosen_bytes: Option<usize>, granted_bytes: Option<usize>, th
     warns
 }
 
-/// Warns if one kind of call fails twice in a row. That is no outage, because the task pauses while reads fail.
+/// Warns if one kind of call fails twice in a row. An outage of the broker does not cause that, because this task makes
+/// no calls while reads of the log fail.
 struct UpkeepFailures {
     warning: &'static str,
     throttle: LogThrottle,

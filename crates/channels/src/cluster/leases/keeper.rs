@@ -1,6 +1,10 @@
 //! Keeps one lease for this node: begins it, renews it, and begins a new one whenever it ends.
 //!
 //! Rooms and online reports each have a keeper, because they give up their leases at different moments of a drain.
+//!
+//! A *lease* is a record in the broker that expires unless its node renews it. With a lease, a node can *claim* a
+//! topic, so that no other node runs that room. A lease *serves* while the node may rely on it, and is *in doubt* while
+//! renewals fail or are late. A *drain* is the orderly shutdown of a node.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -125,6 +129,8 @@ impl LeaseKeeper {
                     continue;
                 }
             };
+            // The epoch changes when the broker has lost its data. Other nodes may then still rely on leases that the
+            // broker has forgotten, so this node claims nothing until those have expired.
             has_lost_data |= known_epoch.replace(epoch).is_some_and(|known| known != epoch);
             if has_lost_data {
                 tracing::warn!(
@@ -155,6 +161,7 @@ impl LeaseKeeper {
         let purpose = self.purpose;
         // The lease counts from the request that began it, and that request can take many round trips.
         let mut next = lease.renewed_at() + LEASE_RENEWAL_INTERVAL;
+        // This is the cause if the lease runs out although no renewal has failed.
         let mut error = "this process was paused or blocked".to_owned();
         loop {
             sleep_until(next.min(lease.serves_until())).await;
@@ -163,6 +170,8 @@ impl LeaseKeeper {
             }
             let sent_at = Instant::now();
             match timeout_at(lease.serves_until(), self.request_if_connected(|| self.leases.renew(lease.id))).await {
+                // The outer result is the timeout, and the inner one the request. `true` means that the lease is
+                // renewed.
                 Ok(Ok(true)) => {
                     lease.note_renewal(sent_at);
                     next = sent_at + LEASE_RENEWAL_INTERVAL;
@@ -199,8 +208,8 @@ impl LeaseKeeper {
         let _ = request(self.leases.end(lease.id)).await;
     }
 
-    /// The leases may have a connection of their own. But a node that other nodes cannot reach must neither keep its
-    /// rooms nor report who is online.
+    /// Makes the request only while the adapter is connected. The leases may have a connection of their own that still
+    /// works. But a node that other nodes cannot reach must neither keep its rooms nor report who is online.
     async fn request_if_connected<T, F>(&self, call: impl FnOnce() -> F) -> Result<T, String>
     where
         F: Future<Output = Result<T, AdapterError>>,

@@ -5,7 +5,10 @@
 //!
 //! The *share* is the number of bytes that the log may take in the broker. A *window* is the most bytes of messages
 //! between two checkpoints of a history: at most a quarter of the share. A history is *covered* up to the claim with
-//! which its newest whole checkpoint began.
+//! which its newest whole checkpoint began. A *claim* is the entry with which a node asks to write a checkpoint.
+//!
+//! Many offsets here come from `extent.before_newest(age, bytes, now)`. It returns the offset just before the newest
+//! entries that are younger than `age` and fit into `bytes`. `Duration::MAX` or `u64::MAX` turns that limit off.
 
 use std::time::{Duration, Instant};
 
@@ -96,6 +99,7 @@ impl CheckpointKeeper {
         let needed = self.needed();
         // Revocations cannot be shortened if the share shrinks, so the log gets space for two checkpoints of them.
         let revocation_bytes = revocations_content(contents).map_or(0, |content| content.bytes);
+        // Round down to whole windows, so revocations that take less than a window add nothing.
         let excess_bytes = revocation_bytes - revocation_bytes % self.window().max(1);
         let wanted = self.share_bytes().saturating_add(2 * excess_bytes as usize).max(min_bytes);
 
@@ -147,6 +151,7 @@ impl CheckpointKeeper {
     ) -> bool {
         let revocation_bytes = revocations.bytes() as u64;
         let quarter = self.largest_window();
+        // Seven eighths of the share.
         let seven_eighths = 7 * quarter / 2;
         let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
         // With a shorter distance, nodes would write nothing but copies.
@@ -216,6 +221,7 @@ impl CheckpointKeeper {
 
         let live_bytes: u64 = contents.iter().map(|content| content.bytes).sum();
         if self.is_full(now) {
+            // In a full broker, a checkpoint must free clearly more space than it takes.
             let min_gain = live_bytes + live_bytes / 2 + self.min_trim_bytes();
             return may_retry && self.extent.bytes_from(covered.offset) >= min_gain;
         }
@@ -223,6 +229,7 @@ impl CheckpointKeeper {
         // Count the expired messages, so that the node waits until a history that is expiring has become empty. A
         // checkpoint of its remaining messages would stay in the log for slow nodes.
         let expired_bytes: u64 = contents.iter().map(|content| content.expired_bytes).sum();
+        // Entries before the first note between nodes do not count; see `first_note`.
         let from = covered.offset.max(self.first_note.unwrap_or(u64::MAX));
         let min_gain = (GAIN * (live_bytes + expired_bytes)).max(self.share.min_window / 4);
         // The first comparison is cheap, and nearly always decides.
@@ -233,6 +240,7 @@ impl CheckpointKeeper {
         }
 
         let is_window_full = self.written - covered.written >= self.window();
+        // `wanted_after` is 0 if no node has asked, which `max(1)` rules out.
         let is_wanted_by_other_node = history.wanted_after >= covered.offset.max(1);
         let needs_repair = history.is_lost && may_retry;
         is_window_full || is_wanted_by_other_node || needs_repair
@@ -282,7 +290,8 @@ impl CheckpointKeeper {
             offset = offset.min(checkpoint.claim.at.offset);
         }
 
-        // An adapter whose size limit cannot spare the revocations may leave that limit to this trim.
+        // Some brokers cannot spare the revocations when they drop entries for size, so their adapter leaves the size
+        // limit to this trim. Trim at least down to that limit, but never beyond the oldest copy of a revocation.
         if let Some(keep_from) = self.keep_from(contents)
             && let Some(max_bytes) = self.max_bytes
         {
@@ -333,6 +342,7 @@ impl CheckpointKeeper {
 }
 
 impl CheckpointedHistory {
+    /// The offset from which a new node must read to get all that this node keeps of this history.
     fn needed_from(&self, content: &LiveContent) -> u64 {
         let oldest = content.oldest.unwrap_or(u64::MAX);
         if content.has_revocations { oldest } else { oldest.max(self.covered_at.offset) }

@@ -1,5 +1,8 @@
 //! Reads a checkpoint for one history of this node. The loader takes only the messages that are older than the first
 //! log entry that the node has read itself. It changes the node's history only if the checkpoint is complete.
+//!
+//! A *checkpoint* is a copy of a history that a node has written into the shared log, in several *parts*. Its content
+//! is a sequence of *items* (see `format.rs`), and an item may be split across parts.
 
 use std::time::Instant;
 
@@ -16,7 +19,9 @@ use crate::history::summary::HistorySummary;
 /// Collects the old messages of one history from the parts of a checkpoint; see the [module](self).
 #[derive(Debug)]
 pub(super) struct CheckpointLoader {
+    /// The node has read the messages after this place from the log itself.
     start: LogPlace,
+    /// The messages up to `start` that were loaded so far.
     older: HistoryMemory,
     runs: Vec<MarkRun>,
     /// The start of an item that continues in the next part.
@@ -129,6 +134,7 @@ impl RevocationLoader {
                     }
                 }
                 Some(_) => {}
+                // The malformed item may have named another topic, so ignore messages until the next topic is named.
                 None => self.topic.clear(),
             }
         }

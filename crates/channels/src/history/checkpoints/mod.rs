@@ -129,6 +129,7 @@ enum CheckpointPhase {
 /// The state of the checkpoints for one history of this node.
 #[derive(Debug)]
 struct CheckpointedHistory {
+    /// The history, and in `lacks` the offset up to which this node may lack its messages.
     own: HeldHistory,
     /// The quality of the checkpoint from which the node has loaded its older messages; `None` if it has loaded none.
     loaded: Option<Rank>,
@@ -138,7 +139,7 @@ struct CheckpointedHistory {
     /// checkpoint is due unless one has begun after this offset.
     wanted_after: u64,
     /// When to announce the history in the log again; `None` means at once.
-    named_until: Option<Instant>,
+    announce_at: Option<Instant>,
     /// Whether the node has messages that are neither in the log nor in a checkpoint that the log still has.
     is_lost: bool,
     attempts: CheckpointAttempts,
@@ -195,7 +196,7 @@ impl CheckpointKeeper {
             loaded: None,
             covered_at: ClaimPosition::default(),
             wanted_after: 0,
-            named_until: None,
+            announce_at: None,
             is_lost: false,
             attempts: CheckpointAttempts::default(),
         };
@@ -223,6 +224,7 @@ impl CheckpointKeeper {
     pub(super) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
         let bytes = (bytes + ENTRY_OVERHEAD) as u64;
         self.extent.push(bytes, age, now);
+        // If `last_part` is this entry, it belongs to a checkpoint, and does not count.
         if self.first_note.is_some() && self.last_part != self.extent.last() {
             self.written += bytes;
             self.largest_entry_bytes = self.largest_entry_bytes.max(bytes);
@@ -288,12 +290,12 @@ impl CheckpointKeeper {
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
         let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
         self.asked_at.get_or_insert(now);
-        let is_announced = |history: &CheckpointedHistory| history.named_until.is_some_and(|until| now < until);
+        let is_announced = |history: &CheckpointedHistory| history.announce_at.is_some_and(|until| now < until);
         if !asks && self.histories.iter().all(is_announced) {
             return None;
         }
         for history in &mut self.histories {
-            history.handle_named(Duration::ZERO, now);
+            history.handle_announced(Duration::ZERO, now);
         }
         self.histories_note()
     }
@@ -339,7 +341,7 @@ impl CheckpointKeeper {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
                 if history.own.history == *other {
-                    history.handle_named(age, now.instant);
+                    history.handle_announced(age, now.instant);
                 }
                 // The other node lacks messages up to the offset `lacks`. Ignore that unless the offset is before this
                 // entry. Otherwise the announcement has waited to be appended while the log was replaced, and no
@@ -366,6 +368,7 @@ impl CheckpointKeeper {
         let at = ClaimPosition { offset: reading.place.offset, written: self.written };
         let claim = CheckpointClaim { id, of, at };
 
+        // The claim wins if its node had read the newest part or winning claim.
         let has_won = (self.last_part..reading.place.offset).contains(&seen);
         if has_won {
             self.begin(claim, memories, reading);
@@ -419,6 +422,7 @@ impl CheckpointKeeper {
         reading: ReadContext,
     ) {
         let stalls_at = self.handle_progress(reading);
+        // A node writes parts only if its claim has won, so this part shows that a doubtful claim has won after all.
         if let Some(index) = self.doubtful.iter().position(|claim| claim.id == part.id) {
             let claim = self.doubtful.swap_remove(index);
             self.begin(claim, memories, reading);
@@ -433,6 +437,7 @@ impl CheckpointKeeper {
             return;
         }
         self.doubtful.clear();
+        // A part is missing or repeated. Give the checkpoint up: the phase stays `Idle`.
         if part.number != checkpoint.parts {
             return;
         }
@@ -469,6 +474,8 @@ impl CheckpointKeeper {
         now.instant + STALL.saturating_sub(age)
     }
 
+    /// Call this after the last part. Adds the loaded messages to the histories, and records which histories the
+    /// checkpoint covers.
     fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
         let Checkpoint { claim: CheckpointClaim { of, at, .. }, loaders, .. } = checkpoint;
         for (index, loader) in loaders {
@@ -501,14 +508,15 @@ impl CheckpointedHistory {
         has_all_of(&other.history, &self.own.history) && other.lacks <= self.own.lacks
     }
 
+    /// Whether the node may lack old messages, and has loaded no checkpoint whose limits are as high as its own.
     fn is_lacking(&self) -> bool {
         self.own.lacks > 0 && self.loaded.is_none_or(|(limits, _)| limits != self.own.history.limits())
     }
 
     /// Records that the log has an announcement of this history, which has the age `age`.
-    fn handle_named(&mut self, age: Duration, now: Instant) {
+    fn handle_announced(&mut self, age: Duration, now: Instant) {
         let until = now + max_quiet(self.own.history.max_age()).saturating_sub(age);
-        self.named_until = self.named_until.max(Some(until));
+        self.announce_at = self.announce_at.max(Some(until));
     }
 }
 

@@ -3,6 +3,9 @@
 //!
 //! Nodes announce their histories in the log itself. So a node knows the limits of the other nodes before it first
 //! trims the log, even if those nodes are restarting.
+//!
+//! A *checkpoint* is a copy of a history in the log. A *window* is the most bytes of messages between two checkpoints
+//! of a history. The log needs space for `WINDOWS_IN_LOG` windows.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -47,7 +50,7 @@ impl LogNeeds {
             .map(|history| AnnouncedHistory { history: history.clone(), is_own: true, until: None, covered: 0 })
             .collect();
         let mut needs = Self { histories, min_window, window: 0, max_age: Duration::ZERO };
-        needs.add_up();
+        needs.update_totals();
         needs
     }
 
@@ -89,7 +92,7 @@ impl LogNeeds {
             };
         } else if self.histories.len() < MAX_HISTORIES {
             self.histories.push(AnnouncedHistory { history: history.clone(), is_own: false, until, covered: 0 });
-            self.add_up();
+            self.update_totals();
         }
     }
 
@@ -97,11 +100,12 @@ impl LogNeeds {
         let count = self.histories.len();
         self.histories.retain(|known| known.until.is_none_or(|until| now < until));
         if self.histories.len() < count {
-            self.add_up();
+            self.update_totals();
         }
     }
 
-    fn add_up(&mut self) {
+    fn update_totals(&mut self) {
+        // Histories with the same pattern hold the same messages, so only the largest of them counts.
         let mut by_pattern = HashMap::<&str, u64>::new();
         for AnnouncedHistory { history, .. } in &self.histories {
             let bytes = by_pattern.entry(&history.pattern).or_default();

@@ -3,6 +3,9 @@
 //!
 //! The history changes between two parts. New messages are not part of the checkpoint. A message that the history drops
 //! meanwhile may be missing, so the checkpoint ends with a list of what the history has dropped by then.
+//!
+//! A *checkpoint* is a copy of a history in the shared log, for nodes that start later. It begins with a *claim*: the
+//! entry with which a node has won the right to write it.
 
 use bytes::BytesMut;
 
@@ -94,6 +97,7 @@ impl CheckpointWriter {
         self.split_part(max_bytes)
     }
 
+    /// Takes up to `max_bytes` of the encoded output as the next part; `None` if there is no output.
     fn split_part(&mut self, max_bytes: usize) -> Option<CheckpointPart> {
         let bytes = self.output.split_to(max_bytes.min(self.output.len())).freeze();
         let number = self.parts;
@@ -112,6 +116,7 @@ impl CheckpointWriter {
         max_bytes: usize,
     ) -> Option<(usize, LogPlace)> {
         let (found, recent) = memory.topic_from(slot)?;
+        // If the topic in `slot` has been removed meanwhile, write the next topic from its start.
         let after = if found == slot { after } else { LogPlace::default() };
         let mut records = recent.between(after, self.upto).peekable();
         if records.peek().is_some() || recent.dropped() > after {

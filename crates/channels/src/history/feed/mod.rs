@@ -6,6 +6,9 @@
 //!
 //! The other files add methods to the feed. `reading` adds the entries of the shared log, `noting` chooses the
 //! messages for other nodes, `sizing` keeps the log within its size, and `revoking` checks tokens.
+//!
+//! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
+//! *share* is the number of bytes that it may take in the broker.
 
 mod noting;
 mod reading;
@@ -183,15 +186,16 @@ impl Feed {
         publish: impl FnOnce(&Broadcast),
     ) {
         let mut state = self.state();
+        // The argument is ignored, because all entries in the log of a single node have the same mark.
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
         state.add(Some(history), &broadcast, Duration::ZERO, position.place, now);
-        // A single node is never late for a revocation: the API sends the logout or the kick next.
+        // Discard the logouts and kicks that a revocation asks for. On a single node, the API sends them itself next.
         state.revocations.take_removals();
         self.note_bytes(&state);
         publish(&broadcast);
-        self.post(&FeedItem::Message(broadcast));
+        self.queue_for_workers(&FeedItem::Message(broadcast));
     }
 
     /// Empties the queue of a worker that has ended.
@@ -244,7 +248,7 @@ impl Feed {
         Some(self.started.get()?.queues.lock())
     }
 
-    fn post(&self, item: &FeedItem) {
+    fn queue_for_workers(&self, item: &FeedItem) {
         let Some(mut queues) = self.queues() else { return };
         // Choose the workers under the lock of the queues. If a client joins meanwhile, its worker has then either
         // skipped this message already, so that a replay sends it, or finds it in its queue.
@@ -256,6 +260,7 @@ impl Feed {
         queues.push(item, to);
     }
 
+    /// Updates the metric for the memory of the histories.
     fn note_bytes(&self, state: &LogState) {
         self.context.telemetry.shared_tally().history_bytes.set(state.bytes() as u64);
     }

@@ -60,13 +60,16 @@ impl Feed {
             return Some(lost);
         }
 
+        // The checkpoint is urgent if broadcasts are held back, or if the node shuts down.
         let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
-        let paced_at = (!is_urgent).then_some(now.instant);
+        // Without a time, `poll_part` applies no rate limit.
+        let paced_at = if is_urgent { None } else { Some(now.instant) };
         let may_continue = permit >= WritePermit::Checkpoints;
         // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
         // messages, and would delay the checkpoint that it waits for.
         let may_claim = may_continue && self.is_settled();
 
+        // Take the first note that is due, in this order.
         let mut strays = self.strays.lock();
         let mut note = strays.poll_note(now.instant, &mut random);
         if note.is_none() {

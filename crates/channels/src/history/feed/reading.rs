@@ -1,4 +1,8 @@
 //! Adds the entries of the shared log to the feed.
+//!
+//! An entry is *live* if the node reads it as it arrives, and *old* if it was in the log when the node began to read. A
+//! *gap* tells clients that they may have missed messages. A *note* is a message between nodes, which clients never
+//! get.
 
 use std::time::{Duration, SystemTime};
 
@@ -36,18 +40,19 @@ impl Feed {
         if let Some(unkept) = &self.unkept {
             unkept.lock().handle_restart();
         }
-        self.post(&FeedItem::Pause);
+        self.queue_for_workers(&FeedItem::Pause);
     }
 
     /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from
     /// there on.
     pub(in crate::history) fn resume(&self) {
         let state = self.state();
-        self.post(&FeedItem::Resume(state.last()));
+        self.queue_for_workers(&FeedItem::Resume(state.last()));
     }
 
     /// Adds the next entry of the shared log. If `is_live` is `false`, the entry is an old one, which workers do not
     /// deliver. `is_first` means that the log was empty before this entry, so workers begin to deliver with it.
+    /// Returns the error if the entry, or a message in it, cannot be decoded.
     pub(in crate::history) fn add_entry(
         &self,
         entry: Result<EntryContent, EntryError>,
@@ -57,9 +62,9 @@ impl Feed {
         now: Moment,
         publish: impl Fn(&Broadcast),
     ) -> Option<Unreadable> {
-        let post = |item: FeedItem| {
+        let queue_if_live = |item: FeedItem| {
             if is_live {
-                self.post(&item);
+                self.queue_for_workers(&item);
             }
         };
         let mut state = self.state();
@@ -69,16 +74,16 @@ impl Feed {
         let age_of =
             |sent_at| if is_live { Duration::ZERO } else { now.wall.duration_since(sent_at).unwrap_or_default() };
         if is_first {
-            post(FeedItem::Resume(position));
+            queue_if_live(FeedItem::Resume(position));
         }
         let mut unreadable = None;
         match &entry {
-            Ok(entry) if entry.messages.is_empty() => post(FeedItem::Passed(position)),
+            Ok(entry) if entry.messages.is_empty() => queue_if_live(FeedItem::Passed(position)),
             Ok(_) => {}
             Err(error) => {
                 position.place = LogPlace::end_of(position.place.offset);
                 state.skip(position.place);
-                post(FeedItem::Gap(position));
+                queue_if_live(FeedItem::Gap(position));
                 unreadable = Some(Unreadable::Entry(*error));
             }
         }
@@ -89,7 +94,8 @@ impl Feed {
                 Ok(envelope) => envelope,
                 Err(error) => {
                     state.skip(position.place);
-                    post(FeedItem::Gap(position));
+                    queue_if_live(FeedItem::Gap(position));
+                    // A notice is undecodable on purpose: it says that the log has lost messages.
                     if message.is_notice() {
                         state.revocations.handle_notice(now.instant);
                     } else {
@@ -103,7 +109,7 @@ impl Feed {
             let reading = ReadContext { place: position.place, age, now };
             if let Some(payload) = Note::payload_of(&envelope) {
                 let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), reading);
-                post(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
+                queue_if_live(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
                 continue;
             }
             if let Some(broadcast) = self.add_message(&mut state, message, &envelope, position, reading, is_live) {
@@ -111,7 +117,7 @@ impl Feed {
                     state.revocations.handle_logout(broadcast.topic());
                 }
                 publish(&broadcast);
-                self.post(&FeedItem::Message(broadcast));
+                self.queue_for_workers(&FeedItem::Message(broadcast));
             }
         }
         let sent_at = messages.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);

@@ -1,5 +1,7 @@
-//! The revocations that a node knows. A history may forget messages, because its clients then get a gap. But a
-//! forgotten revocation lets somebody in, so only its age removes it from this map.
+//! A *revocation* makes the tokens of a user invalid that were issued before a certain time.
+//!
+//! This is the map of the revocations that a node knows. A history may forget messages, because its clients then get a
+//! gap. But a forgotten revocation lets somebody in, so only its age removes it from this map.
 //!
 //! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
 //! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
@@ -46,6 +48,7 @@ const BYTES_PER_SECOND: usize = 64 << 10;
 /// The latest revocation of each id; see the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Revocations {
+    /// How long a revocation stays in force.
     lasting: Duration,
     /// Ordered, so that a checkpoint can continue after an id while the map changes.
     by_id: BTreeMap<Box<str>, KnownRevocation>,
@@ -61,7 +64,9 @@ pub(crate) struct Revocations {
     next_due: Option<Instant>,
     /// The ids that were due at the last pass over the map, and are not taken yet. A long write-back needs only one pass.
     backlog: VecDeque<Box<str>>,
+    /// When `expire` next passes over the map; `None` means at its next call.
     expire_at: Option<Instant>,
+    /// When `check_log` next passes over the map; `None` means at its next call.
     check_at: Option<Instant>,
 }
 
@@ -151,6 +156,8 @@ impl Revocations {
         self.next_due = least(self.next_due, known.due_at);
     }
 
+    /// Stores a revocation that is new to this node. Schedules the user's logout or kick if that is needed. The node's
+    /// own revocation is sent again unless the node reads it back in time.
     fn replace(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Instant) {
         let is_own = matches!(source, RevocationSource::Confirmation);
         let known = KnownRevocation { revocation, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
@@ -239,6 +246,7 @@ impl Revocations {
                 lost_bytes += size(id);
             }
         }
+        // The more the node has to write back, the later it checks again. That enforces `BYTES_PER_SECOND`.
         self.check_at = Some(now + SWEEP_INTERVAL + Duration::from_secs((lost_bytes / BYTES_PER_SECOND) as u64));
     }
 
@@ -250,6 +258,7 @@ impl Revocations {
             return messages;
         }
         let is_due = |known: &KnownRevocation| known.due_at.is_some_and(|at| at <= now.instant);
+        // Skip the ids that are no longer due, for example because another node has written them back.
         while self.backlog.front().is_some_and(|id| !self.by_id.get(id).is_some_and(is_due)) {
             self.backlog.pop_front();
         }

@@ -45,9 +45,13 @@ pub(crate) struct Replication<M> {
     next_period: Duration,
     /// The clock value up to which this node has sent its own changes in heartbeats.
     sent: u64,
+    /// The periods since the last heartbeat. It is also set higher, to make the next period send one.
     silent_periods: u32,
+    /// The periods since this node has last looked for missed changes.
     sampled_periods: u32,
+    /// The last id that this node has given to a request or to a message with parts.
     last_id: u64,
+    /// The state of a new node's first exchange of presences with the other nodes.
     greeting: Option<Greeting>,
 }
 
@@ -170,6 +174,7 @@ impl<M: WireMeta> Replication<M> {
         now: Duration,
     ) -> Result<ReplicationOutput<M>, IgnoredMessage> {
         let ReplicationMessage { shards, from, body } = ReplicationMessage::decode(message)?;
+        // `vsn` is the start time of a run. With this node's name and `vsn`, the message is its own, and is ignored.
         if from.name == state.replica().name {
             if from.vsn != state.replica().vsn {
                 return Err(IgnoredMessage::SameName(from.name));
@@ -180,6 +185,7 @@ impl<M: WireMeta> Replication<M> {
             return Err(IgnoredMessage::Shards { node: from.name, theirs: shards, ours: self.shards });
         }
         let mut output = ReplicationOutput::new();
+        // `Permdown` ("permanently down", as in Phoenix) is the goodbye message.
         if let ReplicationBody::Permdown = body {
             output.is_goodbye = true;
             self.peers.permdown(state, &from, now, &mut output.diff);
@@ -198,6 +204,7 @@ impl<M: WireMeta> Replication<M> {
             }
             ReplicationBody::Request { id, clocks } => self.answer(state, &from, id, clocks, &mut output),
             ReplicationBody::Answer { vsn, part, sections } => {
+                // Ignore an answer to an earlier run of this node.
                 if vsn == state.replica().vsn {
                     peer.handle_answer(part, sections, now, state, &mut output.diff);
                 }
@@ -271,6 +278,8 @@ impl<M: WireMeta> Replication<M> {
         })
     }
 
+    /// Splits `sections` into numbered parts with a new id. Each part fits into a message that has `more_bytes` of
+    /// other content. Presences that fit into no part are counted in `output.too_long`.
     fn parts(
         &mut self,
         state: &PresenceSet<M>,

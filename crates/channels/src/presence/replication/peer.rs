@@ -1,5 +1,8 @@
 //! This node's record of one other node: whether it is up, which changes of each replica it has seen, and which
 //! parts of its split heartbeat or answer must arrive next. This file does no IO.
+//!
+//! A *replica* is one run of a node, from its start to its end. Its *clock* counts its joins and leaves. A *section*
+//! has the changes of one replica in a range of that clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -179,7 +182,7 @@ impl ExpectedPart {
         true
     }
 
-    /// Makes `admit` refuse the remaining parts of the current heartbeat.
+    /// Makes `admit` refuse the remaining parts of the current heartbeat: none of them has the index 0.
     fn refuse_rest(&mut self) {
         self.next = 0;
     }

@@ -1,5 +1,8 @@
 //! The other nodes: which of them are up, which have left, and which of them to ask for missed changes.
 //! This file does no IO.
+//!
+//! A *replica* is one run of a node, and its `vsn` is the time at which that run began. Its *clock* counts its joins
+//! and leaves. As in Phoenix, *permdown* means "permanently down": the replica and its presences are forgotten.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
