@@ -14,6 +14,7 @@ use http::HeaderValue;
 use wingbeat_websocket::{CloseCode, Message, Opcode, OwnedMessage};
 
 use crate::closed::{Cause, Closed};
+use crate::recv_loop::direct_send::NO_MESSAGE_BYTES;
 use crate::recv_loop::duplex::PendingSend;
 use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::WebSocket;
@@ -109,7 +110,10 @@ impl AxumSocket {
     }
 
     fn start_control(&mut self, opcode: Opcode, payload: Bytes) -> Result<(), SendError> {
-        let sent = self.socket.handle.write_in_turn(0, move |connection| connection.send_control(opcode, &payload));
+        let sent = self
+            .socket
+            .handle
+            .write_in_turn(NO_MESSAGE_BYTES, move |connection| connection.send_control(opcode, &payload));
         self.socket.wait_for(sent.map(PendingSend::Message))
     }
 

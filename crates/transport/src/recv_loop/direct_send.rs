@@ -27,6 +27,9 @@ use crate::worker::turn::Turn;
 /// is used up, because the other futures of its task, such as a `recv`, need some of that budget.
 pub(crate) const MAX_BATCH: usize = 48;
 
+/// The `bytes` of `write_in_turn` for a Close, Ping or Pong, which are too small to count in the inbox's memory.
+pub(crate) const NO_MESSAGE_BYTES: usize = 0;
+
 /// A worker between two turns.
 pub(crate) trait RestingWorker {
     fn turn(&mut self) -> &mut Turn;

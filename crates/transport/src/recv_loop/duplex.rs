@@ -7,7 +7,7 @@ use futures_util::{Sink, Stream};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use crate::output::PAUSE_OUTPUT_BYTES;
-use crate::recv_loop::direct_send::{MAX_BATCH, SendOutcome};
+use crate::recv_loop::direct_send::{MAX_BATCH, NO_MESSAGE_BYTES, SendOutcome};
 use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::{WebSocket, WebSocketState};
 use crate::send_error::SendError;
@@ -121,10 +121,11 @@ impl WebSocket {
 
     pub(crate) fn start_close(&mut self, code: CloseCode, reason: &str) -> Result<(), SendError> {
         self.queue.lock().note_known_end();
-        let outcome = self.handle.write_in_turn(0, self.closer(code, reason));
+        let outcome = self.handle.write_in_turn(NO_MESSAGE_BYTES, self.closer(code, reason));
         self.wait_for(outcome.map(PendingSend::Close))
     }
 
+    /// Records a send that the next `poll_sent` must wait for, or returns its error. This does not wait itself.
     pub(crate) fn wait_for(&mut self, started: Result<PendingSend, SendError>) -> Result<(), SendError> {
         let pending = started.map_err(|error| self.note_error(error))?;
         let WebSocketState::Open(sink) = &mut self.stage else { return Err(SendError::Closed) };
@@ -133,6 +134,7 @@ impl WebSocket {
         Ok(())
     }
 
+    /// Flushes: waits for the pending send, and writes the output, unless more received messages wait for an answer.
     #[inline]
     pub(crate) fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         ready!(self.poll_sent(cx))?;

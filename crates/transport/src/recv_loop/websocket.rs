@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
 use crate::message_stream::MessageStream;
-use crate::recv_loop::direct_send::replace_buffer;
+use crate::recv_loop::direct_send::{NO_MESSAGE_BYTES, replace_buffer};
 use crate::recv_loop::duplex::SinkState;
 use crate::recv_loop::queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
 use crate::recv_loop::task::{CallbackState, SocketUse, spawn_loop, watch_for_dormancy};
@@ -112,12 +112,14 @@ impl WebSocket {
         let incoming = queue.pop();
         let bytes = incoming.as_ref().map_or(0, Incoming::payload_bytes);
         let previous_bytes = std::mem::replace(&mut queue.taken_bytes, bytes);
+        // The loop has probably dropped its previous message by now. If that was large, let the worker reuse the
+        // memory.
         if previous_bytes >= large_buffers::MIN_BYTES {
             replace_buffer(previous_bytes);
         }
 
         if queue.note_attempt(incoming.is_some()) {
-            self.call_handler();
+            self.notify_handler();
         }
         if let WebSocketState::Open(sink) = &mut self.stage {
             sink.note_receive(!queue.messages.is_empty());
@@ -146,7 +148,8 @@ impl WebSocket {
         if let Ok(Some(space)) = sent {
             return space.await.unwrap_or(Err(SendError::Closed)).map_err(|error| self.note_error(error));
         }
-        // Also after an error, so that no loop keeps the other tasks and the worker from running.
+        // This send has not waited. Use up some of tokio's cooperative budget, also after an error, so that a loop that
+        // only sends still lets the worker and other tasks run.
         coop::consume_budget().await;
         sent.map(drop).map_err(|error| self.note_error(error))
     }
@@ -189,8 +192,9 @@ impl WebSocket {
         self.handle.close_always(code, reason);
     }
 
-    /// Returns a function that closes the connection in a turn. While a panic unwinds the callback, another thread may
-    /// already react to that and close. Only the worker's thread knows for sure that the code must be 1011.
+    /// Returns a function with which the worker closes the connection. It replaces `code` with 1011 if the callback has
+    /// panicked. The worker must decide that: another thread may call this while the panic is still unwinding, before
+    /// it is recorded.
     pub(crate) fn closer(
         &self,
         code: CloseCode,
@@ -245,17 +249,17 @@ impl WebSocket {
         &self.handle
     }
 
-    /// Reading may be paused because the queue was full. It must continue, because the peer's Close comes after the
-    /// unread messages.
+    /// Tells the handler to drop all further messages. It then resumes reading if the queue was full, which is
+    /// necessary because the peer's Close comes after the unread messages.
     fn stop_receiving(&self) {
         let previous = std::mem::replace(&mut self.queue.lock().supply, Supply::Ended);
         if previous != Supply::Ended {
-            self.call_handler();
+            self.notify_handler();
         }
     }
 
     /// Makes the handler look at the queue.
-    fn call_handler(&self) {
+    fn notify_handler(&self) {
         let _ = self.handle.info_always(CheckQueue);
     }
 }
@@ -263,10 +267,11 @@ impl WebSocket {
 impl Drop for WebSocket {
     fn drop(&mut self) {
         let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::NORMAL };
+        // On another thread, leave the choice of the code to the worker; see `closer`.
         if self.handle.is_between_turns() {
             self.close(code, "");
         } else {
-            let _ = self.handle.write_in_turn(0, self.closer(code, ""));
+            let _ = self.handle.write_in_turn(NO_MESSAGE_BYTES, self.closer(code, ""));
         }
         self.stop_receiving();
         let mut queue = self.queue.lock();
@@ -305,7 +310,7 @@ where
     }
 
     fn handle_owned_message(&mut self, mut message: OwnedMessage, cx: &mut Context<'_>) {
-        // The limits of the queue count only the payload.
+        // Free spare capacity, because the limits of the queue count only the payload.
         match &mut message {
             OwnedMessage::Text(text) => text.shrink_to_fit(),
             OwnedMessage::Binary(bytes) => bytes.shrink_to_fit(),

@@ -1,4 +1,7 @@
 //! Builds a server from its mounts, binds its listeners and starts its workers. `running.rs` and `shutdown.rs` stop it.
+//!
+//! A *mount* is what the application serves at a path. A *worker* is a thread with its own event loop and connections.
+//! An *acceptor* is one listening socket.
 
 pub(crate) mod accepting;
 pub(crate) mod binding;
@@ -245,6 +248,7 @@ impl Server {
         server.config.report_memory(server.workers.memory());
         let watchdogs = checks::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
+        // No message is ever sent: `all_done` closes when the last worker has dropped its `done`.
         let (done, all_done) = mpsc::channel(1);
 
         let per_worker = server.workers.ids().zip(acceptors).zip(receivers).zip(watchdogs);
@@ -284,6 +288,9 @@ impl Server {
             config.max_connections_per_address,
             exempts_private,
         );
+        // Refused connections are limited only in total, so no address needs an exemption.
+        let most_per_address = None;
+        let exempts_private = false;
         let server = ServerState {
             head_limits: HeadLimits::DEFAULT
                 .with_max_bytes(config.max_head_bytes)
@@ -293,8 +300,10 @@ impl Server {
             routes,
             workers: Workers::new(inboxes, quota.clone()),
             quota,
-            turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, None, false),
+            turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, most_per_address, exempts_private),
             reserves,
+            // The budget for compression belongs to the whole process. Hold the part that exceeds this server's share
+            // of memory, so that no connection can use it.
             _withheld: DEFLATE_BUDGET.take(DEFLATE_BUDGET.free_bytes().saturating_sub(self.memory.compression_bytes())),
             descriptors: Descriptors::new(),
             kept_runtimes,

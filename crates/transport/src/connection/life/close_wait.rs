@@ -1,6 +1,9 @@
 //! How long the server waits in the phases `Closing` and `Lingering`. After each close timeout (by default 5 s), it
 //! checks whether there is a reason to go on, until the delivery timeout (10 min) is over. Without a reason, `Closing`
 //! becomes `Lingering`, and `Lingering` drops the socket.
+//!
+//! *Late input* is what the peer sends after the server's Close. The peer's *system* is its operating system, whose TCP
+//! acknowledgements show how much output has arrived.
 
 use std::time::Duration;
 
@@ -78,11 +81,13 @@ impl LifeMut<'_> {
         }
     }
 
-    /// The peer has not answered the server's Close, or has not closed the TCP connection after it.
+    /// Call this when a close timeout is over: the peer has not answered the server's Close, or has not closed the TCP
+    /// connection after it. Returns `None` if the server goes on waiting.
     pub(super) fn handle_overdue_close(&mut self, queues: &Queues, peer: &PeerProgress) -> Option<EndAction> {
         let ending = *self.life.ending()?;
         // Without an output, a handler that has paused until `handle_drained` would never resume.
         let awaits_drain = self.life.pauses.contains(PauseReason::Application) && queues.is_congested;
+        // A handler that has paused until `handle_drained` would never resume, because a lost output never drains.
         if awaits_drain && ending.output == OutputState::Lost {
             self.actions.push(Action::EndCongestion);
             self.resume(PauseReason::Application);
@@ -91,7 +96,7 @@ impl LifeMut<'_> {
         let timeout = self.options.close_timeout;
         let is_kept_waiting = self.life.keeps_input_waiting(queues);
         let wait = self.close_wait(ending);
-        let goes_on = match wait {
+        let has_reason_to_wait = match wait {
             CloseWait::Patient => {
                 let is_delivered = ending.output == OutputState::Shut && peer.sent.unacknowledged == 0;
                 !is_delivered && !self.is_dead(timeout, queues, peer)
@@ -99,12 +104,13 @@ impl LifeMut<'_> {
             CloseWait::ForInput => is_kept_waiting || self.is_reading(ticks(timeout), peer),
             CloseWait::Short => self.is_reading(ticks(timeout), peer),
         };
-        if goes_on && self.prolong_closing() {
+        if has_reason_to_wait && self.prolong_closing() {
             return None;
         }
 
-        // The log warns only if something is lost.
-        if goes_on {
+        // The wait ends. `note_end_limit` also logs a warning, so call it only if input or output is lost. In the other
+        // cases, the limit is only recorded for the handler, below.
+        if has_reason_to_wait {
             self.note_end_limit(EndLimit::DeliveryTimeout);
         } else if is_kept_waiting || queues.has_undelivered_input {
             self.note_dropped_input();

@@ -88,7 +88,8 @@ impl Life {
         }
     }
 
-    /// The last messages before the peer's Close may come at any rate, as long as the application gets them.
+    /// Whether the rate limit applies now. After the server's Close, it does not, so that the peer's last messages
+    /// arrive. It applies again once the server drops that input anyway.
     fn limits_rate(&self, now: Tick) -> bool {
         self.is_open() || self.drops_input(now)
     }
