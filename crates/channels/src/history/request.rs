@@ -1,5 +1,8 @@
 //! The history that a client requests when it joins, and the decision which messages it gets. The names in the JSON of
 //! both are part of the protocol (`docs/guide/protocol.md`). This file does no IO.
+//!
+//! A *position* names a message in the log. A client sends the position of the last message that it has got. If the
+//! history cannot continue from there, the client is told of a *gap*.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -84,6 +87,8 @@ impl HistoryRequest {
         let count = |after: Position| {
             Some(memory.between(topic, after.place, delivered.place)?.filter(|record| hears(record)).count())
         };
+        // The client recovers if its position may belong to this log, and if no later message of the topic has bypassed
+        // the log or been dropped.
         if let ClientPosition::Upto(after) = self.heard
             && marks.check(after) != PositionCheck::Unknown
             && after.place >= memory.bypassed.of(topic)
@@ -91,6 +96,7 @@ impl HistoryRequest {
         {
             return Recovery { state: RecoveryState::Recovered, after, missed };
         }
+        // Otherwise it gets only the last few messages, as many as it has asked for.
         let after = memory.before_last(topic, self.last, delivered.place).unwrap_or(delivered);
         Recovery { state: self.state_without_recovery(), after, missed: count(after).unwrap_or_default() }
     }

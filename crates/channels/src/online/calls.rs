@@ -4,6 +4,8 @@
 //! First attempts and retries have separate queues, so that users whose reports always fail cannot occupy all
 //! concurrent calls. A queue slows down when many of its calls fail in a row. The first successful call ends the
 //! slowdown of both queues.
+//!
+//! The *reporter* is the application's code that learns who has come online or gone offline.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -26,6 +28,7 @@ const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// The running and waiting calls of the application's reporter; see the [module](self).
 #[derive(Default)]
 pub(super) struct ReporterCalls {
+    /// The users who wait for a first attempt.
     fresh: VecDeque<PresenceKey>,
     /// Whether the latest user that was taken from `fresh`, the queue of first attempts, was the newest in that queue.
     took_newest: bool,
@@ -46,6 +49,7 @@ pub(super) struct ReportAttempt {
     failures: u32,
 }
 
+/// Slows one queue down after many failures in a row.
 #[derive(Default)]
 struct CallPace {
     failures: u32,
@@ -62,6 +66,7 @@ impl ReporterCalls {
     /// Returns a call that is due. It counts as running until its result is handled.
     pub(super) fn poll_call(&mut self, ledger: &ReportLedger, max_calls: usize, now: Instant) -> Option<ReportCall> {
         while self.running < max_calls {
+            // Retries may take at most half of the concurrent calls.
             let attempt = self.take_due(max_calls / 2, now)?;
             let Some(change) = ledger.queued(&attempt.id).first() else { continue };
             self.running += 1;
@@ -128,6 +133,7 @@ impl CallPace {
         self.paused_until = self.paused_until.max(Some(until));
     }
 
+    /// Whether a call may start now. During a slowdown, a `true` also begins the pause before the next call.
     fn admit(&mut self, now: Instant) -> bool {
         let is_admitted = self.paused_until.is_none_or(|until| now >= until);
         if is_admitted && self.is_slow() {

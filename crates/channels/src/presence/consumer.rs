@@ -1,6 +1,9 @@
 //! Calls trackers, and queues diffs for them. Neither clients nor other trackers wait for a tracker.
 //!
 //! The queue has at most one call per topic. A [`TrackerView`] makes the diff when the call begins.
+//!
+//! A *tracker* is code of the application that follows the presences of some topics. A *diff* lists the joins and
+//! leaves of one topic. The code calls a tracker with its queue a *consumer*.
 
 use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
@@ -77,6 +80,7 @@ impl TrackerRunner {
     async fn call_tracker(&self, diff: &PresenceDiff, presences: &Presences, limit: Duration) {
         let mut tracker = self.tracker.lock().await;
         let topic = diff.topic();
+        // `within` returns `None` after the time limit, and `catch` returns `None` after a panic.
         match within(limit, catch(pin!(Some(tracker.handle_diff(diff, presences))))).await {
             Some(Some(())) => {}
             Some(None) => tracing::error!(topic = topic.as_str(), "handle_diff panicked"),

@@ -93,6 +93,7 @@ impl Refs {
     pub(crate) fn next(&self) -> PhxRef {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let last = self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(now.max(last + 1)));
+        // `fetch_update` returns the previous value, so compute the stored one again.
         PhxRef::new(now.max(last.unwrap_or_default() + 1), self.node)
     }
 }
@@ -171,6 +172,7 @@ impl Meta {
         if let Some(prev) = members.strip_prefix(PREV) {
             members = &prev[REF_LEN + 1..];
         }
+        // `members` still ends with the closing brace, so only the opening one is added.
         MetaObject(format!("{{{}", members.strip_prefix(',').unwrap_or(members)))
     }
 

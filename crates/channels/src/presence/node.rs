@@ -101,6 +101,7 @@ impl PresenceService {
     /// adapter.
     pub(crate) async fn end_replication(&self) {
         self.alive.send_replace(());
+        // Each task drops its receiver after it has sent its goodbye.
         self.alive.closed().await;
     }
 
@@ -229,6 +230,8 @@ impl ReplicationTask {
             // idle, and further diffs would keep them busy.
             if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
                 if is_goodbye {
+                    // If the topic lets presences linger, those of the node that has shut down stay listed here for a
+                    // while.
                     shard.inherit(&mut diff.leaves, service.moment());
                 }
                 topics = shard.handle_diff(diff, service.moment());

@@ -123,6 +123,7 @@ impl Presences {
         let mut listed: Vec<Listed> = Vec::new();
         let mut places = HashMap::new();
         for entry in entries {
+            // A new key gets the index just beyond the end, so `get_mut` fails, and the entry is pushed there.
             let place = *places.entry(entry.key.clone()).or_insert(listed.len());
             if let Some(first) = listed.get_mut(place) {
                 for meta in entry.metas() {
@@ -136,6 +137,7 @@ impl Presences {
         listed.into_iter().collect()
     }
 
+    /// The entry of a list that has at most one key.
     pub(crate) fn into_only(mut self) -> Option<Listed> {
         Arc::make_mut(&mut self.0).listed.pop()
     }
@@ -163,6 +165,7 @@ impl fmt::Debug for Presences {
     }
 }
 
+/// Serializes the entries as a JSON object, by their keys.
 struct ByKey<'a>(&'a [Listed]);
 
 impl Serialize for ByKey<'_> {

@@ -1,5 +1,10 @@
 //! The presences of an endpoint, in shards with a lock each, and the timers that publish changes later. Nodes exchange
 //! presences shard by shard, so all of them must put a topic into the same shard.
+//!
+//! A presence has a *key*, usually a user's id, a *meta*, which is the application's JSON, and an *owner*, which is the
+//! channel or other code that tracks it. To *publish* is to send the joins and leaves of a topic to clients, and to
+//! *trackers*: code of the application that follows presences. A presence *lingers* if it stays listed for a while
+//! after its connection was lost. `index` is always the number of a shard.
 
 use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
@@ -126,6 +131,7 @@ impl PresenceService {
         self.shards()[index].lock()
     }
 
+    /// The context for one call of a shard: the time, the rules, and whether the shard may put changes off until later.
     pub(super) fn moment(&self) -> ShardContext<'_> {
         let can_wait = self.pubsub.workers().is_some() && !self.is_ending.load(Ordering::Relaxed);
         ShardContext { now: Instant::now(), rules: &self.rules, can_wait }
@@ -186,6 +192,7 @@ impl PresenceService {
                 } else {
                     service.ensure_timer(index);
                 }
+                // The guard has made a shutdown wait for this job.
                 drop(guard);
             }
         };
@@ -326,6 +333,7 @@ impl PresenceService {
         }
         let timer = DueTimer { service: Arc::downgrade(self), index, is_done: false };
         if self.pubsub.workers().is_none() {
+            // Dropping the timer records that none runs.
             drop(timer);
             return self.publish_due(index, CallSite::Elsewhere);
         }

@@ -4,6 +4,9 @@
 //! appears only with its last meta. But if a list was built between the join and the leave, a client may know the
 //! presence from that list. The diff then has both the join and the leave, so that the client removes the presence.
 //! Clients apply the joins of a diff before its leaves, so a ref may be in both only if its leave came last.
+//!
+//! A *diff* tells clients the joins and leaves of a topic, and a *list* tells one client all its presences. A *ref*
+//! (`phx_ref`) identifies one version of a presence's *meta*, which is its JSON.
 
 use std::collections::HashMap;
 
@@ -24,6 +27,7 @@ pub(crate) struct DiffWindow {
 #[derive(Debug, Default)]
 struct WindowChanges {
     changes: Vec<Option<WindowChange>>,
+    /// The index of each change in `changes`.
     places: HashMap<PhxRef, usize>,
 }
 

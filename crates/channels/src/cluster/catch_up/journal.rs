@@ -73,6 +73,7 @@ struct RunRemovals {
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     own: NodeRunId,
+    /// The removals of each node process, including this one.
     sources: BTreeMap<NodeRunId, RunRemovals>,
     account: QueueAccount,
     /// Beyond this size, the oldest removals are forgotten. The size does not depend on the other queues, because a node
@@ -84,9 +85,11 @@ pub(super) struct Journal {
     /// The unanswered requests of other nodes. Each key is the requesting node and a node process, and the value is the
     /// number after which that node wants the removals of the process.
     questions: BTreeMap<(String, NodeRunId), u64>,
+    /// Follows the times in which this node is cut off from the broker.
     cut: BrokerCutoff,
     /// For how many more seconds the node counts as starting; see [`STARTING_FOR`].
     starting_for: u32,
+    /// Set if this node may have missed removals for good, until `take_miss` reports that.
     miss: Option<MissCause>,
     /// All clients of this node have logged in after this time, or are about to be closed.
     logins_since: Time,
@@ -245,6 +248,7 @@ impl Journal {
     /// removals, or nodes would remind each other of these processes for ever.
     fn offers(&self, now: Time) -> Vec<Offer> {
         let offer = |(&run, RunRemovals { series, has_ended, ended_at, .. }): (&NodeRunId, &RunRemovals)| {
+            // The latest news of a process is its shutdown, or else its last removal that this node can supply.
             let news_at = ended_at.or((series.complete.number > 0).then_some(series.complete.time));
             let is_recent = run == self.own || news_at.is_some_and(|at| now - at <= KEEP_FOR);
             let has_ended = *has_ended && !series.lacks_some();

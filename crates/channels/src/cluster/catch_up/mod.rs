@@ -198,8 +198,8 @@ impl Cluster {
     /// requests, so a lost message does no harm.
     pub(super) fn send_catch_up(&self) {
         let max_bytes = MAX_ANSWER_BYTES.min(self.adapter().max_envelope_bytes() / 2);
-        for (to, message) in self.nodes().catch_up.update_journal(|journal, now| journal.take_messages(max_bytes, now))
-        {
+        let messages = self.nodes().catch_up.update_journal(|journal, now| journal.take_messages(max_bytes, now));
+        for (to, message) in messages {
             self.send_announcement(to.as_deref(), &Announcement::Removals(message));
         }
     }

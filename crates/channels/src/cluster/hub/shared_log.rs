@@ -33,6 +33,7 @@ struct HubLogState {
     ids: HashSet<u64>,
     /// The contents of `ids`, each with the time when its entry was appended, oldest first.
     known: VecDeque<(Instant, u64)>,
+    /// The offset of the newest entry.
     last: u64,
 }
 
@@ -85,19 +86,20 @@ impl HubEntries {
         self.appended.notify_waiters();
     }
 
+    /// The kept entries whose offset is greater than `after`.
     fn after(&self, after: u64) -> Vec<LogEntry> {
         let kept = self.kept.lock();
         let first = kept.first();
-        let read = (after + 1).saturating_sub(first) as usize;
-        (first + read as u64..)
-            .zip(kept.entries.range(read.min(kept.entries.len())..))
+        let skipped = (after + 1).saturating_sub(first) as usize;
+        (first + skipped as u64..)
+            .zip(kept.entries.range(skipped.min(kept.entries.len())..))
             .map(|(offset, entry)| LogEntry { offset, entry: entry.clone() })
             .collect()
     }
 }
 
 impl HubLog {
-    fn check(&self) -> Result<(), AdapterError> {
+    fn check_connected(&self) -> Result<(), AdapterError> {
         if self.is_connected.load(Ordering::Acquire) { Ok(()) } else { Err(AdapterError::Closed) }
     }
 }
@@ -109,7 +111,7 @@ impl SharedLog for HubLog {
 
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         Box::pin(async move {
-            self.check()?;
+            self.check_connected()?;
             let mut kept = self.entries.kept.lock();
             let are_new = entries.into_iter().map(|new| kept.append(new.id, new.entry, Instant::now())).collect();
             kept.shrink_to(self.max_bytes.load(Ordering::Relaxed));
@@ -121,8 +123,9 @@ impl SharedLog for HubLog {
 
     fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move {
-            self.check()?;
+            self.check_connected()?;
             let mut kept = self.entries.kept.lock();
+            // A trim beyond the newest entry drops nothing.
             while kept.first() < first && first <= kept.last {
                 kept.drop_oldest();
             }
@@ -132,7 +135,7 @@ impl SharedLog for HubLog {
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         Box::pin(async move {
-            self.check()?;
+            self.check_connected()?;
             let kept = self.entries.kept.lock();
             Ok(LogBounds { first: kept.first(), last: kept.last })
         })
@@ -144,7 +147,7 @@ impl SharedLog for HubLog {
                 // Create the future before reading the entries, so that it also completes for an entry that is appended
                 // right after the read.
                 let appended = self.entries.appended.notified();
-                self.check()?;
+                self.check_connected()?;
                 let entries = self.entries.after(after);
                 if !entries.is_empty() {
                     return Ok(entries);

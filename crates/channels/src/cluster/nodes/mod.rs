@@ -9,6 +9,9 @@
 //! | does not subscribe by topic | does not send by topic |
 //!
 //! The first builds of 0.1.0 announce nothing, so a node does not know of them.
+//!
+//! A *gap* tells a client that it may have missed messages. A *stray* is a broadcast that a history should keep, but
+//! that has bypassed the shared log. The `Feed` is this node's view of that log. A *removal* is a logout or a kick.
 
 mod profile;
 mod roster;
@@ -178,6 +181,7 @@ impl Nodes {
     pub(super) fn handle_broadcast(&self, node: &str, topic: &Topic, event: &str) {
         let Some((feed, wake)) = self.log.get() else { return };
         let Some(history) = feed.patterns().find_keeping(topic, event) else { return };
+        // Whether the sender has a history for this broadcast; `None` if the sender is unknown.
         let keeps = self.roster.read().get(node).map(|node| node.keeps(topic, event));
         // Record no gap in two cases. A sender that has the history has bypassed the log on purpose, with
         // `direct_broadcast`. And a node that shuts down waits until the log has all gaps that it has recorded, so
@@ -279,6 +283,7 @@ impl Nodes {
         }
     }
 
+    /// Runs `change` on the list of nodes, and then updates `has_differences` and the metric for the number of nodes.
     fn change<R>(&self, change: impl FnOnce(&mut NodeRoster) -> R) -> R {
         let mut roster = self.roster.write();
         let result = change(&mut roster);

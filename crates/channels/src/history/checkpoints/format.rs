@@ -46,6 +46,7 @@ pub(super) enum CheckpointItem<'a> {
 impl<'a> CheckpointItem<'a> {
     pub(super) fn encode(self, output: &mut BytesMut) {
         let start = output.len();
+        // Reserve the head. Each arm below appends the content, and returns the kind. The length is filled in last.
         output.put_bytes(0, HEAD_BYTES);
         output[start] = match self {
             Self::Topic { name, dropped } => {
@@ -91,6 +92,7 @@ impl<'a> CheckpointItem<'a> {
         let (&[kind, ..], mut content) = item.split_first_chunk::<HEAD_BYTES>()?;
         let input = &mut content;
         Some(match kind {
+            // `take_place` advances `content`, so the name is the rest. The order of the fields matters.
             TOPIC => Self::Topic { dropped: take_place(input)?, name: str::from_utf8(content).ok()? },
             MESSAGE => Self::Message(content),
             DROPPED => Self::Dropped { key: input.try_get_u64().ok()?, place: take_place(input)? },

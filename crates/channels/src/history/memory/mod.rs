@@ -1,6 +1,10 @@
 //! The recent messages of the topics that one pattern matches, within the limits of their [`History`]. It also keeps
 //! the place up to which messages of a topic were dropped: a client that has missed one of these must be told of a gap.
 //! This folder does no IO.
+//!
+//! A *place* says where a message is in the log: the offset of its entry, and its index in that entry. A *slot* is the
+//! index of a topic in `HistoryMemory::topics`. A *checkpoint* is a copy of a history in the shared log, from which a
+//! new node loads older messages.
 
 mod losses;
 mod recent;
@@ -181,6 +185,7 @@ impl HistoryMemory {
         self.slot(topic).map(|slot| &self.topics[slot as usize])
     }
 
+    /// The place up to which `topic` may have lost messages.
     fn dropped_of(&self, topic: &str, recent: Option<&TopicHistory>) -> LogPlace {
         self.dropped.of(topic).max(recent.map(TopicHistory::dropped).unwrap_or_default())
     }
@@ -216,6 +221,7 @@ impl HistoryMemory {
         slot
     }
 
+    /// Runs `change` on the topic in `slot`, and keeps `bytes` up to date.
     fn change(&mut self, slot: u32, change: impl FnOnce(&mut TopicHistory)) {
         let recent = &mut self.topics[slot as usize];
         self.bytes -= recent.bytes();
@@ -252,6 +258,7 @@ impl HistoryMemory {
         true
     }
 
+    /// Removes the topic at the top of the heap, and records that it has lost its messages up to `dropped`.
     fn remove_oldest_topic(&mut self, dropped: LogPlace) {
         let Some(Reverse(OldestMessage { slot, .. })) = self.oldest.pop() else { return };
         let recent = self.topics.remove(slot as usize);
@@ -290,6 +297,7 @@ impl HistoryMemory {
     /// dropped messages, from before the [first entry](Self::start) that this node has read itself.
     pub(super) fn continue_from(&mut self, older: Self, now: Instant) {
         let start = self.start;
+        // Any topic may have lost messages after `start`, so no client could use the older ones.
         if self.dropped.floor() > start {
             return;
         }

@@ -59,6 +59,7 @@ impl TopicHistory {
     pub(super) fn bytes(&self) -> usize {
         let records = match &self.records {
             TopicRecords::One(record) => allocated(record.len()),
+            // `allocated(0)` is the allocator's overhead for the list's buffer. `list.bytes` counts the buffer's items.
             TopicRecords::List(list) => allocated(size_of::<RecordList>()) + allocated(0) + list.bytes,
         };
         TOPIC_BYTES + allocated(self.name.len()) + records
@@ -94,7 +95,7 @@ impl TopicHistory {
     /// Adds the newest message, and keeps at most `max_messages`. Ignores a message that is not the newest, which only
     /// a damaged checkpoint can contain.
     pub(super) fn push(&mut self, record: KeptRecord, max_messages: usize) {
-        let list = self.list();
+        let list = self.make_list();
         if record.place() <= list.records.back().map_or(list.dropped, KeptRecord::place) {
             return;
         }
@@ -109,8 +110,8 @@ impl TopicHistory {
     /// Drops the messages up to `place`. Messages up to there that were never added count as dropped, too.
     pub(super) fn drop_upto(&mut self, place: LogPlace) {
         let count = (0..).take_while(|index| self.get(*index).is_some_and(|record| record.place() <= place)).count();
-        let list = self.list();
-        list.bytes -= list.records.drain(..count).map(|record| in_list(&record)).sum::<usize>();
+        let list = self.make_list();
+        list.bytes -= list.records.drain(..count).map(|record| bytes_in_list(&record)).sum::<usize>();
         list.dropped = list.dropped.max(place);
         if list.records.capacity() > 4 * list.records.len() {
             list.records.shrink_to(2 * list.records.len());
@@ -119,15 +120,15 @@ impl TopicHistory {
 
     /// Removes and returns all messages.
     pub(super) fn take_records(&mut self) -> VecDeque<KeptRecord> {
-        std::mem::take(self.list()).records
+        std::mem::take(self.make_list()).records
     }
 
     /// The list of records. A topic with a single record gets a list first.
-    fn list(&mut self) -> &mut RecordList {
+    fn make_list(&mut self) -> &mut RecordList {
         if let TopicRecords::One(_) = self.records
             && let TopicRecords::One(record) = std::mem::replace(&mut self.records, TopicRecords::List(Box::default()))
         {
-            self.list().push(record);
+            self.make_list().push(record);
         }
         match &mut self.records {
             TopicRecords::List(list) => list,
@@ -138,12 +139,12 @@ impl TopicHistory {
 
 impl RecordList {
     fn push(&mut self, record: KeptRecord) {
-        self.bytes += in_list(&record);
+        self.bytes += bytes_in_list(&record);
         self.records.push_back(record);
     }
 }
 
-fn in_list(record: &KeptRecord) -> usize {
+fn bytes_in_list(record: &KeptRecord) -> usize {
     ITEM_BYTES + allocated(record.len())
 }
 

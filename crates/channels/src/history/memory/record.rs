@@ -20,6 +20,7 @@ use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, S
 use crate::envelope::object;
 
 /// The index of the first byte of each field in a [`KeptRecord`].
+const EXPIRY: usize = 0;
 const OFFSET: usize = 8;
 const INDEX: usize = 16;
 const MARK: usize = 20;
@@ -30,6 +31,7 @@ const AUTHOR: usize = 37;
 const SENDER: usize = 45;
 const AFTER_SENDER: usize = 53;
 
+/// The bits of the field at `FLAGS`.
 const IS_BINARY: u8 = 1;
 const HAS_AUTHOR: u8 = 2;
 
@@ -55,6 +57,7 @@ impl KeptRecord {
         let (head_bytes, flags) = if author.is_some() { (AFTER_SENDER, kind | HAS_AUTHOR) } else { (AUTHOR, kind) };
         let event = event.as_bytes();
         let mut bytes = Vec::with_capacity(head_bytes + event.len() + payload.len());
+        // The expiry, which `set_expiry` fills in.
         bytes.put_u64(0);
         bytes.put_u64(position.place.offset);
         bytes.put_u32(position.place.index);
@@ -73,6 +76,7 @@ impl KeptRecord {
 
     /// Reads the [stored form](Self::stored) of a record, which has no expiry yet. `None` if it is malformed.
     pub(crate) fn decode(stored: &[u8]) -> Option<Self> {
+        // Put zeros for the expiry in front.
         let record = Self([&[0; OFFSET], stored].concat().into());
         let head = record.0.get(..AUTHOR)?;
         let has_known_flags = head[FLAGS] <= (IS_BINARY | HAS_AUTHOR);
@@ -94,7 +98,7 @@ impl KeptRecord {
     }
 
     pub(super) fn expiry(&self) -> Duration {
-        Duration::from_nanos(u64::from_be_bytes(self.field(0)))
+        Duration::from_nanos(u64::from_be_bytes(self.field(EXPIRY)))
     }
 
     pub(super) fn set_expiry(&mut self, expiry: Duration) {

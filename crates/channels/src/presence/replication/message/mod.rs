@@ -23,6 +23,10 @@
 //! change of the format needs a new version. Nodes with different versions do not see each other's presences. The size
 //! estimates in this file must never be lower than the encoded sizes, because `parts.rs` uses them to keep messages
 //! short enough for the adapter.
+//!
+//! A *replica* is one run of a node, and its `vsn` is the time at which that run began. Its *clock* counts its joins
+//! and leaves, and a *dot* is the clock value at which a presence joined. A *section* has one replica's changes in a
+//! range of its clock. *Permdown* is the goodbye of a node that shuts down.
 
 mod reader;
 mod writer;

@@ -35,8 +35,10 @@ impl<M: WireMeta> ReplicationMessage<M> {
     }
 }
 
+/// The unread rest of a message. In the methods, `what` names the field for an error.
 struct ReplicationReader<'a> {
     input: &'a [u8],
+    /// The topics that the message has named so far. It refers to them again by number.
     topics: Vec<Topic>,
 }
 
@@ -51,11 +53,13 @@ impl<'a> ReplicationReader<'a> {
         self.take(1, what).map(|byte| byte[0])
     }
 
+    /// Reads a number in LEB128: seven bits per byte, with the high bit set in all bytes but the last.
     fn number(&mut self, what: &'static str) -> Result<u64, MessageError> {
         let mut number = 0;
         for shift in (0..).step_by(7) {
             let byte = self.byte(what)?;
             let bits = u64::from(byte & 0x7F);
+            // Refuse a number whose bits do not fit into a `u64`.
             if shift > 63 || bits << shift >> shift != bits {
                 return Err(MessageError::Range(what));
             }
@@ -67,6 +71,7 @@ impl<'a> ReplicationReader<'a> {
         Ok(number)
     }
 
+    /// Reads a clock value that is encoded as its distance from `above`.
     fn clock(&mut self, above: u64, what: &'static str) -> Result<u64, MessageError> {
         let clock = self.number(what)?.checked_add(above);
         clock.filter(|clock| *clock <= MAX_CLOCK).ok_or(MessageError::Range(what))
