@@ -44,7 +44,8 @@ impl Export {
 
     /// The piece that begins at `start`, and whether it is the last one.
     pub(super) fn piece(&self, start: usize) -> (Value, bool) {
-        let end = self.char_boundary(start + PIECE_BYTES);
+        // The page supplies `start`, so it can be any number.
+        let end = self.char_boundary(start.saturating_add(PIECE_BYTES));
         let start = self.char_boundary(start);
         let next = (end < self.text.len()).then_some(end);
         let piece = json!({ "name": self.name, "mime": self.mime, "text": &self.text[start..end], "next": next });
@@ -76,4 +77,19 @@ fn wanted(recorder: &Recorder, query: &Query, only: Option<u64>) -> Vec<Entry> {
         entries.retain(|entry| with_frames.contains(&entry.connection()));
     }
     entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_piece_that_starts_beyond_the_end_is_empty_and_the_last() {
+        let export = Export { name: "recording.txt", mime: "text/plain", text: "a".repeat(PIECE_BYTES + 1) };
+        for start in [PIECE_BYTES + 2, usize::MAX - 1, usize::MAX] {
+            let (piece, is_last) = export.piece(start);
+            assert_eq!(piece["text"], "", "{start}");
+            assert!(is_last, "{start}");
+        }
+    }
 }
