@@ -114,12 +114,9 @@ impl<'v> VariableValues<'v> {
     /// The payload to send instead of that of the recorded `message`.
     pub(super) fn fill(&self, message: &SessionMessage) -> Vec<u8> {
         let mut text = match std::str::from_utf8(&message.payload) {
-            Ok(text) if message.kind == MessageKind::Text => text.to_owned(),
+            Ok(text) if message.kind == MessageKind::Text => self.replace_learned(text),
             _ => return message.payload.to_vec(),
         };
-        for (was, is) in &self.learned {
-            text = text.replace(was, is);
-        }
         for Variable { value, member, .. } in self.variables {
             let Some(value) = value else { continue };
             let filled = member.replace_all(&text, |found: &Captures<'_>| {
@@ -132,6 +129,27 @@ impl<'v> VariableValues<'v> {
             text = filled.into_owned();
         }
         text.into_bytes()
+    }
+
+    /// Replaces the recorded values in `text` with those that the server has sent in the replay. It makes only one
+    /// pass, because the new value of one variable may equal the recorded value of another.
+    fn replace_learned(&self, text: &str) -> String {
+        let mut replaced = String::with_capacity(text.len());
+        let mut unread = text;
+        // The values are JSON strings, so each begins with a quote.
+        while let Some(quote) = unread.find('"') {
+            replaced.push_str(&unread[..quote]);
+            unread = &unread[quote..];
+            if let Some((recorded, new)) = self.learned.iter().find(|(recorded, _)| unread.starts_with(recorded)) {
+                replaced.push_str(new);
+                unread = &unread[recorded.len()..];
+            } else {
+                replaced.push('"');
+                unread = &unread[1..];
+            }
+        }
+        replaced.push_str(unread);
+        replaced
     }
 }
 
@@ -186,5 +204,15 @@ mod tests {
         values.learn(&session(r#"[{"session":"old","x":"old"}]"#), &session(r#"[{"x":"x","session":"new"}]"#));
         let filled = values.fill(&message(Side::Client, r#"{"in":"old","not":"older"}"#));
         assert_eq!(String::from_utf8(filled).unwrap(), r#"{"in":"new","not":"older"}"#);
+    }
+
+    #[test]
+    fn a_new_value_that_equals_another_recorded_value_is_not_replaced_again() {
+        let variables = ["session".parse().unwrap(), "room".parse().unwrap()];
+        let mut values = VariableValues::new(&variables);
+        let session = |text| Session { messages: vec![message(Side::Server, text)], ..Session::default() };
+        values.learn(&session(r#"{"session":"A","room":"B"}"#), &session(r#"{"session":"B","room":"C"}"#));
+        let filled = values.fill(&message(Side::Client, r#"["A","B","é","A"]"#));
+        assert_eq!(String::from_utf8(filled).unwrap(), r#"["B","C","é","B"]"#);
     }
 }
