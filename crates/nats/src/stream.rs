@@ -8,6 +8,13 @@
 //! - If NATS refuses a size, the node asks for less, keeps half of what it gets, and then leaves the size alone.
 //! - A node adds replicas, and removes none.
 //! - A node leaves all other settings as they are.
+//!
+//! `LogStream::ensure` applies these rules. One call of it is a *look* at the stream: it reads the settings, creates
+//! the stream if it is missing (`create`), sets the limits (`adjust`), adds replicas (`add_replicas`), and warns of the
+//! problems that remain. `updated` computes the limits to ask for, and `reserve` finds a size that NATS grants.
+//!
+//! Some versions of NATS *overbook* an account: they grant a size that it has space for only once, although each
+//! replica needs that size. They then refuse every change of the stream, so a node takes care not to cause this.
 
 use std::time::Duration;
 
@@ -52,6 +59,7 @@ pub(crate) struct LogStream {
     turn: tokio::sync::Mutex<()>,
     /// The settings that the stream had at the end of the last look.
     seen: Mutex<Option<Config>>,
+    /// The subject to which nodes publish the entries.
     subject: async_nats::Subject,
     /// The problems in the last warning, so that a node does not repeat it whenever it looks at the stream.
     warned: Mutex<Vec<String>>,
@@ -61,6 +69,7 @@ pub(crate) struct LogStream {
 
 #[derive(Clone, Copy, Debug)]
 struct StreamLimits {
+    /// The limits that the histories need now.
     wanted: LogLimits,
     /// Whether the node may lower the limits of the stream. It may only if `wanted` also covers the histories of the
     /// other nodes.
@@ -98,7 +107,7 @@ impl LogStream {
     /// Sets the limits that the histories need. With `None`, the previous limits stay, and the node may raise the
     /// stream's limits to them, but no longer lower them.
     pub(crate) fn set_limits(&self, wanted: Option<LogLimits>) {
-        // A stream cannot spare entries, so a new `keep_from` is no reason to update it.
+        // Leave out `keep_from`. A stream cannot exempt entries from its limits, so a new value needs no update.
         let wanted = wanted.map(|wanted| LogLimits::new(wanted.max_age, wanted.max_bytes));
         let mut limits = self.limits.lock();
         limits.wanted = wanted.unwrap_or(limits.wanted);
@@ -168,6 +177,7 @@ impl LogStream {
         Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
     }
 
+    /// Makes one look at the stream, and returns the stream's state. The caller holds `turn`.
     async fn create_or_update(&self, client: &NatsClient) -> Result<State, Fault> {
         let jetstream = &client.jetstream;
         // An update replaces all settings, and the client's `Config` lacks those of newer servers. So the node keeps
@@ -184,6 +194,7 @@ impl LogStream {
         if cluster.as_ref().is_some_and(|cluster| cluster.leader.is_none()) {
             return Err("the stream has no leader".into());
         }
+
         let mut problems = Vec::new();
         // A refused update is only a warning, because the shared log still works with the stream's old settings.
         match self.adjust(client, &described["config"], &mut config, state.bytes).await {
@@ -227,6 +238,7 @@ impl LogStream {
         config: &mut Config,
         stored_bytes: u64,
     ) -> Result<(), Fault> {
+        // Before the stream grows, refresh the account's free space, on which the result of `updated` depends.
         if self.updated(config, stored_bytes).max_bytes > config.max_bytes {
             self.read_account(client).await;
         }
@@ -236,9 +248,12 @@ impl LogStream {
                 Err(error) if space::is_exceeded(&*error) => self.limits.lock().is_refused = true,
                 reserved => return reserved,
             }
+            // NATS has no space for a larger stream. Keep its size, but still set its age.
             updated = self.updated(config, stored_bytes);
         }
-        // Without the limits of the account, only a refused update shows that NATS has overbooked it.
+
+        // If the node cannot read the account's limits, only a refused update shows that NATS has overbooked the
+        // account. So the first look then sends an update even if it changes nothing.
         let is_first_look = self.seen.lock().is_none();
         if updated != *config || (is_first_look && self.has_own_limits(config) && self.may_overbook(client, config)) {
             write(&client.jetstream, "UPDATE", settings, &updated).await?;
@@ -248,7 +263,7 @@ impl LogStream {
     }
 
     /// Creates or enlarges the stream, and records each change in `config`. If the `wanted` size is refused, this asks
-    /// for less, and leaves half of what it gets to other streams.
+    /// for less, and leaves half of what it gets to other streams. `verb` is `CREATE` or `UPDATE`.
     async fn reserve(
         &self,
         client: &NatsClient,
@@ -259,9 +274,11 @@ impl LogStream {
     ) -> Result<(), Fault> {
         let with_size = |bytes| with_limits(wanted.clone(), wanted.max_age, bytes);
         let current = config.max_bytes;
-        let most = self.space(config).free_bytes.map_or(i64::MAX, |free| current.saturating_add(free).max(2));
+        let available = self.space(config).free_bytes.map_or(i64::MAX, |free| current.saturating_add(free).max(2));
         // If the account is known to lack the space, the node takes half of the rest without asking for more.
-        let mut kept = if most < wanted.max_bytes { current.max(most / 2) } else { wanted.max_bytes };
+        let mut kept = if available < wanted.max_bytes { current.max(available / 2) } else { wanted.max_bytes };
+
+        // `size` is the size to ask for, and `kept` is the size that the stream has in the end.
         let mut size = kept;
         while let Err(error) = write(&client.jetstream, verb, settings, &with_size(size)).await {
             let smaller = space::smaller(size, current, self.may_overbook(client, config));
@@ -273,6 +290,8 @@ impl LogStream {
         }
         *config = with_size(size);
         self.limits.lock().is_refused = kept < wanted.max_bytes;
+
+        // Give back the half that is left to other streams.
         if kept < size {
             write(&client.jetstream, "UPDATE", settings, &with_size(kept)).await?;
             *config = with_size(kept);
@@ -302,6 +321,7 @@ impl LogStream {
         self.account.lock().is_null() && space::may_overbook(&client.nats, replicas)
     }
 
+    /// Whether this node may change the stream's size: no operator has set it, and NATS has not refused a larger one.
     fn may_resize(&self, config: &Config) -> bool {
         self.has_own_limits(config) && !self.limits.lock().is_refused
     }
@@ -359,6 +379,7 @@ impl LogStream {
         }
     }
 
+    /// Logs `problems`, unless the last look has found the same ones.
     fn warn(&self, problems: Vec<String>) {
         let mut warned = self.warned.lock();
         if !problems.is_empty() && problems != *warned {
@@ -395,6 +416,7 @@ fn with_overhead(bytes: usize) -> i64 {
     bytes.saturating_add(bytes / 4).try_into().unwrap_or(i64::MAX)
 }
 
+/// The inverse of `with_overhead`: how many bytes of entries a stream of this size holds. `None` if it has no limit.
 fn without_overhead(max_bytes: i64) -> Option<usize> {
     to_limit(max_bytes / 5 * 4)
 }

@@ -1,5 +1,15 @@
 //! The shared log, in the table of `schema/log.sql`. It also carries the messages that applications broadcast in SQL.
 //! These wait in the table `outbox`, and a node moves some of them to the log before it reads the log.
+//!
+//! `BrokerLog` lives as long as the node, and implements `SharedLog` with calls of SQL functions. `LogSession` lives as
+//! long as one connection to the database; the calls get it as `open.log`. A read has two steps:
+//!
+//! 1. `wait_for_entry` waits until the log has a new entry. Meanwhile it calls `move_outbox` whenever that is due, to
+//!    *move* messages to the log, or to *report* how far this node has read. The module `mover` decides when.
+//! 2. The SQL function `read_log` returns the entries.
+//!
+//! `has_batches` says whether the database has the functions of `schema/batches.sql`. Without them, a node appends one
+//! entry in each call, and does not trim the log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,9 +46,11 @@ pub(crate) struct BrokerLog {
     calls: Calls<BrokerEngine>,
     /// While this is `None`, the node drops no entries, and moves messages only when it reports how far it has read.
     limits: watch::Sender<Option<LogLimits>>,
+    /// Decides how many bytes the next read asks for.
     read_size: Arc<ReadSize>,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
+    /// Decides when the node reports how far it has read.
     reporter: Arc<Mutex<ReportSchedule>>,
 }
 
@@ -46,17 +58,21 @@ pub(crate) struct BrokerLog {
 #[derive(Debug)]
 pub(crate) struct LogSession {
     connection: SqlConnection,
+    /// Wakes a waiting read when the log has grown, or when the outbox has messages.
     news: watch::Sender<LogActivity>,
+    /// Decides when the node moves messages from the outbox.
     mover: Mutex<MoveSchedule>,
     /// The id of the next entry of the shared log that this node makes from messages in the outbox. The ids are
     /// consecutive to save memory: nodes derive from each id a number with which they check a client's position, and
     /// they store consecutive numbers compactly.
     move_id: AtomicU64,
+    /// The number of running nodes, as `move_outbox` has last returned it.
     nodes: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct LogActivity {
+    /// The offset of the log's last entry, as far as this node knows.
     last_entry: i64,
     /// The number of polls that have found messages in the outbox.
     finds: u64,
@@ -92,6 +108,7 @@ impl SharedLog for BrokerLog {
             let ids = Vec::from_iter(entries.iter().map(|new| new.id.cast_signed()));
             let bodies = Vec::from_iter(entries.iter().map(|new| new.entry.to_vec()));
             let answer = open.log.write("append_entries", limits, vec![ids.into(), bodies.into()]).await?;
+            // `added` lists the entries that were no duplicates, by their place in `entries`. SQL counts from 1.
             let added: Vec<i32> = answer.get("added")?;
             Ok((1..).take(entries.len()).map(|place| added.contains(&place)).collect())
         }))
@@ -119,17 +136,22 @@ impl SharedLog for BrokerLog {
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         Box::pin(async move {
             let limits = self.limits.subscribe();
+            // If this read continues the last one, pass the time of the last entry, so that `read_log` can check that
+            // the log still has that entry.
             let known = self.newest.lock().filter(|(offset, _)| *offset == after);
             let read_size = self.read_size.clone();
             let reporter = self.reporter.clone();
             let read = self.calls.call(async move |open| {
                 open.log.wait_for_entry(after, limits, &reporter).await?;
                 let last = open.log.news.borrow().last_entry.cast_unsigned();
+
                 let bytes = read_size.begin() as u64;
                 let sent_at = Instant::now();
                 let arguments = vec![after.into(), known.map(|(_, time)| time).into(), bytes.into()];
                 let SqlRows(rows) = open.log.connection.call("read_log", arguments).await?;
                 let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+
+                // The amount that was read decides the time of the next report, and the size of the next read.
                 let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
                 let sizes = entries.iter().map(|(entry, _)| entry.entry.len());
                 reporter.lock().handle_read(sizes.clone().sum(), is_behind);
@@ -219,6 +241,8 @@ impl LogSession {
         }
     }
 
+    /// Calls the SQL function `move_outbox` once. If a report is due, the call also says that this node has read the
+    /// log up to `after`.
     async fn move_outbox(
         &self,
         after: u64,
@@ -234,6 +258,7 @@ impl LogSession {
         }
         let entry = answer.get::<Option<i64>>("last_entry")?.map(i64::cast_unsigned);
         if entry.is_none() {
+            // The call has added no entry. Use the id again, so that the ids stay consecutive.
             self.move_id.store(id, Ordering::Relaxed);
         }
         let mut mover = self.mover.lock();
@@ -254,10 +279,12 @@ impl LogSession {
         mut arguments: Vec<Argument>,
     ) -> Result<SqlRows, Fault> {
         let mut limits = limits.unwrap_or(LogLimits::new(Duration::MAX, usize::MAX));
-        // The SQL functions cannot spare entries, so the node's trims bound the size instead, if the schema has them.
+        // The SQL functions know no `keep_from`, and would drop entries that must stay. So they get no size limit if
+        // the node can limit the size itself, with `trim`.
         if limits.keep_from.is_some() && self.connection.run.has_batches {
             limits.max_bytes = usize::MAX;
         }
+        // The limits are the first two arguments of each of these functions.
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {
@@ -282,6 +309,7 @@ fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
             // An unknown `kind`, from a later version of the schema, becomes one malformed message, so that clients get
             // the notice of a gap.
             let body = if kind == OF_OUTBOX { body } else { &[0; 3] };
+            // Each message has three fields, separated by zero bytes: its topic, its event and its JSON.
             let fields = Vec::from_iter(body.split(|byte| *byte == 0));
             log_entry(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)
         }

@@ -68,6 +68,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         let limits = &cx.socket().dialect.limits;
         let name = name_of(topic);
         let is_private = is_private(topic);
+
+        // Check the request itself. The client is told only the first reason to refuse it.
         if join.is_private.is_none() {
             return Err(refusal("InvalidJoinPayload", "private is neither true nor false"));
         }
@@ -91,6 +93,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         if join.presence_key.as_ref().is_some_and(|key| key.len() > limits.max_presence_key_bytes) {
             return Err(refusal("InvalidJoinPayload", "The presence key is too long"));
         }
+
+        // Verify the token, and find out what it allows. The token can expire while `authorize` runs.
         let (claims, token_hash) =
             bearer(join.access_token.as_deref(), cx).map_err(|error| refusal(error.code(), error))?;
         let expiry = ExpiryTimer::of(&claims, cx);
@@ -102,6 +106,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             let why = format!("You do not have permissions to read from this Channel topic: {name}");
             return Err(refusal("Unauthorized", why));
         }
+
+        // The join is allowed. Messages that must follow its reply are sent when the channel handles `Joined`.
         let asks_for_changes = !join.postgres_changes.is_empty();
         let presence = ClientPresence::new(&join, grants);
         let awaits_replication = join.awaits_replication;
@@ -111,7 +117,10 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             let sent = cx.handle().info(ChannelInfo::Joined { asks_for_changes, awaits_replication });
             sent.map_err(|error| refusal("UnknownErrorOnChannel", error))?;
         }
-        let deaf_to = deaf_to(grants.broadcast_read && replay.is_none(), presence.shows_state());
+
+        // With a replay, the channel forwards the broadcasts itself, so the client must not also get them directly.
+        let receives_broadcasts = grants.broadcast_read && replay.is_none();
+        let deaf_to = deaf_to(receives_broadcasts, presence.shows_state());
         let channel = Self {
             grants,
             broadcaster: Broadcaster::new(&join),

@@ -1,6 +1,14 @@
 //! The messages that a node has to append to the shared log, and the rules for when it retries or gives up.
 //! This file does no IO.
 //!
+//! ```text
+//! push_together ─► waiting ─► broadcasts ─┬─► one call to the broker ─► confirmed, retried or given up
+//! push_note ─────► note ────► notes ──────┘
+//! ```
+//!
+//! A *group* is the messages of one `push_together`. An *entry* is what the log stores: whole groups, with an id by
+//! which the broker recognises a retry. A *call* is one request to the broker, with one or more entries.
+//!
 //! The node makes one call to the broker at a time, with the messages that have waited meanwhile. So the messages of
 //! each sender keep their order, and calls grow with the load. Messages share an entry, unless their sender has chosen
 //! its id. An entry keeps its id until the broker confirms it: the broker ignores an id that it knows, so a retry
@@ -66,21 +74,25 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
+    /// The messages that are not part of a call yet, the oldest first.
     waiting: VecDeque<OutboxMessage<C>>,
     /// The memory of `waiting`.
     pub(crate) account: QueueAccount,
     /// How many messages were ever added.
     added: u64,
     /// The number of groups in `waiting` that have an id.
-    with_id: usize,
+    groups_with_id: usize,
+    /// The unconfirmed entries of the call for broadcasts. Notices and empty entries also use this call.
     broadcasts: PendingCall<C>,
+    /// The unconfirmed entry of the call for notes.
     notes: PendingCall<C>,
     /// The id of a [notice of lost entries](LogMessage::notice) that the broker has not confirmed yet. The node retries
     /// it without a time limit.
     notice: Option<u64>,
+    /// The next note, until it becomes an entry in `notes`.
     note: Option<Vec<LogMessage>>,
     /// Whether the last call held a message for other nodes, so that broadcasts go next.
-    has_sent_note: bool,
+    is_last_call_note: bool,
     /// The mark (the identifier) of this node's last entry. The first mark is random, and each later one is greater by
     /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
@@ -91,8 +103,11 @@ pub(crate) struct Outbox<C> {
     entry_due_at: Instant,
     /// Whether an entry without messages is due, whatever else the node appends before it.
     owes_empty_entry: bool,
+    /// The longest time for which the node appends nothing.
     max_quiet: Duration,
+    /// The size up to which groups share a call.
     batch_bytes: usize,
+    /// Which kinds of entries the node may append at present.
     permit: WritePermit,
 }
 
@@ -157,12 +172,12 @@ impl<C> Outbox<C> {
             waiting: VecDeque::new(),
             account,
             added: 0,
-            with_id: 0,
+            groups_with_id: 0,
             broadcasts: PendingCall { entries: VecDeque::new(), retry_at: None },
             notes: PendingCall { entries: VecDeque::new(), retry_at: None },
             notice: None,
             note: None,
-            has_sent_note: false,
+            is_last_call_note: false,
             mark: None,
             unread: Arc::default(),
             entry_due_at: now + max_quiet,
@@ -191,14 +206,14 @@ impl<C> Outbox<C> {
         let count = messages.as_ref().len();
         let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
         let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
-        let has_too_many_ids = id.is_some() && self.with_id == MAX_WITH_ID;
+        let has_too_many_ids = id.is_some() && self.groups_with_id == MAX_WITH_ID;
         if has_too_many_ids || (is_full && !self.waiting.is_empty()) {
             return Err(SendError::Busy);
         }
         self.account.add(bytes + count * MESSAGE_OVERHEAD);
         self.added += count as u64;
         if id.is_some() && count > 0 {
-            self.with_id += 1;
+            self.groups_with_id += 1;
         }
         let mut group_bytes = Some(bytes);
         for (message, confirm) in messages {
@@ -250,11 +265,11 @@ impl<C> Outbox<C> {
         let is_note_due = note_at.is_some_and(|at| at <= now);
         let are_broadcasts_due = broadcasts_at <= now;
         // If both are due, notes and broadcasts take turns.
-        if is_note_due && (!are_broadcasts_due || !self.has_sent_note) {
-            self.has_sent_note = true;
+        if is_note_due && (!are_broadcasts_due || !self.is_last_call_note) {
+            self.is_last_call_note = true;
             self.fill_notes(now, random);
         } else if are_broadcasts_due {
-            self.has_sent_note = false;
+            self.is_last_call_note = false;
             self.fill_broadcasts(now, &mut random);
         } else {
             return SendStep::Wait(note_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
@@ -301,9 +316,9 @@ impl<C> Outbox<C> {
 
     /// The broker has confirmed no entry of the call.
     pub(crate) fn handle_failure(&mut self, now: Instant) {
-        // A note can be large, so it backs off.
+        // A note can be large, so the delay before its retry grows: it is a quarter of the time that it has waited.
         let waited = match self.notes.entries.front() {
-            Some(note) if self.has_sent_note => now.saturating_duration_since(note.since),
+            Some(note) if self.is_last_call_note => now.saturating_duration_since(note.since),
             _ => Duration::ZERO,
         };
         self.last_call().retry_at = Some(now + (waited / 4).clamp(RETRY_DELAY, ANSWER_TIMEOUT));
@@ -322,10 +337,12 @@ impl<C> Outbox<C> {
         self.unread.lock().bytes()
     }
 
+    /// The call that the last `SendStep::Append` has made, and to which the broker's answer belongs.
     fn last_call(&mut self) -> &mut PendingCall<C> {
-        if self.has_sent_note { &mut self.notes } else { &mut self.broadcasts }
+        if self.is_last_call_note { &mut self.notes } else { &mut self.broadcasts }
     }
 
+    /// When the next call for broadcasts is due. Without a permit, this is the time to check again.
     fn broadcasts_due_at(&self, now: Instant) -> Instant {
         // A notice, and a call that has begun, need no permit.
         if self.notice.is_some() || !self.broadcasts.entries.is_empty() {
@@ -341,6 +358,7 @@ impl<C> Outbox<C> {
         }
     }
 
+    /// Removes the messages that have waited longer than `GIVE_UP_AFTER`, and returns the handles of their senders.
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
         let mut expired = Vec::new();
@@ -364,11 +382,12 @@ impl<C> Outbox<C> {
         self.account.remove(next.message.len() + MESSAGE_OVERHEAD);
         let is_first_of_group = next.group_bytes.is_some();
         if is_first_of_group && next.id.is_some() {
-            self.with_id -= 1;
+            self.groups_with_id -= 1;
         }
         Some(next)
     }
 
+    /// Makes an entry of the next note, unless the entry of an earlier note is still unconfirmed.
     fn fill_notes(&mut self, now: Instant, random: impl FnOnce() -> u64) {
         if self.notes.entries.is_empty()
             && let Some(messages) = self.note.take()
@@ -381,10 +400,14 @@ impl<C> Outbox<C> {
         }
     }
 
+    /// Prepares the next call for broadcasts. It holds the first of these that exists: the unconfirmed entries of the
+    /// last call, a notice, the waiting messages, or else an empty entry.
     fn fill_broadcasts(&mut self, now: Instant, random: &mut impl FnMut() -> u64) {
         if let Some(last) = self.broadcasts.entries.back() {
-            // After a failure, "duplicate" may refer to this node's own attempt, whose loss no other node would notice.
-            // A log loses its end, so an empty entry that follows shows such a loss.
+            // If the broker calls an entry with a sender's id a duplicate, the node does not expect to read it back.
+            // But after a failure, the original may be this node's own first attempt, and no node would notice its
+            // loss. So add an empty entry that the node does expect. A log loses entries only from its end, so it
+            // cannot lose the original without this one.
             if last.has_senders_id && self.broadcasts.retry_at.is_some() {
                 let witness = self.new_entry(None, Vec::new(), last.since, random());
                 self.unread.lock().add(witness.mark, ENTRY_OVERHEAD);

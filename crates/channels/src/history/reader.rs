@@ -1,6 +1,11 @@
 //! The reader of a node: it decides what to ask the shared log next, and passes the entries to the [`Feed`].
 //! This file does no IO.
 //!
+//! The *shared log* is the list of entries that all nodes append to, in the broker. An entry has an *offset*, its place
+//! in the log, and a random *mark*, which tells it from the entry at the same offset of another log. The *bounds* are
+//! the first and the last offset of the log. A task calls `poll_step`, does what the step says, and reports the
+//! broker's answer with a `handle_*` method:
+//!
 //! ```text
 //!             has entries
 //!   Bounds ───────────────► Entries ─┐ entries
@@ -9,11 +14,19 @@
 //!    └───────┴───────────────┘ an error, no entries for a while, or entries of another log
 //! ```
 //!
+//! Three parts of the reader's state change independently:
+//!
+//! | field     | says                                                                                        |
+//! |-----------|---------------------------------------------------------------------------------------------|
+//! | `phase`   | which of the steps above comes next                                                         |
+//! | `cursor`  | how far the node has read; `None` if it has to start at the beginning of the log            |
+//! | `is_live` | `false` while old entries only fill the histories, `true` once clients get the new messages |
+//!
 //! The reader never starts on an empty log, but makes the outbox append an entry first. So each position that a client
 //! gets contains the random mark of an entry, and is valid in no other log.
 //!
-//! The bounds (the first and the last offset of the log) also show whether the log has lost an entry of this node. If
-//! the broker confirmed an entry before the reader asked for the bounds, that entry must be within the bounds.
+//! The bounds also show whether the log has lost an entry of this node. If the broker confirmed an entry before the
+//! reader asked for the bounds, that entry must be within the bounds.
 //!
 //! After a failover or a restore, older positions are still valid in the log, so clients that were away cannot detect
 //! the loss. A node that had read the lost entries appends a [notice](ReadStep::Notice), which empties all histories.
@@ -52,28 +65,36 @@ pub(crate) struct SharedLogReader {
     /// `None` until the log has an entry to start with.
     cursor: Option<LogCursor>,
     phase: ReaderPhase,
+    /// The reader asks the broker nothing before this time. It waits after an error, and after finding the log empty.
     not_before: Instant,
+    /// How long to wait the next time that the log is empty. It doubles each time.
     empty_delay: Duration,
     /// The log was empty, so all its entries are new.
     was_empty: bool,
+    /// The node has read the old entries, and delivers new ones to its clients.
     is_live: bool,
+    /// The losses that the caller has not taken yet.
     losses: Vec<Loss>,
     /// The last position that the node had read, while it reads the log from the start again.
-    former: Option<Position>,
-    /// The log has begun anew without a notice. A trimmed backup that replaces it would look like a trim.
-    has_untold_loss: bool,
+    former_position: Option<Position>,
+    /// The log was emptied and has begun again at offset 1, which needs no notice. If a backup without its oldest
+    /// entries replaces that log later, it looks as if the log had only dropped old entries. This flag makes the next
+    /// `check_former` suspect a loss in that case.
+    has_loss_without_notice: bool,
     /// The latest time at which the first message of an entry that the node has read was sent.
     newest_sent_at: Option<SystemTime>,
+    /// The entries that this node has appended and not read back yet. Shared with the outbox.
     unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked the broker for the log's bounds: its first and last offset.
-    asked_at: Instant,
-    /// When the reader last asked for entries, and when it did so for those that it has last read. The process may have
-    /// been paused before it handled that answer.
-    polled_at: Instant,
+    bounds_asked_at: Instant,
+    /// When the reader last asked for entries.
+    entries_asked_at: Instant,
+    /// When the reader asked for the entries that it has last read. This is not the time of the answer, because the
+    /// process may have been paused before it handled the answer.
     read_at: Instant,
     /// The offset of the log's newest entry, as the broker has last reported it. `None` once the node has read that
     /// entry.
-    due: Option<u64>,
+    reported_last: Option<u64>,
     /// The node must not miss any entry after this offset. It has read the earlier entries, or they are older than the
     /// node. `None` until the broker has first returned the log's bounds.
     needs_after: Option<u64>,
@@ -89,7 +110,9 @@ enum ReaderPhase {
     /// The reader must fetch the log's bounds, because it has got no entries for a while, or an entry of this node is
     /// late. A log that was replaced by a shorter one would look the same as a log without new entries.
     Quiet,
+    /// The bounds have shown an empty log, so the outbox must append an entry.
     Empty,
+    /// The reader knows the bounds, and asks for entries.
     Reading,
 }
 
@@ -147,14 +170,14 @@ impl SharedLogReader {
             was_empty: false,
             is_live: false,
             losses: Vec::new(),
-            former: None,
-            has_untold_loss: false,
+            former_position: None,
+            has_loss_without_notice: false,
             newest_sent_at: None,
             unread: outbox.unread.clone(),
-            asked_at: now,
-            polled_at: now,
+            bounds_asked_at: now,
+            entries_asked_at: now,
             read_at: now,
-            due: None,
+            reported_last: None,
             needs_after: None,
             started_at: Some(now),
         }
@@ -186,12 +209,12 @@ impl SharedLogReader {
             _ if now < self.not_before => ReadStep::Wait(self.not_before),
             (ReaderPhase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
             (ReaderPhase::Reading, Some(cursor)) => {
-                self.polled_at = now;
+                self.entries_asked_at = now;
                 ReadStep::Entries { after: cursor.after() }
             }
             _ => {
-                self.asked_at = now;
-                self.due = None;
+                self.bounds_asked_at = now;
+                self.reported_last = None;
                 ReadStep::Bounds
             }
         }
@@ -202,22 +225,26 @@ impl SharedLogReader {
         std::mem::take(&mut self.losses)
     }
 
+    /// Continues after the last entry that the node has read, if the bounds allow that. Otherwise starts again at the
+    /// beginning of the log.
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
         let is_quiet = std::mem::replace(&mut self.phase, ReaderPhase::Reading) == ReaderPhase::Quiet;
         // If the log ends earlier than before, it was replaced. The node then needs only the entries after the new end.
         self.needs_after = Some(self.needs_after.map_or(bounds.last, |offset| offset.min(bounds.last)));
-        let is_behind = self.check_first(bounds.first, feed);
+        let is_behind = self.check_behind(bounds.first, feed);
         if let Some(cursor) = &mut self.cursor
             && ((is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds))
         {
-            self.due = Some(bounds.last);
+            self.reported_last = Some(bounds.last);
             return;
         }
+
         self.forget_log(feed, is_behind, now);
         // Stop waiting to read back the entries that this node has appended. The log may have dropped them because they
         // were too old, and the node need not report that to the other nodes as a loss.
-        self.unread.lock().forget_confirmed_before(self.asked_at);
-        if bounds.first > bounds.last || bounds.last == 0 {
+        self.unread.lock().forget_confirmed_before(self.bounds_asked_at);
+        let is_log_empty = bounds.first > bounds.last || bounds.last == 0;
+        if is_log_empty {
             self.phase = ReaderPhase::Empty;
             self.not_before = now + self.empty_delay;
             self.was_empty = true;
@@ -244,7 +271,7 @@ impl SharedLogReader {
         }
         for entry in entries {
             let offset = entry.offset;
-            let is_behind = self.check_first(offset, feed);
+            let is_behind = self.check_behind(offset, feed);
             let Some(cursor) = &mut self.cursor else { return };
             // If the log has dropped the next old entries, continue with this entry. A full log drops an entry for each
             // new one, so a node that started over each time would never get ready.
@@ -264,9 +291,9 @@ impl SharedLogReader {
 
                     // A log that has begun after the loss accepts no position from before it, and needs no notice.
                     let is_new = sent_at > self.newest_sent_at || (self.was_empty && sent_at.is_none());
-                    if offset == 1 && is_new && self.former.is_some() {
-                        self.former = None;
-                        self.has_untold_loss = true;
+                    if offset == 1 && is_new && self.former_position.is_some() {
+                        self.former_position = None;
+                        self.has_loss_without_notice = true;
                     }
 
                     self.newest_sent_at = self.newest_sent_at.max(sent_at);
@@ -286,7 +313,7 @@ impl SharedLogReader {
                 feed.resume();
             }
         }
-        self.read_at = self.polled_at;
+        self.read_at = self.entries_asked_at;
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
@@ -300,8 +327,8 @@ impl SharedLogReader {
         if !self.is_live {
             return None;
         }
-        let last = self.former.take()?;
-        let is_suspected = std::mem::take(&mut self.has_untold_loss);
+        let last = self.former_position.take()?;
+        let is_suspected = std::mem::take(&mut self.has_loss_without_notice);
         let has_lost = feed.state().marks.has_lost(last, is_suspected);
         has_lost.then(|| notice_id(last.mark, last.place.offset))
     }
@@ -314,15 +341,15 @@ impl SharedLogReader {
         }
         let cursor = self.cursor.as_ref()?;
         let mut unread = self.unread.lock();
-        if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
-            && let Some(mark) = unread.confirmed_before(self.asked_at)
+        if let Some(last) = self.reported_last.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
+            && let Some(mark) = unread.confirmed_before(self.bounds_asked_at)
         {
             // Forget all unread entries: the notice of this loss is appended after them, so it covers their loss, too.
             unread.clear();
             self.losses.push(Loss::Confirmed);
             return Some(notice_id(mark, last));
         }
-        if self.due.is_none()
+        if self.reported_last.is_none()
             && let Some(late_before) = now.checked_sub(MAX_UNREAD)
             && unread.confirmed_before(late_before).is_some()
         {
@@ -331,8 +358,10 @@ impl SharedLogReader {
         None
     }
 
-    /// The node can read no entry before the offset `first`. Returns whether it has [fallen behind](Loss::Behind).
-    fn check_first(&mut self, first: u64, feed: &Feed) -> bool {
+    /// Handles the news that the log has no entries before the offset `first`. Returns whether the node needed one of
+    /// them, and so has [fallen behind](Loss::Behind). That only matters if the log carries "unkept" messages: those
+    /// that no history keeps, so that no gap tells clients of their loss.
+    fn check_behind(&mut self, first: u64, feed: &Feed) -> bool {
         let dropped = first.saturating_sub(1);
         let is_behind = feed.has_unkept() && self.needs_after.is_some_and(|offset| offset < dropped);
         if is_behind {
@@ -345,12 +374,13 @@ impl SharedLogReader {
     /// Forgets the entries that the node has read, because it has fallen behind, or the broker now has another log.
     fn forget_log(&mut self, feed: &Feed, is_behind: bool, now: Instant) {
         if self.cursor.take().is_some_and(|cursor| cursor.has_read()) {
-            self.former.get_or_insert(feed.state().last());
+            self.former_position.get_or_insert(feed.state().last());
             // The log may have trimmed even an entry whose confirmation is still on its way.
             self.unread.lock().clear();
         }
         if std::mem::take(&mut self.is_live) {
-            // After so long, the former log would have dropped what this node has missed. The new log cannot show that.
+            // After an outage this long, the former log would have dropped entries that this node has not read. The
+            // new log cannot show whether it did, so assume that the node has fallen behind.
             let is_late = feed.has_unkept() && now > self.read_at + MAX_OUTAGE;
             if !is_behind {
                 self.losses.push(if is_late { Loss::Behind } else { Loss::OtherLog });

@@ -1,6 +1,20 @@
 //! The topics of one shard: their presences, the changes that are not published yet, and when these are due. The caller
 //! holds the shard's lock, so nothing in this file may wait or call code of the application.
 //!
+//! A presence has a *key* (usually a user), an *owner* (the number of whoever tracks it) and a *meta* (its data). If
+//! its connection is lost, it *lingers*: it stays listed for a while, so that a quick reconnect causes no diff.
+//!
+//! A topic with recent changes has an `ActiveTopic`, which goes through these states:
+//!
+//! | state      | condition                                   | next                                                |
+//! |------------|---------------------------------------------|-----------------------------------------------------|
+//! | collecting | has changes, and `quiet_until` is not over  | the timer calls `handle_due`                        |
+//! | due        | has changes, and `quiet_until` is over      | `begin_publishing`, or `schedule_publishing` first  |
+//! | publishing | `is_publishing`                             | `take_changes`, until it returns `None`             |
+//! | idle       | has no changes                              | dropped after `keep_until`, if nothing lingers      |
+//!
+//! The *agenda* is the timer's list of topics, with the time at which each needs it next.
+//!
 //! A change is not published if nobody on this node would get it. A new client still misses no change: the shard checks
 //! for subscribers under its lock, and a client subscribes before it asks for a list. So a change is either already in
 //! the client's list, or the shard finds the client's subscription and publishes the change.
@@ -49,6 +63,7 @@ struct ActiveTopic {
     rule: Arc<PresenceRule>,
     /// The trackers of the topic.
     consumers: Arc<[Arc<TrackerRunner>]>,
+    /// The joins and leaves that are collected for the next diff.
     window: DiffWindow,
     /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
     is_dirty: bool,
@@ -64,7 +79,9 @@ struct ActiveTopic {
     scheduled_on: Option<usize>,
     /// The cached list of presences; `None` after a change.
     listing: Option<Presences>,
+    /// Decides whether new clients have to wait for a list that they share.
     list_pace: ListPace,
+    /// The presences of this node whose connections were lost.
     lingering: Lingering,
     /// The lingering presences of nodes that have shut down; see [`inherited`]. They have no owner on this node, so
     /// each has a unique number in place of an owner.
@@ -169,8 +186,8 @@ impl PresenceShard {
         key: &str,
         object: &MetaObject,
     ) -> Result<(), TrackError> {
-        let is_no_longer = |before: &Meta| object.members().len() <= before.object().members().len();
-        let fits = self.state.footprint.has_space() || self.state.meta(topic, owner, key).is_none_or(is_no_longer);
+        let does_not_grow = |before: &Meta| object.members().len() <= before.object().members().len();
+        let fits = self.state.footprint.has_space() || self.state.meta(topic, owner, key).is_none_or(does_not_grow);
         if fits { Ok(()) } else { Err(TrackError::NoMemory) }
     }
 
@@ -248,17 +265,17 @@ impl PresenceShard {
         diff.cancel_out(Meta::phx_ref);
         let ShardDiff { joins, leaves } = diff;
         let mut topics: Vec<Topic> = Vec::new();
-        let mut touch = |topic: &Topic| {
+        let mut add_topic = |topic: &Topic| {
             if topics.last() != Some(topic) {
                 topics.push(topic.clone());
             }
         };
         for change in leaves {
-            touch(&change.topic);
+            add_topic(&change.topic);
             self.record_change(&change.topic, moment, |window| window.leave(&change.key, &change.meta));
         }
         for change in joins {
-            touch(&change.topic);
+            add_topic(&change.topic);
             self.record_change(&change.topic, moment, |window| window.join(&change.key, &change.meta));
             self.end_inherited(&change.topic, &change.key, moment);
             // A new presence on another node means that the user has reconnected there, so the key stops lingering on
@@ -330,6 +347,7 @@ impl PresenceShard {
         active.list_pace.plan(self.state.member_count(topic), window, moment.now)
     }
 
+    /// Builds the list of a topic's presences, without using or filling the cache.
     pub(super) fn listed(&self, topic: &str) -> Presences {
         let listed = |(key, members): (&PresenceKey, &[_])| listed(key, members);
         self.state.list(topic).filter_map(listed).collect()
@@ -413,6 +431,7 @@ impl PresenceShard {
         active.quiet_until = moment.now + active.window_of(moment);
         active.keep_until = active.quiet_until;
         active.is_dirty = false;
+        // In the mode `CountOnly`, store the count, and send it only if it differs from the last one.
         let has_new_count =
             active.rule.options.mode == PresenceMode::CountOnly && active.last_count.replace(count) != Some(count);
         Some(DueChanges {
@@ -451,10 +470,13 @@ impl PresenceShard {
             self.untrack(topic, owner, &key, false, moment);
         }
         self.end_due_inherited(topic, moment);
+
+        // If a worker has scheduled a job for the changes, the timer leaves them to that job.
         let is_scheduled = self.active_topics.get(topic).is_some_and(|active| active.scheduled_on.is_some());
         if !is_scheduled && self.begin_publishing(topic, moment.now) {
             return true;
         }
+
         let is_over = |active: &ActiveTopic| {
             !active.is_publishing && !active.has_changes() && !active.has_lingering() && active.keep_until <= moment.now
         };
@@ -561,6 +583,7 @@ impl ActiveTopic {
         self.last_count = None;
     }
 
+    /// How long the topic collects changes after a diff. Zero if no timer can run.
     fn window_of(&self, moment: ShardContext<'_>) -> Duration {
         if moment.can_wait { self.rule.options.window } else { Duration::ZERO }
     }

@@ -1,5 +1,20 @@
 //! Writes a catalog as TypeScript, in the form of the browser client's type `Topic`. Applications commit the file, so a
 //! change here makes all their files stale.
+//!
+//! A catalog holds the shapes (the types) of all messages of a socket's routes. The file lists the routes, then has an
+//! interface for each typed route, and ends with the named types in the order of their names. An interface has these
+//! members:
+//!
+//! | member | has the types of                                           |
+//! |--------|------------------------------------------------------------|
+//! | `join` | the join's payload, and its replies `ok` and `error`       |
+//! | `push` | each event that the client sends, and its replies          |
+//! | `on`   | each event that the server sends                           |
+//! | `ask`  | each question of the server and its answer, if it has any  |
+//! | `meta` | the data of a presence, if the route declares it           |
+//!
+//! A Rust type can have one shape when the server reads it (`input`), and another when the server writes it (`output`).
+//! So each direction has its own table of names.
 
 use std::collections::BTreeMap;
 
@@ -36,14 +51,18 @@ pub(super) fn print(catalog: &Catalog) -> String {
     parts.join("\n")
 }
 
+/// Writes the list that pairs the topic pattern of each route with the name of its interface.
 fn routes(catalog: &Catalog, names: &TypeNames) -> String {
     let mut text = format!("/** For `new Socket<{ROUTES}>(..)`. The first route that matches a topic counts. */\n");
     text += &format!("export type {ROUTES} = [\n");
     for (route, name) in catalog.routes.iter().zip(&names.topics) {
         let pattern = route.pattern.to_string();
         let topics = match pattern.strip_suffix('*').map(quote) {
-            Some(prefix) => {
-                format!("`{}${{string}}`", prefix[1..prefix.len() - 1].replace('`', "\\`").replace('$', "\\$"))
+            // `room:*` becomes the template literal type `room:${string}`.
+            Some(quoted_prefix) => {
+                let without_quotes = &quoted_prefix[1..quoted_prefix.len() - 1];
+                let prefix = without_quotes.replace('`', "\\`").replace('$', "\\$");
+                format!("`{prefix}${{string}}`")
             }
             None => quote(&pattern),
         };
@@ -62,6 +81,7 @@ fn topic(route: &RouteShapes, names: &TypeNames) -> String {
             format!("error: {};", shape(&route.error, &names.output)),
         ])
     };
+
     let push = |(event, payload): (&String, &ShapeField)| {
         let exchange = exchange(payload, route.replies.get(event).unwrap_or(&Shape::Any));
         format!("{}{}: {exchange};", comment(payload.doc.as_deref()), key(event))
@@ -75,11 +95,15 @@ fn topic(route: &RouteShapes, names: &TypeNames) -> String {
     };
     let events =
         |events: &ShapeFields| block(events.iter().map(|(event, payload)| member(event, payload, &names.output)));
+
+    // A route that does not declare its pushes or its events accepts any.
     let members = [
         format!("join: {};", exchange(&ShapeField::required(route.join_payload.clone()), &route.join_reply)),
         format!("push: {};", route.pushes.as_ref().map_or("any".into(), pushes)),
         format!("on: {};", route.events.as_ref().map_or("any".into(), events)),
     ];
+
+    // The members `ask` and `meta` are left out if the route has no use for them.
     let question = |(event, QuestionShapes { payload, answer }): (&String, &QuestionShapes)| {
         let payload = shape(payload, &names.output);
         let answer = shape(answer, &names.input);
@@ -119,6 +143,7 @@ fn shape(of: &Shape, names: &NameTable) -> String {
     }
 }
 
+/// Writes one member of an object type, such as `name?: string;`, with its doc comment.
 fn member(name: &str, field: &ShapeField, names: &NameTable) -> String {
     let doc = comment(field.doc.as_deref());
     let mark = if field.is_optional { "?" } else { "" };
@@ -128,8 +153,12 @@ fn member(name: &str, field: &ShapeField, names: &NameTable) -> String {
 /// Writes the members of a TypeScript object type in braces, each on its own lines.
 fn block(members: impl IntoIterator<Item = String>) -> String {
     let members: Vec<_> = members.into_iter().collect();
-    let lines: String =
-        members.iter().flat_map(|member| member.lines()).flat_map(|line| [INDENT, line, "\n"]).collect();
+    let mut lines = String::new();
+    for line in members.iter().flat_map(|member| member.lines()) {
+        lines.push_str(INDENT);
+        lines.push_str(line);
+        lines.push('\n');
+    }
     if lines.is_empty() { "{}".into() } else { format!("{{\n{lines}}}") }
 }
 

@@ -1,6 +1,14 @@
 //! Frames as JSON, for `ndjson` and `har`. Values that follow from other values are left out, so most frames are short.
 //! Users keep these files, so the names of fields must not change, nor the meaning of a missing field.
 //!
+//! A file stores a frame in two parts. The `FrameOutline` is what every frame needs, such as its time and its content.
+//! `FrameJsonDetails` holds whatever differs from the usual frame: a whole message in one frame, with the shortest
+//! header and no reserved bits. `FrameJsonDetails::new` writes the details, and `FrameJsonDetails::frame` puts the two
+//! parts together again. `unless(value, usual)` is `None` for the usual value, which leaves the field out.
+//!
+//! The *payload* is the bytes of one frame as they were sent. The *content* is the whole, decompressed message if the
+//! frame ends one, and otherwise the payload.
+//!
 //! Everything that is read is checked, because code that encodes a [`Frame`] relies on its header.
 
 use std::borrow::Cow;
@@ -111,26 +119,28 @@ pub(super) struct FrameJsonDetails<'f> {
 }
 
 impl<'f> FrameJsonDetails<'f> {
-    /// The details of `frame`, without its content. `opcode` and `taken` (the kind of the message that the frame ends)
-    /// are what a reader of the file assumes, so the frame's own values are stored only if they differ.
-    pub(super) fn new(frame: &'f Frame, opcode: u8, taken: Option<MessageKind>) -> Self {
+    /// The details of `frame`, without its content. A reader of the file assumes this opcode, and that the frame ends
+    /// a message of this kind. So the frame's own values are stored only if they differ.
+    pub(super) fn new(frame: &'f Frame, assumed_opcode: u8, assumed_kind: Option<MessageKind>) -> Self {
         let content_bytes = frame.content().map_or(0, Bytes::len) as u64;
         let message = frame.message.as_ref();
         let payload = frame.payload.as_ref();
         let differs_from_message = message.is_some_and(|message| payload != Some(&message.payload));
         let own_payload = if differs_from_message { payload } else { None };
+        // The kind is itself an `Option`: it is `None` if the frame ends no message.
+        let unexpected_kind = unless(message.map(|message| message.kind), assumed_kind);
         Self {
             number: Some(frame.number),
             fin: unless(frame.fin, true),
             rsv: unless(frame.reserved, 0),
-            opcode: unless(frame.opcode, opcode),
+            opcode: unless(frame.opcode, assumed_opcode),
             mask: frame.mask.map(|mask| format!("{:08x}", u32::from_be_bytes(mask))),
             header_bytes: unless(frame.header_bytes, shortest_header(frame.mask.is_some(), frame.payload_bytes)),
             payload_bytes: unless(frame.payload_bytes, payload.map_or(0, |payload| payload.len() as u64)),
             base64: None,
             payload: own_payload.map(|payload| STANDARD.encode(payload)),
             withheld: payload.is_none().then_some(true),
-            message: unless(message.map(|message| message.kind), taken).map(|kind| kind.map_or("none", name).into()),
+            message: unexpected_kind.map(|kind| kind.map_or("none", kind_name).into()),
             first: message.and_then(|message| unless(message.first, frame.number)),
             fragments: message.and_then(|message| unless(message.fragments, 1)),
             message_bytes: message.and_then(|message| unless(message.message_bytes, content_bytes)),
@@ -152,7 +162,7 @@ impl<'f> FrameJsonDetails<'f> {
             (_, Some(payload)) => Some(decoded(payload)?),
             (_, None) => Some(content.clone()),
         };
-        let mask = self.mask.as_deref().map(mask).transpose()?;
+        let mask = self.mask.as_deref().map(parse_mask).transpose()?;
         let payload_bytes = self.payload_bytes.unwrap_or(payload.as_ref().map_or(0, |payload| payload.len() as u64));
         let shortest = shortest_header(mask.is_some(), payload_bytes);
         let frame = Frame {
@@ -169,7 +179,7 @@ impl<'f> FrameJsonDetails<'f> {
             payload,
             message: None,
             violation: self.violation.map(Cow::into_owned),
-            origin: self.origin.as_deref().map_or(Ok(Origin::Wire), origin)?,
+            origin: self.origin.as_deref().map_or(Ok(Origin::Wire), parse_origin)?,
         };
 
         // A header has one of three sizes, plus four bytes for a masking key (RFC 6455 §5.2).
@@ -177,8 +187,9 @@ impl<'f> FrameJsonDetails<'f> {
         if !headers.contains(&frame.header_bytes) || frame.header_bytes < shortest {
             return Err(format!("expected a header of {shortest} bytes or more, found {}", frame.header_bytes));
         }
+
         let kind = match &self.message {
-            Some(name) => kind(name)?,
+            Some(name) => parse_kind(name)?,
             None => message,
         };
         let message = kind.map(|kind| Message {
@@ -207,7 +218,7 @@ pub(super) fn decoded(text: &str) -> Result<Bytes, String> {
     STANDARD.decode(text).map(Bytes::from).map_err(|error| format!("expected base64: {error}"))
 }
 
-fn mask(text: &str) -> Result<[u8; 4], String> {
+fn parse_mask(text: &str) -> Result<[u8; 4], String> {
     let is_key = text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
     match u32::from_str_radix(text, 16) {
         Ok(key) if is_key => Ok(key.to_be_bytes()),
@@ -219,20 +230,20 @@ fn at_most(what: &str, value: u8, max: u8) -> Result<u8, String> {
     if value <= max { Ok(value) } else { Err(format!("expected {what} of at most {max}, found {value}")) }
 }
 
-fn origin(name: &str) -> Result<Origin, String> {
+fn parse_origin(name: &str) -> Result<Origin, String> {
     let origins = [Origin::Wire, Origin::Injected, Origin::Dropped, Origin::Edited];
     let origin = origins.into_iter().find(|origin| origin.name() == name);
     origin.ok_or_else(|| format!("expected `injected`, `dropped` or `edited` as the origin, found `{name}`"))
 }
 
-const fn name(kind: MessageKind) -> &'static str {
+const fn kind_name(kind: MessageKind) -> &'static str {
     match kind {
         MessageKind::Text => "text",
         MessageKind::Binary => "binary",
     }
 }
 
-fn kind(name: &str) -> Result<Option<MessageKind>, String> {
+fn parse_kind(name: &str) -> Result<Option<MessageKind>, String> {
     match name {
         "text" => Ok(Some(MessageKind::Text)),
         "binary" => Ok(Some(MessageKind::Binary)),

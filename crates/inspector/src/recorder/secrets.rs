@@ -3,6 +3,17 @@
 //!
 //! Secrets are found by their names in any text format: `"token": "abc"`, `\"token\":\"abc\"` within a string,
 //! `token=abc`, `passcode:abc`, or a string after a string in MessagePack. Some tokens are found by their beginning.
+//!
+//! `mask` makes three passes, and parses nothing completely, because a payload may be cut off or malformed:
+//!
+//! | pass           | looks for                       | before         | after          |
+//! |----------------|---------------------------------|----------------|----------------|
+//! | names          | a secret name before `:` or `=` | `"pin":123`    | `"pin":0  `    |
+//! | `mask_tokens`  | the beginning of a token        | `eyJhbGciO…`   | `*********…`   |
+//! | `mask_msgpack` | a string after a secret name    | `\xa3pin\xa1a` | `\xa3pin\xa1*` |
+//!
+//! JSON can be nested in a JSON string, and each level adds backslashes before its quotes: `"`, `\"`, `\\\"`.
+//! Throughout this file, `slashes` is that number of backslashes: 0, 1 or 3 in these examples.
 
 use std::ops::Range;
 
@@ -16,17 +27,26 @@ const BEGINNINGS: &[&[u8]] = &[b"eyJ", b"SFMyNTY.", b"SFMzODQ.", b"SFM1MTI.", b"
 /// The minimum length of a token. Shorter text that begins like a token is not masked.
 const MIN_TOKEN_BYTES: usize = 20;
 
+/// The kind of a secret value, which decides how it is masked.
+#[derive(Clone, Copy)]
+enum ValueKind {
+    /// The content of a string, or unquoted text. Each byte becomes `*`.
+    Text,
+    /// A JSON value other than a string. It keeps its structure, and only its strings and numbers are masked.
+    Json { slashes: usize },
+}
+
 /// Masks the secrets in `payload`. Returns whether there were any.
 pub(super) fn mask(payload: &mut [u8], names: &SecretNames) -> bool {
     let mut has_found = false;
     let mut at = 0;
     while let Some(found) = payload[at..].iter().position(|byte| matches!(byte, b':' | b'=')) {
         at += found;
-        if let Some((value, json_slashes)) = value_of_secret(payload, at, names) {
+        if let Some((value, kind)) = value_of_secret(payload, at, names) {
             at = at.max(value.end.saturating_sub(1));
-            has_found |= match json_slashes {
-                Some(slashes) => mask_tree(&mut payload[value], slashes),
-                None => star(&mut payload[value]),
+            has_found |= match kind {
+                ValueKind::Json { slashes } => mask_tree(&mut payload[value], slashes),
+                ValueKind::Text => star(&mut payload[value]),
             };
         }
         at += 1;
@@ -78,9 +98,9 @@ fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
     has_found
 }
 
-/// If the name before the `:` or `=` at index `sign` is secret, returns the range of its value. If the value is JSON
-/// but not a string, also returns the number of backslashes before its quotes.
-fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(Range<usize>, Option<usize>)> {
+/// If the name before the `:` or `=` at index `sign` is secret, returns the range and the kind of its value.
+fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(Range<usize>, ValueKind)> {
+    // Read backwards from the sign: the name's closing quote, if it has one, and then the name.
     let before = payload[..sign].trim_ascii_end();
     let quote = quote_at_end(before);
     let before = &before[..before.len() - quote.len()];
@@ -90,6 +110,7 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     // If the name is not valid UTF-8, use only its ASCII end: a name may directly follow binary data.
     let ascii_start = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
     let name = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[ascii_start..])).ok()?;
+
     // A name with an escape such as `\u0074` is always treated as secret, because the escape could disguise a secret
     // name.
     let is_escaped = quote == b"\"" && before.ends_with(b"\\");
@@ -101,15 +122,20 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     let start = sign + 1 + payload[sign + 1..].iter().take_while(|byte| byte.is_ascii_whitespace()).count();
     // Also recognise an argument of a GraphQL query in a JSON string: `login(password: \"abc\")`.
     let is_argument = matches!(before.last(), Some(b'(' | b'{' | b',' | b' ')) && payload[start..].starts_with(b"\\\"");
+
     let is_named = !quote.is_empty() || payload[sign] == b'=' || begins_line || is_argument;
     let is_secret = is_escaped || (is_named && !name.is_empty() && names.is_secret(name));
     if !is_secret {
         return None;
     }
-    if quote.is_empty() && payload[sign] == b':' && begins_line {
-        return Some((start..start + end_of_line(&payload[start..], is_within_json), None));
+
+    let is_header = quote.is_empty() && payload[sign] == b':' && begins_line;
+    if is_header {
+        return Some((start..start + end_of_line(&payload[start..], is_within_json), ValueKind::Text));
     }
-    value_at(payload, start, quote.len().checked_sub(1))
+    // `quote` is empty, or consists of the backslashes and the quote itself.
+    let slashes = quote.len().checked_sub(1);
+    value_at(payload, start, slashes)
 }
 
 /// The length of `value` up to the end of its line. Within a JSON string, the line ends at an escaped line break or at
@@ -140,20 +166,23 @@ fn quote_at_end(text: &[u8]) -> &[u8] {
 
 /// The range of the value that begins at `start`. `slashes` is the number of backslashes before the quotes of the
 /// value's name, or `None` if the name has no quotes.
-fn value_at(payload: &[u8], start: usize, slashes: Option<usize>) -> Option<(Range<usize>, Option<usize>)> {
+fn value_at(payload: &[u8], start: usize, slashes: Option<usize>) -> Option<(Range<usize>, ValueKind)> {
     let value = payload.get(start..)?;
     let escapes = value.iter().take_while(|byte| **byte == b'\\').count();
     let up_to = |ends: &dyn Fn(&u8) -> bool| start..start + value.iter().position(ends).unwrap_or(value.len());
     Some(match (value.get(escapes)?, slashes) {
         (quote @ (b'"' | b'\''), _) => {
             let begins = start + escapes + 1;
-            (begins..begins + end_of_string(&payload[begins..], *quote, escapes), None)
+            (begins..begins + end_of_string(&payload[begins..], *quote, escapes), ValueKind::Text)
         }
         // Everything in an object or array with a secret name is secret.
-        (b'{' | b'[', Some(slashes)) => (start..start + end_of_tree(value, slashes), Some(slashes)),
-        (_, Some(_)) => (up_to(&|byte| b",]}".contains(byte) || byte.is_ascii_whitespace()), slashes),
+        (b'{' | b'[', Some(slashes)) => (start..start + end_of_tree(value, slashes), ValueKind::Json { slashes }),
+        // A JSON number, `true`, `false` or `null`.
+        (_, Some(slashes)) => {
+            (up_to(&|byte| b",]}".contains(byte) || byte.is_ascii_whitespace()), ValueKind::Json { slashes })
+        }
         // An unquoted value, as in a URL query, ends at the next separator, such as `&`.
-        (_, None) => (up_to(&|byte| b"&;,\"'<>\\\0".contains(byte) || byte.is_ascii_whitespace()), None),
+        (_, None) => (up_to(&|byte| b"&;,\"'<>\\\0".contains(byte) || byte.is_ascii_whitespace()), ValueKind::Text),
     })
 }
 
@@ -203,6 +232,7 @@ fn mask_tokens(payload: &mut [u8]) -> bool {
     let mut has_found = false;
     let mut at = 0;
     let is_of_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.=+/".contains(byte);
+    // These are the first bytes of `BEGINNINGS`.
     while let Some(found) = payload[at..].iter().position(|byte| matches!(byte, b'e' | b'S' | b'X' | b'Q')) {
         at += found;
         let rest = &payload[at..];
@@ -245,12 +275,15 @@ fn mask_msgpack(payload: &mut [u8], names: &SecretNames) -> bool {
 
 /// The range of the string or binary data that may begin at `at`, up to the end of the payload.
 fn msgpack_string(payload: &[u8], at: usize) -> Option<Range<usize>> {
+    // Reads a big-endian length of `count` bytes after the type byte. Returns it with the size of the whole header.
     let length = |count: usize| {
         let bytes = payload.get(at + 1..at + 1 + count)?;
         Some((bytes.iter().fold(0, |length, byte| length << 8 | usize::from(*byte)), 1 + count))
     };
     let (length, header) = match *payload.get(at)? {
+        // `fixstr`, whose type byte holds the length.
         short @ 0xA0..=0xBF => (usize::from(short & 0x1F), 1),
+        // `bin` and `str`, with a length of 8, 16 or 32 bits.
         0xC4 | 0xD9 => length(1)?,
         0xC5 | 0xDA => length(2)?,
         0xC6 | 0xDB => length(4)?,

@@ -1,5 +1,17 @@
 //! This node as a guest: its requests that wait for an owner's answer, and its members of rooms on other nodes.
 //!
+//! Each room runs on one node, its *owner*. The other nodes are its *guests*, and talk to the owner in a *session*,
+//! which detects every lost message. A guest makes these requests:
+//!
+//! | request | the owner's answer                                                                     |
+//! |---------|----------------------------------------------------------------------------------------|
+//! | `Join`  | `Entered`, with the room's snapshot (its state for the new member) or its size         |
+//! | `Fetch` | `Answer`, with the next part of a snapshot that `Entered` did not hold                 |
+//! | `Call`  | `Answer`, with the room's reply                                                        |
+//! | `Leave` | none                                                                                   |
+//!
+//! The owner can also answer `Miss`: it has not handled the request. Unasked, it sends `Broadcast`, `Push` and `Ended`.
+//!
 //! The local members of one such room are its *mirror* (`GuestMembers`). The *generation* of a room grows with each
 //! load of the room.
 //!
@@ -42,8 +54,10 @@ pub(crate) struct Guest {
 }
 
 struct GuestState {
+    /// The unanswered requests by their id. A `Join` or a `Fetch` has the id of its member.
     requests: Map<u64, SentRequest>,
     mirrors: Map<Topic, GuestMembers>,
+    /// The members whose channels have recently failed. They are kept because a kick for them may still arrive.
     failed: FailedMembers,
 }
 
@@ -134,7 +148,8 @@ impl Guest {
                 .request(session, member, None, || self.wire.send(session, lane, &WireMessage::Fetch { member }, None))
                 .await;
             let RoomAnswer::Outcome(Outcome::Reply(part)) = answer else { return None };
-            snapshot.extend_from_slice(hooks::into_parts(part).1?.as_binary()?);
+            let (_, payload) = hooks::into_parts(part);
+            snapshot.extend_from_slice(payload?.as_binary()?);
             if snapshot.len() >= bytes {
                 return Some(snapshot);
             }
@@ -150,7 +165,7 @@ impl Guest {
         send: impl FnOnce() -> bool,
     ) -> RoomAnswer {
         let mut answer = self.add_request(session, id, joiner);
-        let _asked = SentRequestGuard { guest: self, id, call: None };
+        let _forget_on_drop = SentRequestGuard { guest: self, id, call: None };
         if !send() {
             return RoomAnswer::MISS;
         }
@@ -177,7 +192,7 @@ impl Guest {
         let Some(answer) = self.send_call(session, id, SendLane::of(topic), &message, call) else {
             return Some(RoomAnswer::MISS);
         };
-        let _asked = SentRequestGuard { guest: self, id, call: Some((topic, None)) };
+        let _forget_on_drop = SentRequestGuard { guest: self, id, call: Some((topic, None)) };
         Some(answer.await.ok()?.answer)
     }
 
@@ -225,6 +240,7 @@ impl Guest {
         answer
     }
 
+    /// Removes `member` from the mirror, forgets its unanswered join, and tells the owner that it has left.
     pub(crate) fn leave(&self, session: SessionId, topic: &str, member: u64) {
         let mut state = self.state.lock();
         state.requests.remove(&member);
@@ -234,9 +250,9 @@ impl Guest {
         self.wire.send(session, SendLane::of(topic), &WireMessage::Leave { member }, None);
     }
 
-    /// Ends the channels of this node's members of `topic` with `phx_error`, if `is_due` returns `true`.
-    pub(crate) fn end_mirror(&self, topic: &str, is_due: impl Fn(&GuestMembers) -> bool) {
-        self.state.lock().end_mirror(topic, is_due);
+    /// Ends the channels of this node's members of `topic` with `phx_error`, if `should_end` returns `true`.
+    pub(crate) fn end_mirror(&self, topic: &str, should_end: impl Fn(&GuestMembers) -> bool) {
+        self.state.lock().end_mirror(topic, should_end);
     }
 
     /// Handles the end of a session: drops its waiting requests, and ends the channels of its members with `phx_error`.
@@ -276,6 +292,7 @@ impl Guest {
             }
             (WireMessage::Entered { id, generation, bytes, binary }, Some(session), snapshot) => {
                 let kind = if binary { BodyKind::Binary } else { BodyKind::Json };
+                // The message holds either the snapshot, or the size of a snapshot that the join has to fetch.
                 let to_fetch = bytes.map(|bytes| RoomAnswer::Entered(kind, bytes));
                 let answer = snapshot.map(|snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
                 // If one of these conditions fails, `sender` is dropped. The join then gets `RoomAnswer::Miss`, and is
@@ -322,6 +339,8 @@ impl Guest {
         }
     }
 
+    /// Delivers a broadcast to the local members, apart from `except`. If that fails, they have missed a change of the
+    /// room, so this ends their channels.
     fn deliver(&self, state: &mut GuestState, topic: &Topic, event: &str, payload: Payload, except: Option<u64>) {
         let except = except.and_then(|id| state.member(topic, id));
         if !hooks::deliver(&self.endpoint, topic, event, payload, except) {
@@ -356,12 +375,12 @@ impl GuestState {
         if self.mirrors.get(topic).is_some_and(is_outdated) {
             return false;
         }
-        self.end_mirror(topic, |mirror| (Some(mirror.session), mirror.generation) != (session, generation));
+        self.end_mirror(topic, |mirror| Some(mirror.session) != session || mirror.generation != generation);
         true
     }
 
-    fn end_mirror(&mut self, topic: &str, is_due: impl Fn(&GuestMembers) -> bool) {
-        if self.mirrors.get(topic).is_some_and(is_due)
+    fn end_mirror(&mut self, topic: &str, should_end: impl Fn(&GuestMembers) -> bool) {
+        if self.mirrors.get(topic).is_some_and(should_end)
             && let Some(mirror) = self.mirrors.remove(topic)
         {
             mirror.fail(topic, &mut self.failed);
@@ -394,6 +413,7 @@ impl GuestState {
 }
 
 impl GuestMembers {
+    /// Ends the channels of all members with `phx_error`, so that their clients join again.
     fn fail(self, topic: &str, failed: &mut FailedMembers) {
         for (member, recipient) in self.members {
             recipient.fail();

@@ -97,7 +97,10 @@ impl Http1Connection {
         }
     }
 
-    /// Passes `request` on at once, so that the future, which hyper moves, need not hold it.
+    /// Passes a request to the mount whose route matches its path, or else to the application.
+    ///
+    /// This is no `async fn`: it passes `request` on at once, so that the future, which hyper moves, need not hold it.
+    /// `Either` has the application's future or body on the left, and that of Wingbeat on the right.
     fn answer(
         self: Arc<Self>,
         mut request: http::Request<Incoming>,
@@ -115,11 +118,13 @@ impl Http1Connection {
                 Either::Right(upgrade::answer(server, route, params, request, &self.source, place))
             }
         };
+
         async move {
             match answer {
                 Either::Left((of_application, routed)) => {
                     let mut response = of_application.await;
                     let place = |counted_for| self.place(counted_for);
+                    // If a handler of the application has accepted a WebSocket, the server can still refuse it.
                     if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
                         return Ok(refusal.map(Either::Right));
                     }
@@ -130,12 +135,14 @@ impl Http1Connection {
                 Either::Right(of_mount) => {
                     let mut response = of_mount.await;
                     let Some(fed) = FedResponse::take(&mut response, version) else {
-                        // A client that a mount serves comes back at once, with its next poll or call.
+                        // Only a refused client may lose its connection. One that a mount serves comes back at once,
+                        // with its next poll or call.
                         if response.status().is_client_error() {
                             self.close_if_full(&mut response);
                         }
                         return Ok(response.map(Either::Right));
                     };
+                    // The response is streamed, as server-sent events are, and the server writes it without hyper.
                     *self.fed.lock() = Some(Box::new(fed));
                 }
             }

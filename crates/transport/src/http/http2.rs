@@ -90,6 +90,10 @@ impl HttpContext {
 }
 
 /// Passes a request to its mount or to the application.
+///
+/// `open_stream` counts the request as open. `reader` reports how much of the stream's input was read, so that the
+/// rest counts in the input budget. An accepted WebSocket takes over both. Any request but a CONNECT gives `reader` to
+/// its body instead.
 #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would keep space for its arguments twice")]
 fn answer(
     application: ErasedService,
@@ -107,11 +111,15 @@ fn answer(
             return Ok(response.map(Either::Right));
         }
         let mut request = http::Request::from_parts(head, body);
+
+        // The route decides in which input budget the stream counts.
         let found = server.find_route(request.uri().path(), source.listener);
         if let Some(reader) = &reader {
             keep_with_request(reader.count_in(upgrade::budget_of(&server, found.as_ref().map(|(route, _)| *route))));
         }
         let body_reader = if request.method() == Method::CONNECT { None } else { reader.take() };
+
+        // `place` runs only if the request becomes a WebSocket, which then counts as a connection of its own.
         let mut open_stream = Some(open_stream);
         let place = |counted_for| {
             let permit = server.quota.take_for(counted_for)?;
@@ -120,13 +128,16 @@ fn answer(
             });
             Ok(Placement { worker, permit, served: None, guard })
         };
+
         let Some((route, params)) = found else {
+            // No mount has this path, so the application answers.
             let routed = RoutedUpgrade::begin(&mut request, &server, &source, false);
             let response = application.respond_over_http2(request, body_reader).await;
             if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
                 return Ok(refusal.map(Either::Right));
             }
-            // axum's extractors blame the client for any body that fails.
+            // axum's extractors answer 400 for any body that fails. If the input budget has refused the stream, the
+            // client is not at fault, so tell it to try again later.
             if (response.status() == StatusCode::BAD_REQUEST || reader.is_some()) && is_request_refused() {
                 note_limit("input_budget", None);
                 return Ok(refuse_for_now(&BodyError::Busy.to_string()).map(ResponseBody::new).map(Either::Right));
@@ -137,6 +148,8 @@ fn answer(
             }
             return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server.clone()))));
         };
+
+        // The mount answers. A streamed response (a `feed`) keeps the request counted as open until it ends.
         let request = request.map(|body| match body_reader {
             Some(reader) => Either::Left(TrackedBody::new(body, reader)),
             None => Either::Right(body),

@@ -164,15 +164,19 @@ impl RequestBody {
         }
         // Most bodies are small, and arrive with their head. They need neither a timer nor a share of the budget.
         let is_small = self.announced.is_some_and(|bytes| bytes <= Claim::UNCOUNTED_BYTES as u64);
-        let first = if is_small { poll_immediate(self.body.frame()).await } else { None };
-        let read = match first {
+        let ready_frame = if is_small { poll_immediate(self.body.frame()).await } else { None };
+
+        // `gather` is boxed, so that its large future takes no space when it is not needed.
+        let read = match ready_frame {
+            // The body has ended without any data.
             Some(None) => Ok(Bytes::new()),
             Some(Some(Err(error))) => Err(BodyError::of_read(error)),
             Some(Some(Ok(frame))) => match frame.into_data().unwrap_or_default() {
-                // Copy the data, which would keep hyper's whole read buffer.
+                // The first frame is the whole body. Copy it, because `data` keeps hyper's whole read buffer alive.
                 data if self.body.is_end_stream() && data.len() <= max_bytes => Ok(Bytes::copy_from_slice(&data)),
                 data => Box::pin(self.gather(data, max_bytes, within)).await,
             },
+            // The body is large or of unknown size, or none of it has arrived yet.
             None => Box::pin(self.gather(Bytes::new(), max_bytes, within)).await,
         };
 

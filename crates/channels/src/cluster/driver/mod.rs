@@ -256,7 +256,10 @@ impl SharedLogDriver {
         self.outbox.lock().as_mut().map(|outbox| change(outbox, now))
     }
 
-    /// Appends the entries of the outbox one after the other. Returns `None` when the adapter is closed.
+    /// Appends the entries of the outbox one after the other. Each pass of the loop plans what the node may write,
+    /// tells the outbox, and then takes the outbox's next step.
+    ///
+    /// Returns `None` when the adapter is closed. The outbox is then gone, which each `?` here checks.
     async fn send(&self) -> Option<()> {
         let warnings = LogThrottle::new(WARN_EVERY);
         let mut limits = None;
@@ -265,6 +268,8 @@ impl SharedLogDriver {
         loop {
             // This pass sees all that has happened so far, so an earlier notification need not cause another pass.
             pin!(self.filled.notified()).enable();
+
+            // Plan what the node may write, from what it knows about the log and the other nodes.
             let now = now();
             let max_entry_bytes = self.max_entry_bytes();
             let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
@@ -282,6 +287,8 @@ impl SharedLogDriver {
                 unread_bytes,
             };
             let plan = WritePlan::new(&self.feed, view, limits, now);
+
+            // Apply the plan to the broker's log and to the outbox.
             if limits != plan.limits {
                 limits = plan.limits;
                 self.log.set_limits(plan.limits);
@@ -290,13 +297,16 @@ impl SharedLogDriver {
             if self.upkeep.lock().take_entry_request() {
                 self.outbox.lock().as_mut()?.request_empty_entry();
             }
-            let look_at = if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
+
+            // Queue a note for the other nodes if one is due, and report whether this node is ready.
+            let check_notes_at =
+                if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
 
             match self.with_outbox(|outbox, now| outbox.poll_step(now, || ids.next_u64()))? {
                 SendStep::Wait(until) => {
-                    let until = look_at.map_or(until, |at| at.min(until));
+                    let until = check_notes_at.map_or(until, |at| at.min(until));
                     let _ = timeout_at(until.into(), self.filled.notified()).await;
                 }
                 SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),

@@ -1,4 +1,14 @@
 //! The streams of one connection that receive data. The connection's task and the streams' readers share this table.
+//!
+//! The DATA of a stream waits in its *backlog* until the stream's *reader* (a WebSocket or a request body) wants more.
+//! The stream is then *due*, and `feed` passes the data on to `h2` by adding frames to the queue `for_h2`. Data that
+//! `h2` has got and the reader has not taken yet is *lent*.
+//!
+//! A *window* is the number of bytes that the client may still send (RFC 9113 §6.9). `h2` renews the windows for the
+//! data that it gets. For padding and dropped data, which `h2` never gets, the table records a *credit*, and
+//! `take_updates` turns the credits into WINDOW_UPDATE frames.
+//!
+//! The `handle_*` methods each take one kind of frame. All come from the client, except that of `handle_update`.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -24,6 +34,7 @@ pub(super) type SharedStreams = Arc<Mutex<StreamTable>>;
 
 #[derive(Debug)]
 pub(super) struct StreamTable {
+    /// The table itself, for the input budget to call back when it refuses a stream.
     this: Weak<Mutex<Self>>,
     pub(super) limits: IntakeLimits,
     /// The window with which `h2` begins a stream. The configured one applies once the client has acknowledged it.
@@ -82,6 +93,7 @@ impl StreamTable {
     pub(super) fn handle_data(&mut self, head: FrameHead, payload: &[u8]) -> Result<bool, Reason> {
         let limits = self.limits;
         let Some(entry) = self.entry(head.stream) else {
+            // Drop the data of an abandoned stream, and give its share of the connection's window back.
             let is_abandoned = self.abandoned.contains(&head.stream);
             if is_abandoned {
                 self.credit(CONNECTION, payload.len());
@@ -98,6 +110,7 @@ impl StreamTable {
             entry.sender = SenderState::Ending;
         }
 
+        // `h2` does not see this data yet, so check here that the client keeps within its window.
         let growth_bytes = if entry.has_grown { limits.growth_bytes } else { 0 };
         let max_bytes = limits.window_bytes.max(FIRST_WINDOW_BYTES) + growth_bytes;
         if entry.backlog_bytes() + entry.dropped_bytes as usize + data.len() > max_bytes as usize {
@@ -134,6 +147,7 @@ impl StreamTable {
         Ok(entry.sender == SenderState::Ended)
     }
 
+    /// Handles the client's RST_STREAM: gives `h2` as much of the backlog as it may get, and ends the stream's input.
     pub(super) fn handle_reset(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
         if let Some(entry) = self.entry(id) {
             entry.lend(usize::MAX, for_h2);
@@ -172,8 +186,9 @@ impl StreamTable {
         if !std::mem::take(&mut self.is_due) {
             return;
         }
-        // `h2` holds back the update for up to a third of a window, and does not check again when SETTINGS shrink it.
-        // If that could close the window for ever, the reader must take its data after the change.
+        // `h2` sends no WINDOW_UPDATE until the reader has taken a third of the window, and does not check again when
+        // SETTINGS shrink the window. If the new window is no larger than that third, the client could be left without
+        // any window for ever. So the data then waits until the client has acknowledged the SETTINGS.
         let will_shrink = self.limits.window_bytes <= self.first_window_bytes / 3;
         self.entries.retain_mut(|entry| {
             let must_wait = will_shrink && entry.sender == SenderState::Open && entry.reader != ReaderState::Untracked;
@@ -228,6 +243,7 @@ impl StreamTable {
     pub(super) fn grow_if_starved(&mut self, id: u32) {
         let IntakeLimits { window_bytes, growth_bytes, .. } = self.limits;
         if self.first_window_bytes != window_bytes {
+            // The client has not acknowledged the configured window yet.
             return;
         }
         let Some(entry) = self.entry(id) else { return };
@@ -294,6 +310,7 @@ impl StreamTable {
     }
 }
 
+/// Drops the input of a stream for which the budget has no memory, and tells its reader.
 async fn refuse(table: Weak<Mutex<StreamTable>>, id: u32) {
     let Some(table) = table.upgrade() else { return };
     let link = table.lock().drop_input(id, ReaderState::Refused);
