@@ -2,7 +2,6 @@
 &[
     ("LICENSE-APACHE", include_str!("LICENSE-APACHE")),
     ("LICENSE-MIT", include_str!("LICENSE-MIT")),
-    ("wingbeat.cjs", include_str!("wingbeat.cjs")),
     ("wingbeat.d.ts", include_str!("wingbeat.d.ts")),
     ("wingbeat/backoff.d.ts", include_str!("wingbeat/backoff.d.ts")),
     ("wingbeat/base64.d.ts", include_str!("wingbeat/base64.d.ts")),
