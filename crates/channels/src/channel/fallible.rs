@@ -79,6 +79,9 @@ pub trait TryChannel: Sized + Send + 'static {
     /// As [`Channel::INTERCEPT`].
     const INTERCEPT: &'static [&'static str] = &[];
 
+    /// As [`Channel::ASKS_TO_RENEW`].
+    const ASKS_TO_RENEW: bool = false;
+
     /// As [`Channel::LOG_JOIN`].
     const LOG_JOIN: Option<Level> = Some(Level::INFO);
 
@@ -150,6 +153,7 @@ impl<C: TryChannel> Channel for C {
     type In = <C as TryChannel>::In;
 
     const INTERCEPT: &'static [&'static str] = <C as TryChannel>::INTERCEPT;
+    const ASKS_TO_RENEW: bool = <C as TryChannel>::ASKS_TO_RENEW;
     const LOG_JOIN: Option<Level> = <C as TryChannel>::LOG_JOIN;
     const LOG_HANDLE_IN: Option<Level> = <C as TryChannel>::LOG_HANDLE_IN;
 
@@ -228,5 +232,52 @@ impl From<Box<dyn Error + Send + Sync>> for Refusal {
             Ok(error) => (*error).into(),
             Err(error) => Self::internal(error),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_phoenix::RawEvent;
+
+    use super::*;
+    use crate::{ConnectInfo, Params, Routes};
+
+    struct Anyone;
+
+    impl Socket for Anyone {
+        type State = ();
+
+        fn channels(_: &mut Routes<Self>) {}
+
+        async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+            Ok(Self)
+        }
+    }
+
+    struct Renewing;
+
+    impl TryChannel for Renewing {
+        type Socket = Anyone;
+        type In = RawEvent;
+        type Error = Refusal;
+
+        const ASKS_TO_RENEW: bool = true;
+
+        async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+            Ok(Self.into())
+        }
+
+        async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Result<Outcome, Refusal> {
+            Ok(Outcome::NoReply)
+        }
+    }
+
+    fn asks_to_renew<C: Channel>() -> bool {
+        C::ASKS_TO_RENEW
+    }
+
+    #[test]
+    fn a_try_channel_can_ask_to_renew() {
+        assert!(asks_to_renew::<Renewing>());
     }
 }
