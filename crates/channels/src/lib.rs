@@ -6,8 +6,8 @@
 //! - **A callback that panics ends its channel** (`phx_error`), never its socket.
 //! - **A broadcast is encoded once per serializer**, frame header included, and each worker delivers it to its own
 //!   connections.
-//! - **Every queue that a client can fill has a limit** ([`MountOptions`]), and the client gets an error when it is
-//!   full.
+//! - **Every queue that a client can fill has a limit** ([`MountOptions`]). By default, the server pauses reading from
+//!   a client while too many of its pushes wait. At other limits, the client gets an error or is disconnected.
 //!
 //! # The path of a push
 //!
