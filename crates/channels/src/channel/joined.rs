@@ -3,7 +3,11 @@
 //!
 //! `JoinedChannel` wraps each callback in an `Activation`: a future that owns the channel while the callback runs. In
 //! these futures, `catch` and `catch_or_stop` turn a panic into `None`, and a `Watch` reports the callback to the log
-//! and to observers.
+//! and to observers. A callback is passed as `pin!(Some(..))`: it is pinned here so that it is not stored twice, and
+//! the `Option` lets `catch` drop it in place.
+//!
+//! Two guards act until they are dropped: `_stopwatch` measures the time of a callback, and `_client` adds the client
+//! to log lines.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -319,6 +323,7 @@ impl<C: Channel> JoinedChannel<C> {
         let channel = std::any::type_name::<C>();
         let topic = &self.cx.topic;
         let event = name.as_str().map(shorten);
+        // This warning is throttled. `Some` allows it, and has the number of warnings that were suppressed before.
         let admitted = self.cx.client.telemetry().wrong_payloads.admit();
         if !self.cx.client.mounted.options.tells_payload_errors {
             if let Some(count) = admitted {

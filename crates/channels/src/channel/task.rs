@@ -4,6 +4,10 @@
 //!
 //! Starting a task costs more than a short callback. So a task lives on until the multiplexer has handled its report.
 //! If another message is queued for the channel, the same task then runs the callback for that message.
+//!
+//! An `Activation` is the future of one callback, and owns the channel while it runs. An *instance* is the number that
+//! identifies a channel on its connection. The *grace period* is how long a callback may continue once its channel has
+//! to end. A client is *dismissed* if it has lost its access to the topic, for example by a kick.
 
 use std::cell::Cell;
 use std::future::{pending, poll_fn, ready};
@@ -95,6 +99,7 @@ impl Drop for TaskReport {
         }
         let cancel = self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED);
         let grace = self.grace.clone();
+        // `drop` cannot wait. So poll `terminate` once, and continue it as a task if it waits and a runtime exists.
         let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
         if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
@@ -106,6 +111,7 @@ impl Drop for TaskReport {
 /// forever for the callback, and would handle no further message for its topic.
 struct ReportGuard {
     connection: ConnectionHandle,
+    /// The report, while the task has it. `None` once it is sent, until the next callback brings it back.
     finished: Option<Box<TaskReport>>,
 }
 
@@ -235,6 +241,7 @@ async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: Tim
             Some(poll_fn(|cx| report.connection.continue_callback(|| running.as_mut().poll(cx))).await)
         };
         // The task is reused only after an ordinary callback has returned: not after `join`, `terminate` or a panic.
+        // Returning drops `report`, which sends the result.
         if !matches!(limit, TimeLimit::None) || !matches!(finished.done, Some(CallbackEnd::Handled(..))) {
             return;
         }
@@ -255,6 +262,7 @@ async fn run(
     limit: TimeLimit,
     grace: &ShutdownGrace,
 ) -> CallbackEnd {
+    // Completes when the time limit is over: a timeout around a future that never completes is a sleep.
     let too_late = async {
         match limit {
             TimeLimit::None => pending().await,
@@ -298,6 +306,7 @@ async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: 
     let work = async {
         let done = grace.run_with(activation, *work.unwrap_or_default(), right).await;
         if let Some(actor) = done.and_then(CallbackEnd::into_actor) {
+            // If the client has lost its access meanwhile, `terminate` gets that as the reason.
             let reason = match right {
                 Some(_) if actor.has_expired() => Reason::Expired,
                 _ => right.and_then(AccessRight::loss).cloned().unwrap_or(reason),

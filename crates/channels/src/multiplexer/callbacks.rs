@@ -1,6 +1,10 @@
 //! Runs the callbacks of joined channels: polls them once, continues them as tasks if they wait, and handles their
 //! results. A channel runs one callback at a time: while a callback waits, further events for the channel wait in its
 //! mailbox.
+//!
+//! Each channel has a *slot*, which `index` selects. An idle slot holds the *actor*: the application's channel with its
+//! type erased. A callback's future, the `Activation`, owns the actor while it runs, and `settle` puts the actor back.
+//! A function that has taken the stage out of a slot must put one back or end the channel.
 
 use std::task::Poll;
 
@@ -103,9 +107,11 @@ impl OpenSocket<'_> {
         let is_end = matches!(notification, Notification::End(_));
         let is_lost = !busy.mailbox.push_notification(busy.instance, notification);
         if is_lost || !busy.mailbox.may_wait_for_output() {
+            // If the channel only waits for space in the client's output, this ends the wait.
             busy.task.wait = None;
         }
-        // A notification behind a leave would never have been handled, and the pushes before the leave must still run.
+        // A lost notification ends the channel, unless its end, such as a leave, is already queued. The channel would
+        // then never have handled the notification, and the pushes before the leave must still run.
         if is_lost && !busy.has_end() {
             if let Some(suppressed) = transport::hooks::count_limit("mailbox_infos") {
                 let _client = self.client.name_in_log();
@@ -116,7 +122,7 @@ impl OpenSocket<'_> {
                 return self.interrupt(index, busy, Reason::Crashed, cx);
             }
         }
-        // A channel that is still in `join` ends after its reply.
+        // The callback was not interrupted, so queue the end. A channel that is still in `join` ends after its reply.
         if is_lost {
             busy.mailbox.push_notification(busy.instance, Notification::End(&Reason::Crashed));
         }
@@ -191,6 +197,7 @@ impl OpenSocket<'_> {
         let (actor, outcome) = match done {
             CallbackEnd::Handled(actor, outcome) => (actor, outcome),
             CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
+            // The channel has not come back, for example because its task was dropped, so `terminate` cannot be called.
             _ => {
                 self.unsubscribe(index, &join, cx);
                 return self.fail(index, &join.join_ref, Reason::Crashed.error(), cx);
@@ -257,6 +264,8 @@ impl OpenSocket<'_> {
                 self.settle_end(index, instance, activity, done, cx);
             }
         }
+
+        // If messages are queued, offer the finished task to their callbacks, which saves starting a new one.
         if mailbox.is_empty() {
             return self.open_mailbox(&topic, mailbox, cx);
         }

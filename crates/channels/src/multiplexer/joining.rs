@@ -434,7 +434,10 @@ impl OpenSocket<'_> {
         bytes: usize,
     ) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
-        let charge = self.pubsub().memory().charge(WAITING_JOIN_BYTES + 3 * topic.len());
+        // Count the join in the server's memory until it ends. The topic counts three times, which is the estimate of
+        // `join_bytes` for a node whose adapter keeps copies of it.
+        let topic_copies = 3;
+        let charge = self.pubsub().memory().charge(WAITING_JOIN_BYTES + topic_copies * topic.len());
         let waiting = Box::pin(async move {
             let _charge = charge;
             waiting.await

@@ -1,4 +1,4 @@
-//! Turns the messages of a connection into events, piece by piece, and keeps the event id up to date.
+//! Turns the messages of a connection into server-sent events, piece by piece, and keeps the event id up to date.
 //! This file does no IO.
 //!
 //! Each message is one line that begins with a *head*, which `head.rs` describes. The *event id* holds the client's
@@ -60,7 +60,7 @@ struct StreamTopic {
     stage: StreamJoinStage,
 }
 
-/// How far the join of a topic has come.
+/// How far the join of a topic has come. The order matters: `preview` looks for the earliest stage of all topics.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum StreamJoinStage {
     Sent,
@@ -166,18 +166,19 @@ impl Translator {
 
     /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
     pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
-        // Reserve enough output for most events, so that they need only one allocation.
+        // Reserve enough output for most events, so that they need only one allocation. The estimate is the input, half
+        // as much again for the fields that frame an event, and one event id.
         let id_bytes = ID_BYTES_PER_TOPIC * self.topics.len();
         let expected = (self.output.len() + input.len() * 3 / 2).min(PIECE_BYTES) + id_bytes;
         self.output.reserve_exact(expected.saturating_sub(self.output.len()));
-        let mut rest = input;
-        while !rest.is_empty() && self.has_space() {
+        let mut unread = input;
+        while !unread.is_empty() && self.has_space() {
             match self.current {
-                None => self.read_head(&mut rest),
-                Some(kind) => self.pass_on(kind, &mut rest),
+                None => self.read_head(&mut unread),
+                Some(kind) => self.pass_on(kind, &mut unread),
             }
         }
-        input.len() - rest.len()
+        input.len() - unread.len()
     }
 
     /// Ends the stream because its connection has ended. Writes a `phx_close` event, unless the close code only means
@@ -207,8 +208,10 @@ impl Translator {
     /// next call.
     fn read_head(&mut self, input: &mut &[u8]) {
         let Some(end) = input.iter().position(|byte| *byte == END_OF_HEAD) else {
-            return self.head.extend_from_slice(std::mem::take(input));
+            self.head.extend_from_slice(std::mem::take(input));
+            return;
         };
+        // If the head began in an earlier input, put its two parts together.
         let joined;
         let mut bytes = &input[..end];
         if !self.head.is_empty() {
@@ -221,6 +224,7 @@ impl Translator {
         *input = &input[end + 1..];
     }
 
+    /// Updates the topic's stage and the event id for a message, and begins its event if the client gets the message.
     fn handle_head(&mut self, LineHead { kind, detail, topic }: LineHead<'_>) {
         let (name, topic) = self.find(topic);
         match (kind, topic) {
@@ -260,6 +264,7 @@ impl Translator {
             return;
         }
         let space = PIECE_BYTES - self.output.len();
+        // Copy up to the line break that ends the message, but at most `space` bytes. This also advances `input`.
         input.take(space as u64).read_until(b'\n', &mut self.output).expect("memory does not fail");
         if self.output.ends_with(b"\n") {
             block::end(&self.id, &mut self.output);
