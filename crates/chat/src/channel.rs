@@ -111,8 +111,8 @@ fn check_message(message: &str) -> Result<&str, String> {
     }
     // Allow the invisible characters U+200E and U+200F: right-to-left text often has them, and they affect only the
     // direction of the characters beside them.
-    if message.chars().any(|letter| is_unprintable(letter) && !matches!(letter, '\n' | '\t' | '\u{200e}' | '\u{200f}'))
-    {
+    let is_allowed = |letter: char| !is_unprintable(letter) || matches!(letter, '\n' | '\t' | '\u{200e}' | '\u{200f}');
+    if !message.chars().all(is_allowed) {
         return Err("the message contains invisible characters".into());
     }
     Ok(message)

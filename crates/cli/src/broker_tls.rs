@@ -17,7 +17,8 @@ pub(crate) struct BrokerTlsArgs {
 }
 
 impl BrokerTlsArgs {
-    /// Refuses a switch that cannot apply. The rules of clap would also refuse a variable with the value `false`.
+    /// Refuses `--broker-insecure` together with `--broker-ca`, or without NATS or Redis. This check is not left to
+    /// clap, which would also refuse the option's variable with the value `false`.
     pub(crate) fn check(&self, has_nats_or_redis: bool) -> Result<(), Failure> {
         let why = match (self.broker_insecure, &self.broker_ca) {
             (true, Some(_)) => "expected either this or --broker-ca, found both",

@@ -16,10 +16,12 @@ pub(crate) enum OutputFormat {
 impl OutputFormat {
     /// The format for `console`, unless the user has asked for `--json`.
     pub(crate) fn choose(is_json: bool, console: &Console) -> Self {
-        match console.is_terminal() {
-            _ if is_json => Self::Json,
-            true => Self::Terminal(Palette::new(true)),
-            false => Self::Plain,
+        if is_json {
+            Self::Json
+        } else if console.is_terminal() {
+            Self::Terminal(Palette::new(true))
+        } else {
+            Self::Plain
         }
     }
 }

@@ -52,14 +52,15 @@ pub(crate) struct Listen {
 }
 
 impl Listen {
-    /// Adds the listeners to `config`, and describes them in `rules`.
+    /// Adds the listeners to `config`, and describes them in `rules`, the summary of the settings.
     pub(crate) fn apply(&self, mut config: Config, rules: &mut Vec<String>) -> Result<Config, BoxError> {
         let networks = self.networks().map_err(|why| format!("--trusted-proxy or WINGBEAT_TRUSTED_PROXY: {why}"))?;
         let address = match &self.listen {
             Some(listen) => Some(listen.parse::<SocketAddr>().map_err(|_| {
                 format!("--listen is {listen:?}, expected an address and a port such as 127.0.0.1:4000")
             })?),
-            None => (self.unix.is_none() || self.has_both_in_variables()).then_some(config.transport.listen),
+            None if self.unix.is_none() || self.has_both_in_variables() => Some(config.transport.listen),
+            None => None,
         };
         if let Some(address) = address {
             config.transport.listen = address;
@@ -77,6 +78,7 @@ impl Listen {
             config.transport = config.transport.with_listener(self.with_proxies(Listener::unix(path), &networks));
             rules.push(format!("address: unix:{}", path.display()));
         }
+
         let proxies = match &networks[..] {
             [] if self.proxy_protocol => "this machine".into(),
             [] => "none".into(),

@@ -133,6 +133,7 @@ impl New {
             let content = if path == "Cargo.toml" { manifest(&content, kind, &source, is_nested) } else { content };
             (path.to_owned(), content)
         });
+        // Only a project with TypeScript gets the files of the browser client.
         let package = self.typescript.then(client::package).into_iter().flatten();
         let package = package.map(|(path, content)| (format!("{CLIENT}/{path}"), content));
         write(&folder, files.chain(package)).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;

@@ -116,7 +116,8 @@ impl BrokerArgs {
         wingbeat::redis::Redis::connect(servers).with_cluster(self.cluster()).with_routing(routing)
     }
 
-    /// The URL is left out, because it may have a password in many places.
+    /// Describes the broker for the summary of the settings. The URL is left out, because it may have a password in
+    /// many places.
     #[cfg(any(feature = "nats", feature = "redis", feature = "postgres"))]
     fn rule(&self, broker: &str, tls_policy: Result<String, impl std::fmt::Display>) -> Result<String, Failure> {
         let tls_policy = tls_policy.map_err(|why| Failure::input(format!("cannot use {broker}: {why}")))?;

@@ -176,9 +176,10 @@ impl Serve {
 
     fn inspector_access(&self, rules: &mut Vec<String>) -> Result<Option<Access>, BoxError> {
         let text = self.inspect.as_deref().unwrap_or("false");
-        // A random token may begin with `0#`, but has more than words after that.
-        let is_switch_and_comment = |(word, rest): (&str, &str)| {
-            let has_only_words = rest.chars().all(|letter| letter.is_alphabetic() || "-_ ".contains(letter));
+        // Whether the parts before and after a `#` are a switch and a comment. A random token may also begin with `0#`
+        // or `1#`, so after a switch of one character, only plain words count as a comment.
+        let is_switch_and_comment = |(word, comment): (&str, &str)| {
+            let has_only_words = comment.chars().all(|letter| letter.is_alphabetic() || "-_ ".contains(letter));
             setting::switch(word).is_some() && (word.len() > 1 || has_only_words)
         };
         let token = match setting::switch(text) {

@@ -18,7 +18,7 @@ const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The role of a backend. As on Supabase, it may use every private channel.
 const SERVICE_ROLE: &str = "service_role";
 
-/// An env file may leave these around a key.
+/// The quotes that may remain around a key from an env file.
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// Options for Supabase clients and their tokens.
@@ -72,7 +72,7 @@ impl SupabaseArgs {
         // An empty value counts as not set: containers often define empty environment variables.
         let given =
             |value: &Option<Secret>| value.clone().map(|Secret(value)| value).filter(|value| !value.trim().is_empty());
-        let (secret, key) = match given(&self.supabase_jwt_secret) {
+        let (secret, generated_key) = match given(&self.supabase_jwt_secret) {
             Some(secret) => (secret, None),
             None => {
                 let secret = random_secret()?;
@@ -91,7 +91,7 @@ impl SupabaseArgs {
         let policy = policy_fn(|claims, _| if claims.role() == SERVICE_ROLE { Grants::ALL } else { Grants::NONE });
         let dialect = Dialect::new(keys).with_policy(policy);
         let jwks = self.supabase_jwks.clone().map(|path| JwksFile { path, others, in_use: dialect.keys() });
-        Ok(Some(Realtime { dialect, example: ClientExample { key: given_key.or(key) }, jwks }))
+        Ok(Some(Realtime { dialect, example: ClientExample { key: given_key.or(generated_key) }, jwks }))
     }
 
     /// Adds the API keys to `keys`. Fails if the anonymous key and a secret key are swapped, because the anonymous key

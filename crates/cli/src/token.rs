@@ -242,9 +242,13 @@ fn name_and_status(error: TokenError) -> (&'static str, u8) {
     }
 }
 
+/// Milliseconds since 1970, negative for an earlier time.
 fn millis(time: SystemTime) -> i64 {
     let millis = |distance: Duration| i64::try_from(distance.as_millis()).unwrap_or(i64::MAX);
-    time.duration_since(UNIX_EPOCH).map_or_else(|before| -millis(before.duration()), millis)
+    match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => millis(after),
+        Err(before) => -millis(before.duration()),
+    }
 }
 
 /// Parses JSON. An integer beyond 64 bits is an error, because serde_json would round it to a float.
@@ -263,7 +267,9 @@ fn numbers(json: &str) -> impl Iterator<Item = &str> {
     json.split(move |letter: char| {
         let is_quote = letter == '"' && !is_escaped;
         is_escaped = is_string && letter == '\\' && !is_escaped;
-        is_string ^= is_quote;
+        if is_quote {
+            is_string = !is_string;
+        }
         is_string || is_quote || !matches!(letter, '0'..='9' | '-' | '+' | '.' | 'e' | 'E')
     })
     .filter(|number| number.starts_with(|first: char| first == '-' || first.is_ascii_digit()))

@@ -48,7 +48,8 @@ pub(crate) fn check_lines() -> Result<(), String> {
     }
 }
 
-/// Returns a warning for each secret and each variable that has syntax of an env file. A reader may still refuse it.
+/// Returns a warning for each secret and each variable whose value has a *leak*: syntax of an env file, such as quotes
+/// or a comment, that has become part of the value. The code that uses the value may still refuse it.
 pub(crate) fn leaks(command: &Command, matches: &ArgMatches) -> Vec<String> {
     if let Some((name, inner)) = matches.subcommand() {
         return command.find_subcommand(name).map(|command| leaks(command, inner)).unwrap_or_default();
@@ -73,13 +74,16 @@ fn prepare_command(command: Command) -> Command {
     command.mut_subcommands(prepare_command).mut_args(prepare_option)
 }
 
+/// Adapts one option to its variable: reads a secret from the file that `NAME_FILE` names, ignores a variable that
+/// counts as not set, and lets a switch accept all usual words for on and off.
 fn prepare_option(option: Arg) -> Arg {
     let Some(name) = option.get_env().map(|name| name.to_string_lossy().into_owned()) else { return option };
     let file_variable = FILE_VARIABLES.into_iter().find(|file| file.strip_suffix("_FILE") == Some(&name));
     if let Some(variable) = file_variable
         && let Some(path) = value(variable)
     {
-        // clap takes the path as the option's value, unless there is a flag. So its checks for conflicts still apply.
+        // Unless the option is on the command line, clap takes the path as its value, and the parser replaces the path
+        // with the file's content. In this way, clap still checks the option for conflicts with others.
         return option.env(variable).value_parser(move |text: &str| {
             let read =
                 if text == path { secret::from_file(text.as_ref(), value(&name).is_some()) } else { Ok(text.into()) };

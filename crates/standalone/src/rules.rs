@@ -125,27 +125,49 @@ impl TopicRule {
         Self { pattern: pattern.into(), rights, may_name_claims: true }.checked()
     }
 
+    /// Returns the rule if its pattern is valid, and otherwise an error that says what was expected.
     fn checked(self) -> Result<Self, String> {
-        // The name of a claim may have colons, so the segments show only when the names are replaced.
-        let outline =
-            String::from_iter(self.pieces().flat_map(|piece| [piece.text, piece.name.map_or("", |_| "{sub}")]));
-        let has_stray_brace = self.pieces().any(|piece| piece.text.contains(['{', '}']))
-            || self.claim_names().any(|name| name.is_empty() || name.contains('{'));
-        let expected = if self.pattern.is_empty() || TopicPattern::parse(&self.pattern).is_err() {
-            "a topic, or a prefix with a star at its end, such as doc:*"
-        } else if self.may_name_claims && has_stray_brace {
-            "braces only around the name of a claim, as in inbox:{sub} or org:{org_id}:*"
-        } else if outline.starts_with("{sub}") && self.claim_names().next().is_some() {
-            // With `{org_id}:*`, a tenant with the name `inbox` would read all inboxes.
-            "plain text as the first segment of a pattern with a claim, such as org:{org_id}:*"
-        } else if outline == "{sub}" {
-            "a prefix before {sub}, such as inbox:{sub}"
-        } else if outline.split(':').any(|segment| segment != "{sub}" && segment.contains("{sub}")) {
-            "each placeholder as a whole segment between colons, such as inbox:{sub} or inbox:{sub}:*"
-        } else {
-            return Ok(self);
-        };
-        Err(format!("expected {expected}, found {:?}", shorten(&self.pattern)))
+        let expected = |what: &str| Err(format!("expected {what}, found {:?}", shorten(&self.pattern)));
+
+        if self.pattern.is_empty() || TopicPattern::parse(&self.pattern).is_err() {
+            return expected("a topic, or a prefix with a star at its end, such as doc:*");
+        }
+
+        let has_brace_in_text = self.pieces().any(|piece| piece.text.contains(['{', '}']));
+        let has_invalid_name = self.claim_names().any(|name| name.is_empty() || name.contains('{'));
+        if self.may_name_claims && (has_brace_in_text || has_invalid_name) {
+            return expected("braces only around the name of a claim, as in inbox:{sub} or org:{org_id}:*");
+        }
+
+        let outline = self.outline();
+        let names_a_claim = self.claim_names().next().is_some();
+        // With `{org_id}:*`, a tenant with the name `inbox` would read all inboxes.
+        if names_a_claim && outline.starts_with("{sub}") {
+            return expected("plain text as the first segment of a pattern with a claim, such as org:{org_id}:*");
+        }
+        if outline == "{sub}" {
+            return expected("a prefix before {sub}, such as inbox:{sub}");
+        }
+        let mixes_text_and_placeholder = |segment: &str| segment != "{sub}" && segment.contains("{sub}");
+        if outline.split(':').any(mixes_text_and_placeholder) {
+            return expected(
+                "each placeholder as a whole segment between colons, such as inbox:{sub} or inbox:{sub}:*",
+            );
+        }
+        Ok(self)
+    }
+
+    /// The pattern with `{sub}` in place of every placeholder. The name of a claim may have colons, so only the outline
+    /// can be split into segments.
+    fn outline(&self) -> String {
+        let mut outline = String::new();
+        for piece in self.pieces() {
+            outline.push_str(piece.text);
+            if piece.name.is_some() {
+                outline.push_str("{sub}");
+            }
+        }
+        outline
     }
 
     pub(crate) fn pattern(&self) -> &str {

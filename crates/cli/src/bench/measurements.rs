@@ -185,7 +185,10 @@ impl fmt::Display for BenchReport {
         if self.others > 0 {
             writeln!(f, "others       {} received messages were not answers", self.others)?;
         }
-        self.bottleneck.as_ref().map_or(Ok(()), |bottleneck| writeln!(f, "\n{bottleneck}"))
+        if let Some(bottleneck) = &self.bottleneck {
+            writeln!(f, "\n{bottleneck}")?;
+        }
+        Ok(())
     }
 }
 

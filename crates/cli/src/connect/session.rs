@@ -1,5 +1,10 @@
 //! Runs `wingbeat connect`: sends the console's input as WebSocket messages, and prints received messages. With
 //! `--reconnect`, one session uses several connections, one after the other.
+//!
+//! At a terminal, a typed line is sent at once or not at all. A message from a pipe must not get lost, so the session
+//! keeps it in `unsent` until it is written to the server, and tries again if the connection does not accept it.
+//!
+//! To *linger* is to wait for answers after the end of the input. A *remark* is a status line on standard error.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -44,19 +49,24 @@ pub(super) struct ConnectSession {
     /// How long to wait for answers after the end of the input.
     linger: Duration,
     pub(super) phase: SessionPhase,
-    /// Payload and time of the latest Ping that the user has sent.
-    last_ping: Option<(Vec<u8>, Instant)>,
+    /// The latest Ping that the user has sent, until its Pong arrives.
+    last_ping: Option<SentPing>,
     /// Number of messages read from the pipe.
     messages: u64,
     /// The last message from the pipe, until it is written to the server.
     unsent: Option<Vec<u8>>,
     /// Whether the message in `unsent` is already in the output of the current connection. If not, the message waits
     /// for space in the output, or for the next connection.
-    is_accepted: bool,
+    is_unsent_in_output: bool,
     /// The close code that this program sent on the current connection.
     sent_code: Option<CloseCode>,
     /// Whether the server has sent a Close on the current connection.
-    is_closed: bool,
+    has_server_closed: bool,
+}
+
+struct SentPing {
+    payload: Vec<u8>,
+    sent_at: Instant,
 }
 
 /// Whether this program still sends input, or why it is ending the session.
@@ -72,6 +82,7 @@ pub(super) enum SessionPhase {
 }
 
 impl SessionPhase {
+    /// The time when the lingering ends, if there is one.
     fn deadline(self) -> Option<Instant> {
         if let Self::Lingering(deadline) = self { deadline } else { None }
     }
@@ -88,9 +99,9 @@ impl ConnectSession {
             last_ping: None,
             messages: 0,
             unsent: None,
-            is_accepted: false,
+            is_unsent_in_output: false,
             sent_code: None,
-            is_closed: false,
+            has_server_closed: false,
         }
     }
 
@@ -108,7 +119,7 @@ impl ConnectSession {
 
     /// Checks that the connection ended normally and, in a pipe, that all input was sent.
     pub(super) async fn check_end(&mut self, closed: &WebSocketEnd) -> Result<(), Failure> {
-        if closed.is_clean && self.is_accepted {
+        if closed.is_clean && self.is_unsent_in_output {
             self.unsent = None;
         }
         // If this program closed the connection, skip the remaining checks at a terminal, or when the reader of
@@ -134,11 +145,14 @@ impl ConnectSession {
         }
     }
 
-    /// Sends input and prints messages until the connection has ended, or nobody wants to wait for its end.
+    /// Sends input and prints messages until the connection has ended, or for `QUIT_TIMEOUT` after Ctrl-C or after the
+    /// reader of standard output has exited.
     pub(super) async fn run(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
         self.sent_code = None;
-        self.is_closed = false;
-        self.is_accepted = false;
+        self.has_server_closed = false;
+        self.is_unsent_in_output = false;
+
+        // With a limit of one byte, the next message is read only when the output is empty.
         let max_waiting_bytes = if self.pipe.sends_one_by_one { 1 } else { MAX_WAITING_BYTES };
         let mut linger = Grace::default();
         let mut quit_at = None;
@@ -147,26 +161,34 @@ impl ConnectSession {
             if self.phase == SessionPhase::Interrupted || !self.console.has_reader() {
                 quit_at.get_or_insert_with(|| Instant::now() + QUIT_TIMEOUT);
             }
-            if !self.is_closed
-                && socket.waiting_bytes() == 0
-                && !self.is_accepted
-                && let Some(message) = self.unsent.take()
-            {
-                self.handle_piped(message, socket)?;
-            }
-            let has_waiting_message = self.unsent.is_some() && !self.is_accepted;
-            let has_space = !self.is_closed && !has_waiting_message && socket.waiting_bytes() < max_waiting_bytes;
+            self.retry_unsent(socket)?;
+
+            let has_waiting_message = self.unsent.is_some() && !self.is_unsent_in_output;
+            let has_space =
+                !self.has_server_closed && !has_waiting_message && socket.waiting_bytes() < max_waiting_bytes;
             tokio::select! {
                 progress = socket.progress() => match progress {
                     Progress::Closed => return Ok(()),
-                    Progress::Written if self.is_accepted => self.unsent = None,
+                    Progress::Written if self.is_unsent_in_output => self.unsent = None,
                     Progress::Written | Progress::Received => {}
                 },
                 input = self.console.next(has_space) => self.handle_input(input?, socket)?,
                 () = until(quit_at) => return Ok(()),
-                () = linger.until(self.phase.deadline()) => self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")?,
+                () = linger.until(self.phase.deadline()) => self.close_normally(socket)?,
             }
         }
+    }
+
+    /// Sends the message in `unsent` if this connection has not accepted it yet, and its output is empty.
+    fn retry_unsent(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
+        let can_send = !self.has_server_closed && socket.waiting_bytes() == 0;
+        if can_send
+            && !self.is_unsent_in_output
+            && let Some(message) = self.unsent.take()
+        {
+            self.handle_piped(message, socket)?;
+        }
+        Ok(())
     }
 
     /// Waits for `work` while there is no connection, and handles input meanwhile. `None` if the user quits first, or
@@ -197,22 +219,27 @@ impl ConnectSession {
         self.console.remarks().say(remark);
     }
 
-    /// Prints all received messages.
+    /// Prints all received messages. Closes the connection if standard output has no reader any more.
     fn print_received(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
         while let Some(received) = socket.take_received() {
             if let Some(line) = self.transcript.line(Direction::In, &received) {
                 self.console.print(&line)?;
             }
             if let Received::Pong(payload) = &received
-                && let Some((_, since)) = self.last_ping.take_if(|(asked, _)| asked == &**payload)
+                && let Some(ping) = self.last_ping.take_if(|ping| ping.payload == **payload)
                 && self.console.is_terminal()
             {
-                self.remark(&format!("pong after {:.1?}", since.elapsed()));
+                self.remark(&format!("pong after {:.1?}", ping.sent_at.elapsed()));
             }
-            self.is_closed |= matches!(received, Received::Close(_));
+            if matches!(received, Received::Close(_)) {
+                self.has_server_closed = true;
+            }
         }
         self.console.flush()?;
-        if self.console.has_reader() { Ok(()) } else { self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "") }
+        if !self.console.has_reader() {
+            self.close_normally(socket)?;
+        }
+        Ok(())
     }
 
     fn handle_input(&mut self, input: ConsoleInput, socket: &mut WebSocket) -> Result<(), Failure> {
@@ -222,21 +249,21 @@ impl ConnectSession {
                 self.messages += 1;
                 self.handle_piped(message, socket)
             }
-            ConsoleInput::End if self.linger.is_zero() || self.console.is_terminal() => {
-                self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")
-            }
+            ConsoleInput::End if self.linger.is_zero() || self.console.is_terminal() => self.close_normally(socket),
             ConsoleInput::End => {
                 self.phase = SessionPhase::Lingering(Instant::now().checked_add(self.linger));
                 Ok(())
             }
+            // A second Ctrl-C quits without waiting for the server.
             ConsoleInput::Interrupted if self.phase == SessionPhase::Interrupted => Err(Failure::interrupted()),
             ConsoleInput::Interrupted => self.close(socket, SessionPhase::Interrupted, CloseCode::NORMAL, ""),
         }
     }
 
+    /// Sends a message from the pipe, and keeps it in `unsent`.
     fn handle_piped(&mut self, message: Vec<u8>, socket: &mut WebSocket) -> Result<(), Failure> {
         let PipeOptions { is_binary, framing, .. } = self.pipe;
-        self.is_accepted = if is_binary {
+        self.is_unsent_in_output = if is_binary {
             let bytes = notation::read(&message);
             let bytes = bytes.map_err(|error| Failure::input(format!("line {}: {error}", self.messages)))?;
             self.send(socket, Message::Binary(&bytes))?
@@ -254,36 +281,32 @@ impl ConnectSession {
         Ok(())
     }
 
+    /// Sends a typed message or runs a typed command. A mistake in the line only causes a remark.
     fn handle_typed(&mut self, line: &[u8], socket: &mut WebSocket) -> Result<(), Failure> {
         let line = String::from_utf8_lossy(line);
         match TypedLine::parse(&line) {
-            Ok(TypedLine::Text("")) => Ok(()),
+            Ok(TypedLine::Text("")) => {}
             Ok(TypedLine::Text(text)) if self.pipe.is_binary => match notation::read(text.as_bytes()) {
-                Ok(bytes) => self.send(socket, Message::Binary(&bytes)).map(drop),
-                Err(error) => {
-                    self.remark(&error);
-                    Ok(())
+                Ok(bytes) => {
+                    self.send(socket, Message::Binary(&bytes))?;
                 }
+                Err(error) => self.remark(&error),
             },
             Ok(TypedLine::Text(text)) => match self.text_of(text) {
-                Ok(text) => self.send(socket, Message::Text(&text)).map(drop),
-                Err(error) => {
-                    self.remark(&error);
-                    Ok(())
+                Ok(text) => {
+                    self.send(socket, Message::Text(&text))?;
                 }
+                Err(error) => self.remark(&error),
             },
-            Ok(TypedLine::Binary(bytes)) => self.send(socket, Message::Binary(&bytes)).map(drop),
-            Ok(TypedLine::Ping(text)) => self.ping(socket, text.as_bytes()),
-            Ok(TypedLine::Close(code, reason)) => self.close(socket, SessionPhase::Closed, code, reason),
-            Ok(TypedLine::Help) => {
-                self.remark(HELP);
-                Ok(())
+            Ok(TypedLine::Binary(bytes)) => {
+                self.send(socket, Message::Binary(&bytes))?;
             }
-            Err(error) => {
-                self.remark(&error);
-                Ok(())
-            }
+            Ok(TypedLine::Ping(text)) => self.ping(socket, text.as_bytes())?,
+            Ok(TypedLine::Close(code, reason)) => self.close(socket, SessionPhase::Closed, code, reason)?,
+            Ok(TypedLine::Help) => self.remark(HELP),
+            Err(error) => self.remark(&error),
         }
+        Ok(())
     }
 
     /// The text message that a line of the input stands for.
@@ -294,19 +317,25 @@ impl ConnectSession {
     /// Returns whether the connection has accepted the message.
     fn send(&mut self, socket: &mut WebSocket, message: Message<'_>) -> Result<bool, Failure> {
         let sent = socket.feed(message);
-        let said = match message {
+        let printable = match message {
             Message::Text(text) => Received::Text(text.into()),
             Message::Binary(bytes) => Received::Binary(bytes.into()),
         };
-        self.print_sent(sent, &said)
+        self.print_sent(sent, &printable)
     }
 
     fn ping(&mut self, socket: &mut WebSocket, payload: &[u8]) -> Result<(), Failure> {
         let sent = socket.feed_ping(payload);
-        self.last_ping = Some((payload.to_vec(), Instant::now()));
-        self.print_sent(sent, &Received::Ping(payload.into())).map(drop)
+        self.last_ping = Some(SentPing { payload: payload.to_vec(), sent_at: Instant::now() });
+        self.print_sent(sent, &Received::Ping(payload.into()))?;
+        Ok(())
     }
 
+    fn close_normally(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
+        self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")
+    }
+
+    /// Enters `phase`, and sends a Close unless the session was already ending.
     fn close(
         &mut self,
         socket: &mut WebSocket,
@@ -321,13 +350,16 @@ impl ConnectSession {
         }
         socket.close(code, reason);
         self.sent_code = Some(code);
-        self.print_sent(Ok(()), &Received::Close(Some(CloseFrame::new(code, reason)))).map(drop)
+        self.print_sent(Ok(()), &Received::Close(Some(CloseFrame::new(code, reason))))?;
+        Ok(())
     }
 
-    fn print_sent(&mut self, sent: Result<(), ClientSendError>, said: &Received<'_>) -> Result<bool, Failure> {
+    /// Prints a message or control frame that this program has tried to send, or why it was not sent. Returns whether
+    /// the connection has accepted it. The formatter takes a `Received` for both directions.
+    fn print_sent(&mut self, sent: Result<(), ClientSendError>, printable: &Received<'_>) -> Result<bool, Failure> {
         match sent {
             Ok(()) => {
-                if let Some(line) = self.transcript.line(Direction::Out, said) {
+                if let Some(line) = self.transcript.line(Direction::Out, printable) {
                     self.console.print(&line)?;
                 }
                 Ok(true)

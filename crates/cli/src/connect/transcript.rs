@@ -32,33 +32,33 @@ struct MessageJsonLine<'a> {
 
 impl MessageFormatter {
     /// The line for a message or control frame. `None` if this format omits it.
-    pub(super) fn line<'a>(&self, direction: Direction, said: &'a Received<'_>) -> Option<Cow<'a, str>> {
+    pub(super) fn line<'a>(&self, direction: Direction, message: &'a Received<'_>) -> Option<Cow<'a, str>> {
         match self.form {
-            OutputFormat::Json => Some(Cow::Owned(json(direction, said))),
+            OutputFormat::Json => Some(Cow::Owned(json(direction, message))),
             // Only JSON output repeats the messages that the user has sent.
             _ if direction == Direction::Out => None,
-            OutputFormat::Plain => match said {
+            OutputFormat::Plain => match message {
                 Received::Text(text) => Some(Cow::Borrowed(text)),
                 Received::Binary(bytes) => Some(Cow::Owned(self.notation.write(bytes))),
                 Received::Ping(_) | Received::Pong(_) | Received::Close(_) => None,
             },
             OutputFormat::Terminal(palette) => {
-                let said = match said {
+                let message = match message {
                     Received::Text(text) => readable(text),
                     Received::Binary(bytes) => {
                         Cow::Owned(format!("{} ({} bytes)", self.notation.write(bytes), bytes.len()))
                     }
                     Received::Ping(_) | Received::Pong(_) | Received::Close(_) => return None,
                 };
-                Some(Cow::Owned(format!("{} {said}", palette.paint(Tone::Incoming, "<"))))
+                Some(Cow::Owned(format!("{} {message}", palette.paint(Tone::Incoming, "<"))))
             }
         }
     }
 }
 
-fn json(direction: Direction, said: &Received<'_>) -> String {
+fn json(direction: Direction, message: &Received<'_>) -> String {
     let encoded = |bytes: &[u8]| Cow::Owned(STANDARD.encode(bytes));
-    let (code, data) = match said {
+    let (code, data) = match message {
         Received::Text(text) => (None, Cow::Borrowed(&**text)),
         Received::Binary(bytes) | Received::Ping(bytes) | Received::Pong(bytes) => (None, encoded(bytes)),
         Received::Close(frame) => {
@@ -66,7 +66,7 @@ fn json(direction: Direction, said: &Received<'_>) -> String {
             (frame.as_ref().map(|frame| frame.code().value()), Cow::Borrowed(reason))
         }
     };
-    let record = MessageJsonLine { direction, time: unix_seconds(SystemTime::now()), kind: said.name(), code, data };
+    let record = MessageJsonLine { direction, time: unix_seconds(SystemTime::now()), kind: message.name(), code, data };
     serde_json::to_string(&record).expect("text and numbers have a form in JSON")
 }
 

@@ -45,6 +45,7 @@ impl Printer {
     }
 
     fn write(&mut self, entries: &[Entry]) -> io::Result<()> {
+        // For a terminal, collect the lines first, to escape their control characters. Otherwise `lines` stays empty.
         let mut lines = Vec::new();
         let out: &mut dyn Write = if self.is_terminal { &mut lines } else { &mut self.out };
         match &mut self.transcript {

@@ -150,15 +150,22 @@ impl Inspect {
         let is_url = self.what.contains("://");
         let wants_recording = self.replay.replay.is_some() || self.replay.compare.is_some();
         let path = Path::new(&self.what);
-        if !is_url && self.what.contains(':') && !path.is_absolute() && !path.exists() {
+        let looks_like_host_and_port = !is_url && self.what.contains(':') && !path.is_absolute();
+        if looks_like_host_and_port && !path.exists() {
             let what = &self.what;
             return Err(Failure::input(format!("there is no file {what}; for a server, write ws://{what}")));
         }
-        match (is_url, wants_recording) {
-            (true, true) => Err(Failure::usage("--replay and --compare need a file with a recording, not a server")),
-            (true, false) => self.run_proxy().await.map(|()| ExitCode::SUCCESS),
-            (false, true) => self.replay.run(&read(Path::new(&self.what))?, &self.connection_args).await,
-            (false, false) => self.open().await,
+
+        if is_url {
+            if wants_recording {
+                return Err(Failure::usage("--replay and --compare need a file with a recording, not a server"));
+            }
+            self.run_proxy().await?;
+            Ok(ExitCode::SUCCESS)
+        } else if wants_recording {
+            self.replay.run(&read(Path::new(&self.what))?, &self.connection_args).await
+        } else {
+            self.open().await
         }
     }
 
@@ -187,10 +194,12 @@ impl Inspect {
 
 impl OutputArgs {
     fn printer(&self) -> Option<Printer> {
-        match (self.json, self.text) {
-            (true, _) => Some(Printer::json()),
-            (_, true) => Some(Printer::text()),
-            _ => None,
+        if self.json {
+            Some(Printer::json())
+        } else if self.text {
+            Some(Printer::text())
+        } else {
+            None
         }
     }
 

@@ -36,13 +36,13 @@ pub(super) struct FlowControl {
     /// The pushed bytes that the server has not confirmed reading.
     unread_bytes: usize,
     /// Whether a heartbeat is under way, whose reply will confirm `unread_bytes`.
-    is_asked: bool,
+    is_heartbeat_pending: bool,
 }
 
 impl FlowControl {
     pub(super) fn new(timeout: Duration) -> Self {
         let since = Instant::now();
-        Self { timeout, pushed: 0, answered: 0, since, is_silent: false, unread_bytes: 0, is_asked: false }
+        Self { timeout, pushed: 0, answered: 0, since, is_silent: false, unread_bytes: 0, is_heartbeat_pending: false }
     }
 
     /// Records a push of `bytes` bytes, while `waiting` earlier pushes have no reply yet. Returns the number of the
@@ -66,25 +66,25 @@ impl FlowControl {
 
     /// Whether to send a heartbeat now, whose reply shows that the server has read all pushes so far. Returns `true`
     /// only once until that reply arrives.
-    pub(super) fn take_question(&mut self) -> bool {
-        let asks = self.unread_bytes >= MAX_UNREAD_BYTES && !self.is_asked;
-        if asks {
-            self.is_asked = true;
+    pub(super) fn take_heartbeat_request(&mut self) -> bool {
+        let needs_heartbeat = self.unread_bytes >= MAX_UNREAD_BYTES && !self.is_heartbeat_pending;
+        if needs_heartbeat {
+            self.is_heartbeat_pending = true;
             self.since = Instant::now();
         }
-        asks
+        needs_heartbeat
     }
 
-    /// While the heartbeat that `take_question` asked for is unanswered: the time by which the server must reply to
-    /// that heartbeat or to an earlier push.
+    /// While the heartbeat that `take_heartbeat_request` asked for is unanswered: the time by which the server must
+    /// reply to that heartbeat or to an earlier push.
     pub(super) fn read_deadline(&self) -> Option<Instant> {
-        self.is_asked.then(|| self.since + self.timeout)
+        self.is_heartbeat_pending.then(|| self.since + self.timeout)
     }
 
     /// Resets the count of unread bytes: the server has answered the heartbeat, or the connection is lost.
     pub(super) fn handle_read(&mut self) {
         self.unread_bytes = 0;
-        self.is_asked = false;
+        self.is_heartbeat_pending = false;
     }
 
     /// Whether another event can be pushed while `waiting` events have no reply.
@@ -103,6 +103,7 @@ impl FlowControl {
         self.is_silent = true;
     }
 
+    /// Number of events that were pushed after the latest answered one.
     const fn behind(&self) -> u64 {
         self.pushed - self.answered
     }
@@ -142,10 +143,10 @@ mod tests {
     #[test]
     fn the_input_waits_for_a_server_that_reads_slowly() {
         let mut flow = FlowControl::new(Duration::from_secs(10));
-        assert!(!flow.take_question());
+        assert!(!flow.take_heartbeat_request());
         flow.push(MAX_UNREAD_BYTES, 0);
-        assert!(!flow.has_space(0) && flow.take_question() && !flow.take_question());
+        assert!(!flow.has_space(0) && flow.take_heartbeat_request() && !flow.take_heartbeat_request());
         flow.handle_read();
-        assert!(flow.has_space(0) && !flow.take_question());
+        assert!(flow.has_space(0) && !flow.take_heartbeat_request());
     }
 }

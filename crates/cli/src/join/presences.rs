@@ -32,8 +32,11 @@ pub(super) fn prompt(present: &Presences) -> String {
     let short =
         |key: &String| readable(key).chars().take(MAX_NAME_LETTERS).collect::<String>().replace(['\n', '\t'], " ");
     let names: Vec<_> = present.keys().take(MAX_NAMES).map(short).collect();
-    let more = present.len().checked_sub(MAX_NAMES).filter(|more| *more > 0);
-    format!("[{}{}] > ", names.join(", "), more.map(|more| format!(" and {more} more")).unwrap_or_default())
+    let names = names.join(", ");
+    match present.len().saturating_sub(MAX_NAMES) {
+        0 => format!("[{names}] > "),
+        more => format!("[{names} and {more} more] > "),
+    }
 }
 
 fn own((name, value): (&String, &Value)) -> (String, Value) {

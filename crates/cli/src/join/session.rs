@@ -1,5 +1,10 @@
 //! Connects the console with a channel: pushes the input as events and prints received events. The session continues if
 //! the client reconnects.
+//!
+//! `run` joins the channel, and `run_joined` then handles input, events and replies. When the input has ended,
+//! `catching_up` prints the rest of the topic's history, and `ending` leaves the channel and chooses the exit status.
+//!
+//! To *linger* is to stay in the channel after the end of the input. A *remark* is a status line on standard error.
 
 mod catching_up;
 mod ending;
@@ -49,11 +54,14 @@ pub(super) struct JoinSession {
     present: Arc<Presences>,
     /// Requests that wait for a reply.
     pending: JoinSet<RequestResult>,
+    /// Pauses the input while the server is too far behind.
     flow: FlowControl,
+    /// Number of input lines that were read, for error messages.
     lines: u64,
     /// Whether piped input has ended and there is no `--linger`. The leave is delayed until the channel is joined and
     /// has space for a push, so that the leave is sent after all buffered pushes.
     wants_to_leave: bool,
+    /// The failures so far, which decide the exit status.
     outcome: SessionFailures,
 }
 
@@ -64,9 +72,11 @@ struct RequestResult {
     rtt: Duration,
 }
 
+/// A request that waits for a reply.
 enum PendingKind {
-    /// A push: the event and its number.
-    Push(String, u64),
+    /// A push. `number` is its sequence number in `FlowControl`.
+    Push { event: String, number: u64 },
+    /// A heartbeat that the user has asked for with `/ping`.
     Ping,
     /// A heartbeat that shows whether the server has read all events.
     Read,
@@ -76,6 +86,7 @@ enum PendingKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NextMove {
     Stay,
+    /// Stay for the time of `--linger`, and then leave.
     Linger,
     Leave,
 }
@@ -133,9 +144,10 @@ impl JoinSession {
         status: &mut Receiver<StatusChange>,
     ) -> Result<(), Failure> {
         let mut leaving_at = None;
-        let mut silence = Grace::default();
-        let mut linger = Grace::default();
-        let mut patience = Grace::default();
+        // Each `Grace` is the timer of one deadline in the `select!` below.
+        let mut resume_input_timer = Grace::default();
+        let mut linger_timer = Grace::default();
+        let mut give_up_timer = Grace::default();
         loop {
             self.console.flush()?;
             let is_joined = channel.state() == ChannelState::Joined;
@@ -144,7 +156,8 @@ impl JoinSession {
             if (self.wants_to_leave && has_space) || !self.console.has_reader() {
                 break;
             }
-            let deadline = self.update_deadline(is_joined);
+
+            let give_up_at = self.update_deadline(is_joined);
             let next = tokio::select! {
                 event = events.recv() => match event {
                     Some(event) => self.handle_event(event, events, presence)?,
@@ -157,15 +170,15 @@ impl JoinSession {
                     Some(input) => self.handle_input(input, socket, channel)?,
                     None => NextMove::Stay,
                 },
-                () = patience.until(deadline) => {
+                () = give_up_timer.until(give_up_at) => {
                     self.show_arrived(events, presence).await?;
                     return Err(self.give_up());
                 }
-                () = silence.until(self.flow.silent_at()) => {
+                () = resume_input_timer.until(self.flow.silent_at()) => {
                     self.flow.handle_silence();
                     NextMove::Stay
                 }
-                () = linger.until(leaving_at) => NextMove::Leave,
+                () = linger_timer.until(leaving_at) => NextMove::Leave,
             };
             match next {
                 NextMove::Stay => {}
@@ -173,6 +186,7 @@ impl JoinSession {
                 NextMove::Linger => leaving_at = Instant::now().checked_add(self.linger),
             }
         }
+
         self.show_arrived(events, presence).await?;
         if self.has_history && !self.console.is_terminal() {
             self.catch_up(socket, events, presence).await?;
@@ -183,6 +197,7 @@ impl JoinSession {
 
     /// Joins for the first time. Returns `false` if the input ended before the reply.
     async fn join(&mut self, channel: &Channel, status: &mut Receiver<StatusChange>) -> Result<bool, Failure> {
+        // The round trip of the join counts from the moment when the connection opens.
         let mut since = Instant::now();
         let mut joining = channel.join_within(self.timeout);
         loop {
@@ -192,13 +207,20 @@ impl JoinSession {
                 answer = &mut joining => answer,
                 Some(status) = status.recv() => {
                     match status {
-                        StatusChange::ConnectFailed { failure, .. } => return Err(self.outcome.take_failure().unwrap_or(failure)),
+                        StatusChange::ConnectFailed { failure, .. } => {
+                            return Err(self.outcome.take_failure().unwrap_or(failure));
+                        }
                         StatusChange::ErrorClose(failure) => return Err(failure),
-                        StatusChange::Closed => return Err(Failure::refused("the server closed the connection during join")),
+                        StatusChange::Closed => {
+                            return Err(Failure::refused("the server closed the connection during join"));
+                        }
                         // Ignore this status change, because the future `joining` returns the same error.
                         StatusChange::JoinFailed { .. } => continue,
                         StatusChange::Open => since = Instant::now(),
-                        StatusChange::Joined | StatusChange::Lost(_) | StatusChange::Crashed | StatusChange::Remark(_) => {}
+                        StatusChange::Joined
+                        | StatusChange::Lost(_)
+                        | StatusChange::Crashed
+                        | StatusChange::Remark(_) => {}
                     }
                     self.handle_status(status);
                     continue;
@@ -272,35 +294,52 @@ impl JoinSession {
         NextMove::Stay
     }
 
+    /// Handles the result of a request. `answered` is `None` if the task that waited for the result has failed.
     fn handle_answer(&mut self, answered: Option<RequestResult>) -> Result<NextMove, Failure> {
         let Some(RequestResult { request, result, rtt }) = answered else { return Ok(NextMove::Stay) };
-        let has_reply = matches!(result, Ok(_) | Err(PushError::Refused { .. }));
-        if has_reply && let PendingKind::Push(_, number) = &request {
-            self.flow.handle_answer(*number);
+        match request {
+            PendingKind::Read => self.flow.handle_read(),
+            PendingKind::Ping => match result {
+                Ok(_) => self.remark(&format!("answered after {rtt:.1?}")),
+                Err(error) => self.remark(&error.to_string()),
+            },
+            PendingKind::Push { event, number } => self.handle_push_result(&event, number, result, rtt)?,
         }
-        match (request, result) {
-            (PendingKind::Read, _) => self.flow.handle_read(),
-            (PendingKind::Ping, Ok(_)) => self.remark(&format!("answered after {rtt:.1?}")),
-            (PendingKind::Ping, Err(error)) => self.remark(&error.to_string()),
-            (PendingKind::Push(event, _), Ok(payload)) => {
-                self.show(TranscriptEntry::Reply(&event, "ok", &payload, rtt))?;
+        Ok(NextMove::Stay)
+    }
+
+    /// Prints the reply to a push, or the reason why there is none.
+    fn handle_push_result(
+        &mut self,
+        event: &str,
+        number: u64,
+        result: Result<Payload, PushError>,
+        rtt: Duration,
+    ) -> Result<(), Failure> {
+        match result {
+            Ok(payload) => {
+                self.flow.handle_answer(number);
+                self.show(TranscriptEntry::Reply(event, "ok", &payload, rtt))?;
             }
-            (PendingKind::Push(event, _), Err(PushError::Refused { status, response })) => {
-                self.show(TranscriptEntry::Reply(&event, &status, &response, rtt))?;
+            Err(PushError::Refused { status, response }) => {
+                self.flow.handle_answer(number);
+                self.show(TranscriptEntry::Reply(event, &status, &response, rtt))?;
                 let why = format!("the server answered {event} with {}: {}", Escaped(&status), text(&response));
                 self.outcome.handle_error_reply(Failure::refused(why));
             }
             // Many events have no reply by design, so a missing reply is only reported with `--verbose`.
-            (PendingKind::Push(..), Err(PushError::Timeout | PushError::Closed)) if !self.is_verbose => {}
-            (PendingKind::Push(event, _), Err(error)) => {
-                let why = format!("{event}: {error}");
-                self.remark(&why);
-                if !matches!(error, PushError::Timeout | PushError::Closed) {
-                    self.outcome.handle_lost_push(&why);
+            Err(error @ (PushError::Timeout | PushError::Closed)) => {
+                if self.is_verbose {
+                    self.remark(&format!("{event}: {error}"));
                 }
             }
+            Err(error) => {
+                let why = format!("{event}: {error}");
+                self.remark(&why);
+                self.outcome.handle_lost_push(&why);
+            }
         }
-        Ok(NextMove::Stay)
+        Ok(())
     }
 
     fn handle_input(&mut self, input: ConsoleInput, socket: &Socket, channel: &Channel) -> Result<NextMove, Failure> {
@@ -314,6 +353,7 @@ impl JoinSession {
             }
             ConsoleInput::End => return Ok(NextMove::Linger),
         };
+
         self.lines += 1;
         let line = String::from_utf8(line)
             .map_err(|_| Failure::input(format!("line {} is not UTF-8, as events and JSON must be", self.lines)))?;
@@ -327,7 +367,7 @@ impl JoinSession {
                     self.remark(line);
                 }
             }
-            Ok(InputLine::Ping) => self.ask(socket, PendingKind::Ping),
+            Ok(InputLine::Ping) => self.send_heartbeat(socket, PendingKind::Ping),
             Ok(InputLine::Help) => self.remark(HELP),
             Err(error) if is_terminal => self.remark(&error),
             Err(error) => return Err(Failure::input(format!("line {}: {error}", self.lines))),
@@ -338,26 +378,28 @@ impl JoinSession {
     fn push(&mut self, socket: &Socket, channel: &Channel, event: &str, payload: Payload) -> Result<(), Failure> {
         self.show(TranscriptEntry::Push(event, &payload))?;
         let since = Instant::now();
-        let (number, timeout) = self.flow.push(event.len() + payload.borrow().len(), self.pending.len());
+        let bytes = event.len() + payload.borrow().len();
+        let (number, timeout) = self.flow.push(bytes, self.pending.len());
         let push = channel.push_within(event, payload, timeout);
-        let request = PendingKind::Push(event.to_owned(), number);
+        let request = PendingKind::Push { event: event.to_owned(), number };
         self.pending.spawn(async move {
             let result = push.await;
             RequestResult { request, result, rtt: since.elapsed() }
         });
-        if self.flow.take_question() {
-            self.ask(socket, PendingKind::Read);
+        if self.flow.take_heartbeat_request() {
+            self.send_heartbeat(socket, PendingKind::Read);
         }
         Ok(())
     }
 
     /// Sends a heartbeat. The server answers it after everything that was pushed before.
-    fn ask(&mut self, socket: &Socket, request: PendingKind) {
+    fn send_heartbeat(&mut self, socket: &Socket, request: PendingKind) {
         let socket = socket.clone();
         self.pending.spawn(async move {
-            let rtt = socket.ping().await;
-            let result = rtt.as_ref().map(|_| Payload::empty()).map_err(Clone::clone);
-            RequestResult { request, result, rtt: rtt.unwrap_or_default() }
+            match socket.ping().await {
+                Ok(rtt) => RequestResult { request, result: Ok(Payload::empty()), rtt },
+                Err(error) => RequestResult { request, result: Err(error), rtt: Duration::ZERO },
+            }
         });
     }
 

@@ -37,7 +37,7 @@ impl Jwt {
             self.newest_secret()?.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
         let text = if self.claims == "-" { read("-".as_ref())? } else { self.claims };
         let user = self.user_claim;
-        // A dot leads into a nested object.
+        // A claim such as `user.id` is in a nested object. Only its outer key, `user`, is checked.
         let has_user = |key: &String| *key == user || user.starts_with(&format!("{key}."));
         let mut claims = match parse(&text)? {
             Value::Object(claims) if claims.keys().any(has_user) => claims,

@@ -83,7 +83,8 @@ pub(super) fn action(focus: Focus, key: KeyEvent) -> Option<KeyAction> {
             _ => None,
         };
     }
-    BINDINGS.iter().find(|binding| binding.is_for(focus) && binding.codes.contains(&key.code)).map(|it| it.action)
+    let binding = BINDINGS.iter().find(|binding| binding.is_for(focus) && binding.codes.contains(&key.code))?;
+    Some(binding.action)
 }
 
 const LISTS: &[Focus] = &[Focus::Frames, Focus::Connections];

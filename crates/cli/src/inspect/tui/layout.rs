@@ -22,12 +22,14 @@ pub(super) struct Layout {
     /// The list: column titles, then the lines.
     pub(super) list: Rect,
     /// The preview of the selected line, if the list is narrow.
-    pub(super) rest: Rect,
+    pub(super) preview: Rect,
     /// The line above the details, with their title and the names of their views (tabs).
     pub(super) heading: Rect,
     /// The drawing of the frame header, if there is space for it beside the other details.
     pub(super) header: Option<Rect>,
+    /// The text of the open details.
     pub(super) pane: Rect,
+    /// The last line, with hints for the keys.
     pub(super) keys: Rect,
 }
 
@@ -51,8 +53,8 @@ impl Layout {
         if open == OpenDetails::Nothing {
             let list = rows(2, u16::MAX);
             let is_cut = area.width <= MAX_NARROW && area.height >= MIN_HEIGHT_FOR_PREVIEW;
-            let (rest, list) = if is_cut { split_last(list) } else { (Rect::default(), list) };
-            return Self { title, filter, list, rest, keys, ..Self::default() };
+            let (preview, list) = if is_cut { split_last(list) } else { (Rect::default(), list) };
+            return Self { title, filter, list, preview, keys, ..Self::default() };
         }
         // The details begin in the row `top`. On a short screen, they take all rows.
         let mut layout = Self { keys, ..Self::default() };
@@ -90,8 +92,8 @@ mod tests {
         for (width, height) in [(0, 0), (1, 1), (3, 2), (80, 3), (80, 24), (140, 24), (80, 40), (140, 40), (500, 200)] {
             let area = Rect::new(0, 0, width, height);
             for open in [OpenDetails::Nothing, OpenDetails::Connection, OpenDetails::Frame] {
-                let Layout { title, filter, list, rest, heading, header, pane, keys } = Layout::new(area, open);
-                for part in [title, filter, list, rest, heading, header.unwrap_or_default(), pane, keys] {
+                let Layout { title, filter, list, preview, heading, header, pane, keys } = Layout::new(area, open);
+                for part in [title, filter, list, preview, heading, header.unwrap_or_default(), pane, keys] {
                     assert_eq!(part.intersection(area).area(), part.area(), "{part:?} in {area:?}, {open:?}");
                 }
             }
@@ -101,7 +103,7 @@ mod tests {
     #[test]
     fn large_screens_show_more() {
         let list = Layout::new(Rect::new(0, 0, 80, 24), OpenDetails::Nothing);
-        assert_eq!((list.list, list.rest), (Rect::new(0, 2, 80, 20), Rect::new(0, 22, 80, 1)));
+        assert_eq!((list.list, list.preview), (Rect::new(0, 2, 80, 20), Rect::new(0, 22, 80, 1)));
         let at = |width, height| Layout::new(Rect::new(0, 0, width, height), OpenDetails::Frame);
         assert_eq!((at(80, 24).pane, at(80, 24).list), (Rect::new(0, 2, 80, 21), Rect::default()));
         assert_eq!(at(140, 40).list, Rect::new(0, 2, 140, 14));

@@ -8,14 +8,15 @@ pub(super) fn size(bytes: u64) -> String {
     if bytes < 1000 {
         return bytes.to_string();
     }
-    let mut rest = bytes as f64;
+    // The limits are the values from which rounding would add a digit: 9.95 becomes 10.0, and 999.5 becomes 1000.
+    let mut scaled = bytes as f64;
     for unit in ["k", "M", "G", "T", "P"] {
-        rest /= 1000.0;
-        if rest < 9.95 {
-            return format!("{rest:.1}{unit}");
+        scaled /= 1000.0;
+        if scaled < 9.95 {
+            return format!("{scaled:.1}{unit}");
         }
-        if rest < 999.5 {
-            return format!("{rest:.0}{unit}");
+        if scaled < 999.5 {
+            return format!("{scaled:.0}{unit}");
         }
     }
     ">1E".to_owned()
@@ -24,6 +25,7 @@ pub(super) fn size(bytes: u64) -> String {
 /// Formats a duration, given in seconds, in at most five characters: `950µs`, `9.5ms`, `1.2s`, `12min`.
 pub(super) fn took(seconds: f64) -> String {
     let micros = (seconds * 1e6).round();
+    // Each range ends where the rounded number would become too large for its format.
     match micros {
         ..1e3 => format!("{micros:.0}µs"),
         ..9.95e3 => format!("{:.1}ms", micros / 1e3),

@@ -34,10 +34,12 @@ pub(super) struct TuiSession {
     cleared: u64,
     /// Whether some frames that were already recorded at the last change of the filter are still unread.
     is_behind: bool,
+    /// The earliest time for the next read of new frames.
     read_at: Instant,
     /// When to read the state of the connections from the recorder again. `None` if nothing has happened since the last
     /// time.
     connections_at: Option<Instant>,
+    /// When the state of the connections was last read.
     last_connections: Option<Instant>,
 }
 
@@ -167,8 +169,11 @@ impl TuiSession {
         }
         let mut has_more = self.watcher.ready().now_or_never().is_some();
         if has_more && self.connections_at.is_none() {
-            self.connections_at =
-                Some(self.last_connections.map_or(began, |last| began.max(last + CONNECTIONS_INTERVAL)));
+            let next_update = match self.last_connections {
+                Some(last) => began.max(last + CONNECTIONS_INTERVAL),
+                None => began,
+            };
+            self.connections_at = Some(next_update);
         }
         while has_more {
             let rows = self.watcher.take(ENTRIES_AT_ONCE);
@@ -181,7 +186,10 @@ impl TuiSession {
                 break;
             }
         }
-        self.is_behind &= has_more;
+        if !has_more {
+            self.is_behind = false;
+        }
+
         let missed = self.watcher.missed().saturating_sub(self.cleared);
         if self.app.missed != missed {
             self.app.missed = missed;

@@ -23,12 +23,12 @@ impl JoinSession {
         events: &mut Events,
         presence: &Presence,
     ) -> Result<(), Failure> {
-        let mut has_heard = true;
-        while has_heard {
-            has_heard = false;
-            let mut pending = pin!(socket.ping());
+        let mut expects_more = true;
+        while expects_more {
+            expects_more = false;
+            let mut heartbeat = pin!(socket.ping());
             let mut silence = Grace::default();
-            let mut heard = Instant::now();
+            let mut last_progress = Instant::now();
             loop {
                 // `biased`: handle all events that have arrived before looking at the heartbeat's reply, which ends
                 // this loop.
@@ -40,20 +40,20 @@ impl JoinSession {
                         }
                         None => return Ok(()),
                     },
-                    answer = &mut pending => match answer {
+                    answer = &mut heartbeat => match answer {
                         Ok(_) => break,
                         Err(_) => return Ok(()),
                     },
                     input = self.console.next(false) => if input? == ConsoleInput::Interrupted {
                         return Err(Failure::interrupted());
                     },
-                    () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
+                    () = silence.until(last_progress.checked_add(self.timeout)) => return Err(self.silence()),
                 }
                 // An event has arrived. Send another heartbeat after this one if messages from the history are still
                 // missing.
-                has_heard = self.shown < self.missed.load(Ordering::Relaxed);
-                if has_heard {
-                    heard = Instant::now();
+                expects_more = self.shown < self.missed.load(Ordering::Relaxed);
+                if expects_more {
+                    last_progress = Instant::now();
                 }
             }
         }

@@ -29,9 +29,17 @@ impl JoinSession {
         }
         let is_refused_in_pipe = self.outcome.is_refused() && !self.console.is_terminal();
         let is_stuck = is_waiting || is_refused_in_pipe;
-        let limit = self.rejoin_timeout.or(is_stuck.then_some(self.timeout));
-        self.rejoin_deadline =
-            limit.map(|limit| self.rejoin_deadline.unwrap_or_else(|| deadline_after(Instant::now(), limit)));
+        let limit = match self.rejoin_timeout {
+            Some(limit) => limit,
+            None if is_stuck => self.timeout,
+            None => {
+                self.rejoin_deadline = None;
+                return None;
+            }
+        };
+        if self.rejoin_deadline.is_none() {
+            self.rejoin_deadline = Some(deadline_after(Instant::now(), limit));
+        }
         self.rejoin_deadline
     }
 
@@ -46,6 +54,7 @@ impl JoinSession {
         self.outcome.take_failure().unwrap_or_else(|| Failure::lost("the channel was lost"))
     }
 
+    /// The failure for a server that has answered nothing within `--timeout`.
     pub(super) fn silence(&self) -> Failure {
         Failure::lost(format!(
             "the server has answered nothing for {:?}, and answers may be missing; --timeout SECONDS waits longer",
@@ -84,8 +93,12 @@ impl JoinSession {
             tokio::select! {
                 biased;
                 Some(answered) = self.pending.join_next() => {
-                    let error = answered.as_ref().ok().and_then(|answered| answered.result.as_ref().err());
-                    is_unanswered |= error.is_some_and(|error| error.response().is_none());
+                    if let Ok(answered) = &answered
+                        && let Err(error) = &answered.result
+                        && error.response().is_none()
+                    {
+                        is_unanswered = true;
+                    }
                     self.handle_answer(answered.ok())?;
                     self.console.flush()?;
                     heard = Instant::now();

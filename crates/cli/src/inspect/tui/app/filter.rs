@@ -27,12 +27,9 @@ pub(in super::super) struct FilterEditor {
 struct Completion {
     start: usize,
     suggestions: Vec<Suggestion>,
-    /// `NONE_TAKEN` before the first suggestion is inserted.
-    taken: usize,
+    /// `None` before the first suggestion is inserted.
+    taken: Option<usize>,
 }
-
-/// The index before the first suggestion: adding 1 wraps it to 0.
-const NONE_TAKEN: usize = usize::MAX;
 
 impl FilterEditor {
     pub(in super::super) fn edit(&mut self) {
@@ -58,7 +55,7 @@ impl FilterEditor {
     /// The completions of the word at the cursor, and the index of the one in use.
     pub(in super::super) fn suggestions(&self) -> (Vec<Suggestion>, Option<usize>) {
         match &self.completion {
-            Some(completion) => (completion.suggestions.clone(), Some(completion.taken)),
+            Some(completion) => (completion.suggestions.clone(), completion.taken),
             None => (suggestions(self.editor.before()).1, None),
         }
     }
@@ -87,17 +84,18 @@ impl FilterEditor {
     pub(in super::super) fn complete(&mut self, motion: Motion) -> bool {
         let mut completion = self.completion.take().unwrap_or_else(|| {
             let (start, suggestions) = suggestions(self.editor.before());
-            Completion { start, suggestions, taken: NONE_TAKEN }
+            Completion { start, suggestions, taken: None }
         });
         let count = completion.suggestions.len();
         let taken = match (motion, completion.taken) {
-            (Motion::Up, NONE_TAKEN | 0) => count.saturating_sub(1),
-            (Motion::Up, taken) => taken - 1,
-            (_, taken) => taken.wrapping_add(1) % count.max(1),
+            (Motion::Up, None | Some(0)) => count.saturating_sub(1),
+            (Motion::Up, Some(taken)) => taken - 1,
+            (_, Some(taken)) if taken + 1 < count => taken + 1,
+            _ => 0,
         };
         let Some(suggestion) = completion.suggestions.get(taken) else { return false };
         self.editor.replace(completion.start, &suggestion.text);
-        completion.taken = taken;
+        completion.taken = Some(taken);
         // Keep the completion only if there are several suggestions to cycle through. Otherwise the next call starts a
         // new completion, such as that of the value after `topic:`.
         if count > 1 {
@@ -122,6 +120,7 @@ impl FilterEditor {
         self.set(before)
     }
 
+    /// Parses the text. Returns whether it is a valid filter that differs from the previous one.
     fn read(&mut self) -> bool {
         match Query::parse(self.editor.text()) {
             Ok(query) => {

@@ -155,7 +155,11 @@ impl App {
         }
         let Some(action) = action else {
             // While the user edits the filter, all other keys go to its editor.
-            return (focus == Focus::Filter && self.filter.handle_key(key)).then_some(AppRequest::Read);
+            if focus != Focus::Filter {
+                return None;
+            }
+            let has_changed = self.filter.handle_key(key);
+            return has_changed.then_some(AppRequest::Read);
         };
         match (focus, action) {
             (_, KeyAction::Leave) => return Some(AppRequest::Leave),
@@ -178,12 +182,12 @@ impl App {
     }
 
     fn handle_filter_action(&mut self, action: KeyAction) -> Option<AppRequest> {
-        let is_other = match action {
+        let has_changed = match action {
             KeyAction::Complete(motion) => self.filter.complete(motion),
             KeyAction::Back => self.filter.cancel(),
             _ => self.filter.accept(),
         };
-        is_other.then_some(AppRequest::Read)
+        has_changed.then_some(AppRequest::Read)
     }
 
     fn handle_frames_action(&mut self, action: KeyAction) -> Option<AppRequest> {
@@ -209,7 +213,8 @@ impl App {
             }
             KeyAction::Back => {
                 let was_single = self.connections.only.take().is_some();
-                return (self.filter.set(String::new()) || was_single).then_some(AppRequest::Read);
+                let had_filter = self.filter.set(String::new());
+                return (had_filter || was_single).then_some(AppRequest::Read);
             }
             _ => {}
         }
@@ -222,7 +227,9 @@ impl App {
             KeyAction::Enter => {
                 self.lists_connections = false;
                 let only = self.connections.chosen().map(|connection| connection.id);
-                return (std::mem::replace(&mut self.connections.only, only) != only).then_some(AppRequest::Read);
+                let has_changed = self.connections.only != only;
+                self.connections.only = only;
+                return has_changed.then_some(AppRequest::Read);
             }
             KeyAction::Handshake => {
                 return self.connections.chosen().map(|connection| AppRequest::OpenConnection(connection.id));
@@ -269,6 +276,7 @@ impl App {
         let views: Vec<_> =
             DetailsView::ALL.into_iter().filter(|view| has_header || *view != DetailsView::Header).collect();
         let at = views.iter().position(|view| *view == self.shown_view()).unwrap_or_default();
+        // Going forward by all views but one is the same as going back by one.
         let step = if motion == Motion::Up { views.len() - 1 } else { 1 };
         views[(at + step) % views.len()]
     }

@@ -49,6 +49,7 @@ impl Rows {
         let place = self.rows.partition_point(|row| row.at <= first.at);
         // The selected line can move only if it comes after the first new line.
         let chosen = if self.cursor.at >= place { self.chosen().map(identity) } else { None };
+
         let mut later: Vec<Row> = self.rows.split_off(place).into();
         if !later.is_empty() {
             later.append(&mut new);
@@ -61,6 +62,7 @@ impl Rows {
             let moved = self.rows.iter().skip(place).position(|row| identity(row) == chosen);
             self.cursor.at = place + moved.unwrap_or_default();
         }
+
         let surplus = self.rows.len().saturating_sub(MAX_ROWS);
         self.rows.drain(..surplus);
         self.removed += surplus as u64;

@@ -11,9 +11,9 @@ use super::super::wrapping::one_line;
 use super::remark;
 
 pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
-    let Some((previous, before)) = details.previous.as_ref().and_then(|frame| Some((frame, frame.content()?))) else {
-        return vec![remark("there is no recent message of the same kind", theme)];
-    };
+    let no_previous = || vec![remark("there is no recent message of the same kind", theme)];
+    let Some(previous) = &details.previous else { return no_previous() };
+    let Some(before) = previous.content() else { return no_previous() };
     let after = details.frame.content().map(|content| &content[..]).unwrap_or_default();
     let changes = changes(before, after);
     let number = previous.number;

@@ -17,17 +17,17 @@ pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
     if let Some(violation) = &frame.violation {
         lines.push(Span::styled(format!("! {}", one_line(violation)), theme.style(TextRole::Bad)).into());
     }
-    let names = fields.iter().map(|field| field.name.len()).max().unwrap_or_default();
-    let values = fields.iter().map(|field| field.value.len()).max().unwrap_or_default();
+    let name_width = fields.iter().map(|field| field.name.len()).max().unwrap_or_default();
+    let value_width = fields.iter().map(|field| field.value.len()).max().unwrap_or_default();
     for field in fields {
         lines.push(Line::from(vec![
-            Span::styled(format!("{:names$} ", field.name), theme.style(TextRole::Name)),
-            Span::styled(format!("{:>values$} ", field.value), theme.style(TextRole::Strong)),
+            Span::styled(format!("{:name_width$} ", field.name), theme.style(TextRole::Name)),
+            Span::styled(format!("{:>value_width$} ", field.value), theme.style(TextRole::Strong)),
             Span::raw(field.meaning),
             Span::styled(format!(" ({})", field.section), theme.style(TextRole::Faint)),
         ]));
     }
-    (lines, Wrap::Words(names + values + 2))
+    (lines, Wrap::Words(name_width + value_width + 2))
 }
 
 /// Styles a line of the drawing: rulers and borders are faint, set bits are strong.

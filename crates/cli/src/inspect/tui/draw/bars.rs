@@ -48,10 +48,14 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
     let mut spans = vec![label];
     match app.filter.error() {
         Some(error) => {
+            // Underline the part of the text that the error is about. `error.at` counts characters, not bytes.
             let at = text.char_indices().nth(error.at).map_or(text.len(), |(at, _)| at);
-            let (before, rest) = text.split_at(at);
-            let (found, after) =
-                if rest.starts_with(&error.found) { rest.split_at(error.found.len()) } else { ("", rest) };
+            let (before, from_error) = text.split_at(at);
+            let (found, after) = if from_error.starts_with(&error.found) {
+                from_error.split_at(error.found.len())
+            } else {
+                ("", from_error)
+            };
             let bad = theme.style(TextRole::Bad).add_modifier(Modifier::UNDERLINED);
             spans.extend([Span::raw(before), Span::styled(found, bad), Span::raw(after)]);
         }
@@ -107,6 +111,7 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     }
     let mut words: Vec<_> =
         BINDINGS.iter().filter(|binding| binding.is_for(focus) && !binding.word.is_empty()).collect();
+    // A hint has one space before its word and two after it.
     let width = |words: &[&Binding]| -> usize {
         words.iter().map(|binding| Span::raw(binding.keys).width() + binding.word.len() + 3).sum()
     };

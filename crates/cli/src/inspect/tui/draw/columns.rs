@@ -42,6 +42,13 @@ struct Columns {
     joins_messages: bool,
 }
 
+/// The title of a column, and the format of its cells.
+struct ColumnHead {
+    title: &'static str,
+    width: usize,
+    is_right_aligned: bool,
+}
+
 const ALL: [Column; 11] = [
     Column::Time,
     Column::Connection,
@@ -74,7 +81,7 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
     }
     if let Some(row) = app.rows.chosen() {
         let mark = Span::styled("▸ ", theme.style(TextRole::Faint));
-        put(buffer, app.layout.rest, 0, &[vec![mark], preview(row, theme)].concat().into());
+        put(buffer, app.layout.preview, 0, &[vec![mark], preview(row, theme)].concat().into());
     }
     if app.rows.len() == 0 {
         let what = if app.filter.query().takes_everything() { "no frames yet" } else { "no frames match the filter" };
@@ -112,38 +119,43 @@ impl Columns {
         })
     }
 
-    /// The title of a column, its width, and whether it is aligned to the right.
-    fn head(self, column: Column) -> (&'static str, usize, bool) {
+    fn head(self, column: Column) -> ColumnHead {
+        let left = |title, width| ColumnHead { title, width, is_right_aligned: false };
+        let right = |title, width| ColumnHead { title, width, is_right_aligned: true };
         let time = match self.times {
             TimeFormat::OfDay => "time (UTC)",
             TimeFormat::SinceOpen => "s since open",
             TimeFormat::SincePrevious => "s since last",
         };
         match column {
-            Column::Time => (time, if self.is_wide { 15 } else { 12 }, self.times != TimeFormat::OfDay),
-            Column::Connection => ("conn", 4, false),
-            Column::Number => ("no.", 6, true),
-            Column::Arrow => ("", 1, false),
-            Column::Kind => ("kind", 6, false),
-            Column::Flags => (FLAGS, 5, false),
-            Column::Key => ("mask key", 8, false),
-            Column::Wire => ("wire", 4, true),
-            Column::Size => ("size", 4, true),
-            Column::Ratio => ("gain", 4, true),
-            Column::Took => ("took", 5, true),
+            Column::Time => ColumnHead {
+                title: time,
+                width: if self.is_wide { 15 } else { 12 },
+                is_right_aligned: self.times != TimeFormat::OfDay,
+            },
+            Column::Connection => left("conn", 4),
+            Column::Number => right("no.", 6),
+            Column::Arrow => left("", 1),
+            Column::Kind => left("kind", 6),
+            Column::Flags => left(FLAGS, 5),
+            Column::Key => left("mask key", 8),
+            Column::Wire => right("wire", 4),
+            Column::Size => right("size", 4),
+            Column::Ratio => right("gain", 4),
+            Column::Took => right("took", 5),
         }
     }
 
     fn title(self, theme: Theme) -> Line<'static> {
-        let mut line: String = self.shown().map(|column| self.cell(column, self.head(column).0)).collect();
+        let mut line: String = self.shown().map(|column| self.cell(column, self.head(column).title)).collect();
         line.push_str("preview");
         Span::styled(line, theme.style(TextRole::Strong)).into()
     }
 
     /// Pads text to the width of the column, and adds a space.
     fn cell(self, column: Column, text: &str) -> String {
-        let (_, width, is_right) = self.head(column);
-        if is_right { format!("{text:>width$} ") } else { format!("{text:width$} ") }
+        let ColumnHead { width, is_right_aligned, .. } = self.head(column);
+        if is_right_aligned { format!("{text:>width$} ") } else { format!("{text:width$} ") }
     }
 
     fn line(self, row: &Row, theme: Theme) -> Line<'static> {

@@ -19,9 +19,10 @@ use super::app::App;
 pub(super) fn draw(app: &App, buffer: &mut Buffer) -> Option<Position> {
     bars::title(app, buffer);
     let cursor = bars::filter(app, buffer);
-    match app.lists_connections {
-        true => connections::list(app, buffer),
-        false => columns::list(app, buffer),
+    if app.lists_connections {
+        connections::list(app, buffer);
+    } else {
+        columns::list(app, buffer);
     }
     opened::draw(app, buffer);
     bars::keys(app, buffer);
