@@ -61,6 +61,7 @@ impl Audience {
         }
     }
 
+    /// The work that callbacks have left for later, such as tasks and the timer. Creates an empty agenda if needed.
     pub(crate) fn agenda(&mut self) -> &mut Agenda {
         self.agenda.get_or_insert_default()
     }
@@ -138,6 +139,7 @@ impl Audience {
             self.guests.entry(session).and_modify(|members| *members -= 1);
             self.guests.retain(|_, members| *members > 0);
         }
+        // Give memory back after most members have left.
         if self.attendees.capacity() > 4 * self.attendees.len() + 16 {
             self.attendees.shrink_to_fit();
         }
@@ -174,6 +176,7 @@ impl Audience {
             let generation = self.generation;
             let message = WireMessage::Broadcast { topic, generation, event, except };
             let missed = wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
+            // These guests have not got the broadcast. End their members' channels, so that they join again.
             for session in missed {
                 self.end_members_in(session, None, None);
             }
@@ -226,6 +229,8 @@ impl Audience {
         }
     }
 
+    /// Tells a guest to end the channel of `member`, or with `None` of all its members in this room. `stop` is as for
+    /// `end_members`.
     fn end_members_in(&self, session: SessionId, member: Option<u64>, stop: Option<Dismissal>) {
         let topic = self.address.topic().as_str().into();
         let generation = self.generation;

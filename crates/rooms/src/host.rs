@@ -3,6 +3,9 @@
 //!
 //! A member on another node may send calls *in line*: without waiting for the answers to its earlier calls. This task
 //! holds them (`cluster::held_calls`), and passes one at a time to the room. That call has the member's *turn*.
+//!
+//! A *session* is this node's exchange of messages with one other node. To *miss* a request is to tell its caller that
+//! it has not run.
 
 use std::sync::Arc;
 
@@ -39,6 +42,7 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
         tokio::select! {
             biased;
             _ = heartbeats.tick() => {
+                // `beat` sends the heartbeats, and returns the sessions that have ended.
                 for session in cluster.wire.beat() {
                     host.end(session);
                 }
@@ -62,7 +66,7 @@ struct EnvelopeHandler<'a> {
     cluster: &'a RoomCluster,
     /// For each session, its members by their ids. They leave their rooms when the session ends.
     members: Map<SessionId, Map<u64, HostedMember>>,
-    /// The calls in line that are with their rooms, by session and id, each with its member.
+    /// The calls that have their member's turn. The key is the session and the call's id; the value is the member's id.
     turns: Map<(SessionId, u64), u64>,
     /// The requests of other nodes that may still be in the queue of a room, each with its deadline.
     queued: Vec<(Instant, Arc<RoomSlot>, QueueTicket)>,
@@ -188,6 +192,7 @@ impl EnvelopeHandler<'_> {
         offered != OfferResult::Refused
     }
 
+    /// If the request was queued, remembers its deadline for `drop_late_requests`.
     fn note_offer(&mut self, offered: OfferResult, slot: Arc<RoomSlot>) {
         if let OfferResult::Queued(ticket) = offered {
             self.queued.push((Instant::now() + slot.kind.options.timeout, slot, ticket));
@@ -219,6 +224,7 @@ impl EnvelopeHandler<'_> {
         }
     }
 
+    /// Cleans up after a session that has ended: its members leave their rooms on this node.
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
         self.turns.retain(|(other, _), _| *other != session);
@@ -242,6 +248,7 @@ impl EnvelopeHandler<'_> {
         self.hosted(session, member)?.held.as_deref_mut()
     }
 
+    /// Adds a call to its member's line. It goes to the room at once if no earlier call is in its way.
     fn hold(&mut self, session: SessionId, topic: &str, member: u64, id: u64, payload: Payload) {
         let wire = &self.cluster.wire;
         let Some(hosted) = self.hosted(session, member) else {
@@ -252,6 +259,7 @@ impl EnvelopeHandler<'_> {
         self.release_calls(session, member);
     }
 
+    /// Handles a report on the answer to a call. If that ends the call's turn, the member's next call may run.
     fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
         let Some(&member) = self.turns.get(&(session, request)) else { return };
         if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {

@@ -43,6 +43,7 @@ pub async fn enter<R: Room>(
 ) -> Result<(Membership<R>, Payload), Refusal> {
     let recipient = recipient(cx);
     let member = Member {
+        // A placeholder: `join` gives the member a new id for each attempt.
         id: 0,
         socket_id: cx.socket_id().map(Into::into),
         meta: meta.into_payload().map_err(Refusal::internal)?,
@@ -68,6 +69,7 @@ async fn join(
     loop {
         let id = search.node.next_id();
         member.id = id;
+        // `stay` is the guard that makes the member leave. `search.guest()` is `Some` if the room is on another node.
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
             let remote = RemoteMember {
                 node: search.node.clone(),
@@ -95,6 +97,7 @@ async fn join(
             match answered_here(offered, &mut answer) {
                 Some(answer) => (stay, answer),
                 None => {
+                    // Takes the join out of the room's queue if this future is dropped.
                     let _pending = WithdrawGuard::new(&slot, offered);
                     (stay, as_task(answer).await.map_err(|_| ServerRefusal::Unavailable)?)
                 }
@@ -157,6 +160,7 @@ async fn join(
 /// ```
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
+    /// Keeps the member in the room, until it is dropped.
     stay: MembershipGuard,
     /// The handle through which the room reaches the client. If the room ends before the join has its reply, only this
     /// handle shows that the membership is over.

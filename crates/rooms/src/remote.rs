@@ -48,6 +48,7 @@ pub(crate) struct CallLine {
     sent_bytes: AtomicUsize,
     /// The size of the answers that the channel has got since the last report to the owner.
     taken_bytes: AtomicUsize,
+    /// Whether `withdraw` has told the owner that the member leaves.
     is_withdrawn: AtomicBool,
 }
 
@@ -114,6 +115,7 @@ impl RemoteMember {
     fn note_taken(&self, call: u64, answer: Option<&OwnerAnswer>) {
         let Some(answer) = answer else { return self.tell_owner(&WireMessage::GaveUp { member: self.id, call }) };
         let bytes = answer.bytes.saturating_add(self.line.taken_bytes.swap(0, Ordering::Relaxed));
+        // Add up small answers, so that not each one costs a message to the owner.
         if bytes < TAKEN_STEP_BYTES {
             self.line.taken_bytes.store(bytes, Ordering::Relaxed);
         } else {
@@ -153,8 +155,10 @@ impl SentCall {
 
     async fn wait(&mut self) -> Option<OwnerAnswer> {
         let member = &self.member;
+        // This is a call in line, and its answer has not arrived yet.
         if self.line_bytes.is_some() && self.answer.is_empty() {
-            // Otherwise each call that was sent ahead would wait for its own timeout, one after the other.
+            // Give up at once if the owner's node is silent. Otherwise each call that was sent ahead would wait for its
+            // own timeout, one after the other.
             let is_silent = member.cluster().wire.is_silent(member.session);
             if is_silent {
                 member.recipient.fail();

@@ -83,6 +83,7 @@ async fn call_from<R: Room>(
     call: R::In,
 ) -> Result<Outcome, Refusal> {
     let mut search = Search::new::<R>(endpoint, topic)?;
+    // The refusal to report at a timeout. `Search::call` updates it, depending on whether the call may have run.
     let mut unanswered = ServerRefusal::Unavailable;
     let outcome = timeout(search.kind.options.timeout, search.call::<R>(origin, call, &mut unanswered)).await;
     outcome.unwrap_or_else(|_| Ok(unanswered.into()))
@@ -131,6 +132,7 @@ impl Search {
         // earlier process with the same name.
         self.owner = owner.filter(|owner| **owner != *self.node.endpoint.node_name());
         let is_reachable = self.guest().is_some();
+        // If the named owner does not answer, the next attempt goes to this node, which asks the broker again.
         let absent = if is_reachable { None } else { self.owner.take() };
         if self.absent != absent {
             self.forget_absent();
@@ -147,6 +149,7 @@ impl Search {
         }
     }
 
+    /// Lets the other searches continue that wait for the owner in `absent`.
     fn forget_absent(&self) {
         if let Some(absent) = &self.absent
             && let Some(cluster) = self.node.cluster.get()
@@ -181,6 +184,7 @@ impl Search {
                 let (sender, answer) = oneshot::channel();
                 let request = RoomRequest::Call(origin, call, WaitingCaller::Here(sender));
                 let (offered, slot) = self.node.offer(&self.topic, &self.kind, request, Runner::start_on_worker);
+                // Takes the call out of the room's queue if this future is dropped.
                 let _pending = WithdrawGuard::new(&slot, offered);
                 answer.await.ok()
             };

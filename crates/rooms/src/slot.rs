@@ -23,7 +23,7 @@ pub(crate) struct RoomSlot {
     pub(crate) kind: Arc<RoomKind>,
     /// The worker that runs the room for its deadlines, and for callers that are not on a worker.
     pub(crate) worker: WorkerId,
-    /// The generation of the room. It is 0 until the broker has granted this node's claim.
+    /// A number that is greater for each new load of the room. It is 0 until the broker has made this node the owner.
     pub(crate) generation: AtomicU64,
     /// Another node has a newer generation of the room.
     is_superseded: AtomicBool,
@@ -31,8 +31,10 @@ pub(crate) struct RoomSlot {
 }
 
 struct RoomSlotState {
+    /// The runner, while it has nothing to do. `None` while it runs, and after the room's end.
     idle: Option<Box<Runner>>,
     queue: RoomQueue,
+    /// Whether `wake` was called while the runner was busy. Its next work is then `Work::Wake`.
     is_woken: bool,
     has_ended: bool,
 }
@@ -141,6 +143,7 @@ impl RoomSlot {
         }
     }
 
+    /// Takes the runner if it is idle. Otherwise leaves a note, so that the busy runner does `Work::Wake` next.
     fn take_or_note_wake(&self) -> Option<Box<Runner>> {
         let mut state = self.state.lock();
         state.is_woken = state.idle.is_none();

@@ -37,7 +37,8 @@ impl<A> ProtocolSession<A> {
     /// later.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
-        self.end_token(!self.is_open());
+        let is_attempt = !self.is_open();
+        self.end_token(is_attempt);
         Self::reset(&mut self.timers, &mut self.reconnect);
         self.pending_close.get_or_insert((code, reason));
         self.finish_disconnect(now);
@@ -62,6 +63,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Carries out the `disconnect` that waits in `pending_close`. Does nothing if there is none.
     fn close_connection(&mut self, now: Instant) {
         let Some((code, reason)) = self.pending_close.take() else { return };
         self.stop_watching();
@@ -108,7 +110,8 @@ impl<A> ProtocolSession<A> {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
-        // Catch up on a `reauth` that came too late for this attempt, or whose call has failed.
+        // Renew at once if a fresh token was demanded too late for this attempt to connect (`Stale`), or if the
+        // application's function has not delivered one (`Failed`).
         let may_repeat_call = self.token.phase == Phase::Failed && self.token.backoff.is_none();
         if self.token.phase == Phase::Stale || may_repeat_call {
             self.token.expire();
@@ -135,10 +138,13 @@ impl<A> ProtocolSession<A> {
         self.handle_down(code, &reason, now);
     }
 
+    /// Handles the end of a connection or attempt: updates the token's state, fails the channels and the waiting
+    /// messages, and then reconnects if a connection is still wanted.
     fn handle_down(&mut self, code: CloseCode, reason: &ChannelError, now: Instant) {
         let retry_after = self.retry_after.take();
         let has_opened = self.connection != ConnectionState::Opening;
-        // A proxy that blocks WebSockets may answer 403, too. Then long poll decides, with the same token.
+        // A proxy that blocks WebSockets may answer 403, as a server does for a bad token. So during the trial the
+        // token is not blamed yet: long poll tries the same token first.
         let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
         let is_refused = self.login.handle_end(code, has_opened, may_be_blocked);
         if is_refused {
@@ -148,7 +154,8 @@ impl<A> ProtocolSession<A> {
                 self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
             }
         } else if has_opened {
-            self.end_token(false);
+            let is_attempt = false;
+            self.end_token(is_attempt);
         }
 
         self.connection = ConnectionState::Down;
@@ -188,7 +195,8 @@ impl<A> ProtocolSession<A> {
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);
     }
 
-    /// Tells the token that a connection or an attempt ends without a refusal.
+    /// Updates the token's state when a connection ends without a refusal. `is_attempt` means that it was not open. The
+    /// end of an attempt, or of a running renewal, may have cut off a fresh token on its way to the server.
     fn end_token(&mut self, is_attempt: bool) {
         if is_attempt || self.renewal.is_some() {
             self.token.handle_interruption();
@@ -323,6 +331,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Cancels all checks of whether the connection works: the heartbeat, the trial and the probe.
     fn stop_watching(&mut self) {
         self.timers.cancel(&mut self.heartbeat);
         self.timers.cancel(&mut self.trial);

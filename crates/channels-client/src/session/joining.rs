@@ -50,14 +50,14 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else {
             return self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Closed)));
         };
-        let known = match record.state {
+        let immediate_answer = match record.state {
             ChannelState::Joined => Some(Ok(record.response.clone().unwrap_or(Payload::empty()))),
             ChannelState::Leaving => Some(Err(PushError::Closed)),
             ChannelState::Errored if !self.is_wanted => Some(Err(PushError::Disconnected)),
             _ => None,
         };
-        if let Some(known) = known {
-            return self.actions.push_back(SessionAction::Answer(answer, known));
+        if let Some(result) = immediate_answer {
+            return self.actions.push_back(SessionAction::Answer(answer, result));
         }
         if !record.has_begun {
             record.has_begun = true;
@@ -114,9 +114,12 @@ impl<A> ProtocolSession<A> {
         let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Join, unsent: None, overdue: None };
         self.messages.insert(self.refs, pending);
         self.actions.push_back(SessionAction::Send(outgoing));
+        // If the application has left meanwhile, its buffered pushes and its leave can follow the join now.
         self.finish_leave(channel);
     }
 
+    /// Ends an attempt to join, and tells the application. After a success the buffered pushes are sent; after an error
+    /// a rejoin is scheduled.
     pub(super) fn handle_join_answer(&mut self, channel: ChannelId, answer: Result<Payload, PushError>, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if record.state != ChannelState::Joining {
@@ -180,7 +183,8 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         Self::reset(&mut self.timers, &mut record.rejoin);
         match record.state {
-            // The server has probably accepted this connection only to refuse it again, so fetch no payload yet.
+            // Attempts with the socket's token have been failing, and this connection has no token. The server will
+            // probably refuse the join, so wait for the rejoin delay before fetching a payload.
             ChannelState::Errored if self.token.backoff.is_some() && !self.login.has_token => {
                 self.schedule_rejoin(channel, None, now);
             }
@@ -253,6 +257,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Begins a new attempt to join: forgets the earlier one, starts the timeout, and requests the payload.
     pub(super) fn begin_join(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let topic = record.topic.clone();
@@ -278,6 +283,7 @@ impl<A> ProtocolSession<A> {
     /// [`handle_channel_open`](Self::handle_channel_open) asks later, because a payload from before the connect could
     /// be outdated.
     pub(super) fn request_payload(&mut self, channel: ChannelId) {
+        // An older channel of this topic may still have to send its leave. This join waits until it has done so.
         let earlier = self.channels.get(&channel).and_then(|record| self.first_unsent_leave(&record.topic));
         let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);
         let Some(record) = self.channels.get_mut(&channel) else { return };

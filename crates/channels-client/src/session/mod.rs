@@ -135,6 +135,7 @@ pub(crate) struct OutgoingMessage {
     pub(crate) payload: Payload,
 }
 
+/// The state of one socket and its channels. `A` is the handle through which a caller receives its reply.
 pub(crate) struct ProtocolSession<A> {
     pub(crate) policy: SessionPolicy,
     random: SeededRandom,
@@ -155,7 +156,8 @@ pub(crate) struct ProtocolSession<A> {
     renewal: Option<Renewal<A>>,
     /// The latest round of `token` that the server has accepted in a renewal; see the module `token`.
     accepted_round: u64,
-    /// Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token.
+    /// Whether the latest renewal's reply has said that the server's channels accept a `reauth` that it has not asked
+    /// for. Another server might treat that message as an ordinary push, and broadcast the token in it.
     renews_channels: bool,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
@@ -269,6 +271,7 @@ impl<A> PendingMessage<A> {
     }
 }
 
+/// Why a message was sent, which decides what happens with its reply.
 enum Purpose<A> {
     Push(A),
     Join,
@@ -467,6 +470,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Cancels the scheduled retry, and counts the attempts from the start again.
     fn reset(timers: &mut Timers<Deadline>, retry: &mut RetryCounter) {
         retry.tries = 0;
         retry.succeeded_at = None;

@@ -16,6 +16,7 @@ impl<A> ProtocolSession<A> {
     /// Sends an event, or queues it until the channel is joined. If it times out in the queue, it is not sent.
     pub(crate) fn push(&mut self, channel: ChannelId, message: PushMessage, answer: A, now: Instant) {
         let is_open = self.is_open();
+        // The ref is only used up below, if the push is not refused.
         let message_ref = self.refs + 1;
         let is_sent_now = match self.channels.get_mut(&channel) {
             None => Err(PushError::Closed),
@@ -82,6 +83,7 @@ impl<A> ProtocolSession<A> {
         self.messages.values().any(|pending| pending.is_push_of(channel))
     }
 
+    /// Sends the message that waits in `messages` under this ref, unless it was sent already.
     pub(super) fn send_push(&mut self, message_ref: u64) {
         let Some(pending) = self.messages.get_mut(&message_ref) else { return };
         let record = pending.channel.and_then(|channel| self.channels.get(&channel));
@@ -111,6 +113,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
+    /// Fails a message whose timeout has passed. If it was sent, the connection may be dead, so this may also test the
+    /// connection; see `probe.rs`.
     pub(super) fn handle_overdue(&mut self, message_ref: u64, now: Instant) {
         if let Some(pending) = self.messages.get(&message_ref).filter(|pending| pending.unsent.is_none()) {
             let hint = if matches!(pending.purpose, Purpose::Push(_)) { Hint::NoReply } else { Hint::Doubt };
@@ -179,6 +183,7 @@ impl<A> ProtocolSession<A> {
         self.give_up(error, |pending| pending.channel == Some(channel));
     }
 
+    /// Forgets the messages for which `must_fail` is true. Callers of pushes and pings get `error`.
     fn give_up(&mut self, error: &PushError, must_fail: impl Fn(&PendingMessage<A>) -> bool) {
         let failing = self.messages.iter().filter(|(_, pending)| must_fail(pending));
         let failing_refs: Vec<_> = failing.map(|(message_ref, _)| *message_ref).collect();

@@ -1,5 +1,6 @@
 //! Renews a socket: gets fresh credentials from the application, and sends them over the open connection in a `reauth`.
-//! `token.rs` explains the rounds and phases of a token.
+//! A token is *fresh* if the application was told to skip its cache for it. Each such request begins a new, numbered
+//! *round*. To *expire* a token is to make the next request skip the cache. `token.rs` has the details.
 //!
 //! A renewal begins when the server asks, when a join lacks a right, and when the application wants it. Requests that
 //! come together share one renewal, because a server checks only one at a time.
@@ -86,16 +87,20 @@ impl<A> ProtocolSession<A> {
         if is_urgent {
             record.rights.token.expire();
         }
-        self.renew_channel(channel, true, now);
+        let has_server_asked = true;
+        self.renew_channel(channel, has_server_asked, now);
     }
 
-    /// Sends fresh credentials, even if their renewal has timed out.
+    /// Handles the credentials that the application has returned for `call`, even if their renewal has timed out.
+    ///
+    /// Usually this sends them in a `reauth`. If a guest (a user without a token) has logged in, it hangs up instead,
+    /// to reconnect. It sends nothing if the connection is not open, or the newest token still waits for its reply.
     pub(crate) fn reauth(&mut self, call: TokenCall, payload: Payload, has_token: bool, now: Instant) {
         if call.round == self.token.round {
             self.token.handle_fetched();
         }
         if self.is_open() && has_token && !self.login.has_token {
-            // A connection cannot change its user, so a guest who now has a token needs a new one.
+            // A connection cannot change its user, so a guest who now has a token needs a new connection.
             self.token.expire();
             self.hang_up(CloseCode::NORMAL, "", now);
         } else if self.is_open() && !self.awaits_reply_to_newest_token() {
@@ -115,15 +120,18 @@ impl<A> ProtocolSession<A> {
     pub(super) fn handle_reauth_reply(&mut self, call: TokenCall, answer: &Result<Payload, PushError>, now: Instant) {
         let is_other_user = answer.as_ref().is_err_and(|error| RefusalKind::of(error) == RefusalKind::OtherUser);
         if !is_other_user || !self.is_open() {
+            // The usual case: the server has accepted the token, or there is an error that needs no reconnect.
             self.finish_renewal(call.round, answer, now);
         } else if self.token.is_newest(call) {
+            // The newest fresh token belongs to another user, so the user has really changed.
             self.change_user(now);
         } else if call.round == self.token.round {
             // The token may be an earlier user's, from the application's cache. Ask for a fresh one before changing the
-            // user. The reply for an earlier round is ignored, because a later call has already begun.
+            // user.
             self.token.expire();
             self.request_credentials(now);
         }
+        // Otherwise another user's token from an earlier round was refused. Ignore that: a later call has begun.
     }
 
     /// Reconnects with fresh tokens. The usual delays apply, in case the application keeps changing between users.
@@ -134,7 +142,7 @@ impl<A> ProtocolSession<A> {
         self.fail_buffered(&PushError::UserChanged, now);
     }
 
-    /// Ends the running renewal, if there is one.
+    /// Ends the running renewal, if there is one, and gives `answer` to the calls of `Socket::reauth` that wait.
     fn answer_callers(&mut self, answer: &Result<Payload, PushError>) {
         if let Some(Renewal { callers, mut overdue }) = self.renewal.take() {
             self.timers.cancel(&mut overdue);
@@ -145,13 +153,21 @@ impl<A> ProtocolSession<A> {
     }
 
     /// Handles the result of the renewal with the token of `round`: the server's reply, or an error such as a timeout.
+    ///
+    /// It first notes what the server supports, and reports a refusal. Then, unless a newer token is needed, it records
+    /// the result for the token, answers the callers, and lets the channels continue.
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
-        // Whether the renewal runs for refused joins that wait for it, and not for a call of `Socket::reauth`.
+        // Whether the renewal runs for refused joins, and not for a call of `Socket::reauth`. A channel has
+        // `rights.held` while its refused join waits for this renewal.
         let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
             && self.channels.values().any(|record| record.rights.held.is_some());
+
+        // Send a channel's token unasked only if the latest result says that the server supports it; another server
+        // might broadcast the token. So any error clears the flag: after a lost connection, the server may differ.
         let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
         self.renews_channels = response.is_some_and(|response| response["renews_channels"] == true);
 
+        // A refusal is an error that the server has sent, unlike a timeout or a lost connection.
         let refusal = answer.as_ref().err().filter(|error| error.response().is_some());
         // A guest has no token to renew, so the refusal of a renewal for its joins is expected.
         let is_expected = is_for_joins && !self.login.has_token;
@@ -172,13 +188,17 @@ impl<A> ProtocolSession<A> {
             let fault = if is_for_joins { TokenFault::NoRight } else { TokenFault::Invalid };
             self.token.handle_refusal(fault, now);
         } else if answer.is_ok() && self.token.is_fresh() {
+            // `handle_join_reply` reads this to tell whether a refused join has already had a fresh token.
             self.accepted_round = round;
         }
         self.answer_callers(answer);
+
+        let is_renewed = answer.is_ok();
+        // After failures, a channel pauses before it fetches its own token again. A renewal for joins does not end
+        // these pauses. Otherwise each refused channel would make all others call the application's backend again.
+        let ends_pause = !is_for_joins;
         for channel in Vec::from_iter(self.channels.keys().copied()) {
-            // A renewal for joins does not end the pauses of other channels. Otherwise each refused channel would make
-            // all others call the application's backend again.
-            self.handle_renewal(channel, answer.is_ok(), !is_for_joins, now);
+            self.handle_renewal(channel, is_renewed, ends_pause, now);
         }
     }
 

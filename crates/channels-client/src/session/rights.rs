@@ -34,7 +34,7 @@ pub(crate) struct ChannelRenewal {
     pub(crate) channel: ChannelId,
     pub(crate) skip_cache: bool,
     join_ref: u64,
-    /// Unless the server has asked for the payload, the client sends it only if it has a token.
+    /// Whether the server has asked for the payload. If not, the client sends the payload only if it has a token.
     is_asked: bool,
 }
 
@@ -60,6 +60,8 @@ impl<A> ProtocolSession<A> {
         Some(&mut self.channels.get_mut(&channel)?.rights)
     }
 
+    /// Asks the application for a new payload for a joined channel, if a function makes its payload. `is_asked` says
+    /// whether the server has asked for it.
     pub(super) fn renew_channel(&mut self, channel: ChannelId, is_asked: bool, now: Instant) {
         let Some(join_ref) = self.accepted_join(channel) else { return };
         let Some(rights) = self.rights(channel).filter(|rights| rights.has_function) else { return };
@@ -93,10 +95,12 @@ impl<A> ProtocolSession<A> {
         self.send_push(message_ref);
     }
 
+    /// Ends the renewal of a channel's token, and reports its `error`. `None` means that the server has accepted it.
     pub(super) fn finish_channel_reauth(&mut self, channel: ChannelId, error: Option<PushError>, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let Some(error) = error else { return record.rights.token.reset() };
         if let Some(token) = &mut record.rights.sent_token {
+            // Forget the token's text, so that the next renewal may send the same token again.
             token.clear();
         }
         if error.response().is_some() {
@@ -120,7 +124,9 @@ impl<A> ProtocolSession<A> {
             rights.token.reset();
             rights.round = None;
             self.handle_join_answer(channel, answer, now);
-            return self.handle_renewal(channel, is_socket_renewed, true, now);
+            // If a fresh token of the channel was demanded during the join, fetch it now.
+            let ends_pause = true;
+            return self.handle_renewal(channel, is_socket_renewed, ends_pause, now);
         };
         let kind = RefusalKind::of(&error);
         rights.handle_refused(kind, now);
@@ -176,12 +182,16 @@ impl<A> ProtocolSession<A> {
             (ChannelState::Joining, Some(_)) if is_renewed => self.begin_join(channel, now),
             (ChannelState::Joining, Some((_, error))) => self.handle_join_answer(channel, Err(error), now),
             (ChannelState::Errored, _) if must_fetch => self.begin_join(channel, now),
-            (ChannelState::Joined, _) if must_fetch && self.renews_channels => self.renew_channel(channel, false, now),
+            (ChannelState::Joined, _) if must_fetch && self.renews_channels => {
+                let has_server_asked = false;
+                self.renew_channel(channel, has_server_asked, now);
+            }
             _ => {}
         }
     }
 }
 
+/// Returns the field `name` of a JSON payload, if it is a string that is not empty.
 pub(super) fn text_field(payload: &Payload, name: &str) -> Option<String> {
     payload.parse::<Value>().ok()?.get(name)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
 }

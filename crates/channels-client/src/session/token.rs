@@ -99,7 +99,8 @@ pub(super) struct TokenBackoff {
 }
 
 impl TokenState {
-    /// Call this before each call of the application's function. Returns whether it must skip its cache.
+    /// Call this before each call of the application's function. Returns whether it must skip its cache, and if so
+    /// begins a new round.
     pub(crate) fn take_skip_cache(&mut self, now: Instant) -> bool {
         let is_due = self.is_due(now);
         if is_due {
@@ -130,7 +131,8 @@ impl TokenState {
         self.backoff.map_or(Duration::ZERO, |backoff| backoff.until.saturating_duration_since(now))
     }
 
-    /// Shortens the delay of a retry, so that one follows soon after the first pause.
+    /// Shortens the `delay` of a reconnect or rejoin, so that it happens soon after the first pause of a series. That
+    /// attempt can then fetch a fresh token. Any other delay is returned unchanged.
     pub(super) fn limit(&self, delay: Duration, now: Instant) -> Duration {
         let Some(backoff) = self.backoff else { return delay };
         let is_first_pause = self.phase == Phase::Waiting && backoff.pause <= DOUBT;
@@ -148,7 +150,8 @@ impl TokenState {
         }
     }
 
-    /// The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end.
+    /// Call this after a failure that does not blame the token, such as an error of the application's function. Starts
+    /// a pause of an eighth of the outage so far, so that the user is back soon after its end.
     pub(super) fn handle_failure(&mut self, now: Instant) {
         let backoff = self.series(now);
         // Time in which the client could not try does not count as outage.

@@ -1,4 +1,8 @@
 //! The beginning of a room, its saves, and its end.
+//!
+//! In a cluster, a node first *claims* the room at the broker, and then owns it for as long as the node's *lease*
+//! lasts. Each load has a greater *generation* number than the one before. To *miss* a request is to tell its caller
+//! that it has not run, and may be tried again. `planted!` marks a deliberate bug that only tests can switch on.
 
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -65,7 +69,9 @@ impl Runner {
         let room = kind.type_name;
         let max_rooms = kind.options.max_rooms;
         self.phase = RunnerPhase::Loading;
+        // The room counts even if it is refused here: `Drop` subtracts it again.
         if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
+            // If empty rooms are being unloaded to make space, let the callers try again.
             if self.node.unload_empty_rooms(kind) {
                 return Err(NotOpened::Elsewhere(None));
             }
@@ -89,11 +95,13 @@ impl Runner {
         report!(self.node.summary, Loaded, info, room, topic, generation = audience.generation, "{text}");
         metrics::count("wingbeat_rooms_loads_total", "result", "ok");
         metrics::add_loaded(1);
+        // `Drop` reports this cause, unless `finish` replaces it with the real one.
         self.phase = RunnerPhase::Loaded(RoomEnd::Cancelled);
         self.schedule = Schedule::new(kind.options.tick, now());
         Ok(())
     }
 
+    /// Makes this node the owner of the room, and sets its generation. Without a cluster, this always succeeds.
     async fn claim(&mut self, first: &mut Work) -> Result<(), NotOpened> {
         let Some(cluster) = self.node.cluster.get() else {
             self.instance.audience().generation = self.node.next_generation();
@@ -194,6 +202,7 @@ impl Runner {
         let mut saves = count_saves();
         while self.schedule.is_changed() && end != RoomEnd::Panic {
             let attempt = self.save().await;
+            // Whether the lease's count of successful saves has changed since the previous attempt.
             let have_others_saved = std::mem::replace(&mut saves, count_saves()) != saves;
             match attempt {
                 Ok(None) => {}
@@ -213,6 +222,7 @@ impl Runner {
                 }
             }
         }
+        // The runner is dropped here, and its `Drop` reports this cause and releases the room.
         self.phase = RunnerPhase::Loaded(end);
     }
 

@@ -135,6 +135,7 @@ impl Runner {
         }
     }
 
+    /// Does `work` and all work that waits, until the room is idle or ends. A new room is claimed and loaded first.
     async fn run(mut self: Box<Self>, mut work: Work) {
         let slot = self.slot.clone();
         if self.phase == RunnerPhase::Claiming {
@@ -151,6 +152,7 @@ impl Runner {
             {
                 return Box::pin(self.finish(end, Some(work))).await;
             }
+            // Count down the requests that may run before an overdue timer runs again; see `run_timer`.
             if is_request && let Some(agenda) = &mut self.instance.audience().agenda {
                 agenda.ahead_of_timer = agenda.ahead_of_timer.saturating_sub(1);
             }
@@ -158,6 +160,7 @@ impl Runner {
                 return Box::pin(self.finish(end, None)).await;
             }
             self.set_alarm();
+            // If no work waits, the slot keeps the runner until the next request.
             let Some(next) = slot.next(self) else { return };
             (self, work) = next;
             if count % WORK_PER_YIELD == 0 {
@@ -166,7 +169,10 @@ impl Runner {
         }
     }
 
+    /// Does one piece of work, and what follows from it: the agenda, a save, and the plan to unload. An `Err` says why
+    /// the room must end.
     async fn step(&mut self, work: Work) -> Result<(), RoomEnd> {
+        // Only work that counts as a use of the room postpones its unloading.
         let is_use = !matches!(work, Work::Wake | Work::Request(RoomRequest::Call(CallOrigin::RouteIfLoaded, ..)));
         match work {
             Work::Request(request) if !self.serves() => request.miss(None),
@@ -176,6 +182,7 @@ impl Runner {
         if self.has_agenda() {
             Box::pin(self.follow_agenda()).await?;
         }
+        // Replies wait for a save. Save once the queue is empty, so that one save covers all of them.
         if !self.unsaved.is_empty() && !self.slot.has_requests() {
             Box::pin(self.save()).await?;
             if self.has_agenda() {
@@ -226,6 +233,7 @@ impl Runner {
             }
         }
         if self.has_due_agenda() {
+            // The timer has reached its limit, and is still due. Let the requests that wait now run first.
             self.instance.audience().agenda().ahead_of_timer = self.slot.count_requests() + usize::from(has_request);
         }
         Ok(())
@@ -261,6 +269,7 @@ impl Runner {
         }
     }
 
+    /// Whether members, tasks or the timer keep the room in memory.
     fn is_held(&mut self) -> bool {
         let audience = self.instance.audience();
         audience.members().len() > 0 || audience.agenda.as_ref().is_some_and(|agenda| agenda.holds_room())
@@ -323,6 +332,8 @@ impl Runner {
         self.node.is_draining() || self.tenure.as_ref().is_some_and(|tenure| tenure.lease.is_in_doubt())
     }
 
+    /// Whether this node may still answer for the room: its lease is valid, and no other node has taken the room. Once
+    /// this is false, it stays false.
     fn serves(&mut self) -> bool {
         self.instance.audience().serves() && !self.slot.is_superseded()
     }

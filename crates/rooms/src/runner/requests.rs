@@ -1,4 +1,7 @@
 //! Handles the joins, calls and leaves of a loaded room, and the updates of its tasks.
+//!
+//! An *attendee* is a member together with the location of its channel. A *guest* is another node with members in this
+//! room. To *miss* a request is to tell its caller that it has not run. An `Err` from these functions ends the room.
 
 use std::sync::Arc;
 
@@ -85,6 +88,7 @@ impl Runner {
             return Ok(());
         }
         match self.snapshot(member).await {
+            // The node has lost the room meanwhile, so the client must join at the next owner.
             _ if !self.serves() => RoomRequest::Join(attendee, caller).miss(None),
             Ok(snapshot) => {
                 let is_unsaved = self.must_save_first() && !planted!(SendsUnsavedSnapshot);
@@ -94,6 +98,7 @@ impl Runner {
             }
             Err(refusal) => {
                 caller.answer(refusal);
+                // The room's `handle_join` has admitted the member, so the room must see it leave.
                 self.handle_leave(member).await?;
             }
         }
@@ -130,6 +135,7 @@ impl Runner {
     }
 }
 
+/// Answers the caller whose callback was interrupted, and returns why the room must end.
 fn refuse(caller: WaitingCaller, interruption: Interruption) -> RoomEnd {
     caller.answer(if interruption == Interruption::Panic { ServerRefusal::Crashed } else { ServerRefusal::NoAnswer });
     interruption.into()
