@@ -124,6 +124,7 @@ impl NodeRooms {
             drop(rooms);
             return (slot.offer(request, start), slot);
         }
+        // Spread the rooms over the workers.
         let worker = workers.ids().nth(rooms.len() % workers.len()).expect("there is at least one worker");
         let queue = RoomQueue::new(self.queued.clone());
         let slot = Arc::new(RoomSlot::new(self.next_id(), topic.clone(), kind.clone(), worker, queue));
@@ -140,6 +141,7 @@ impl NodeRooms {
         &self.alarms.get_or_init(new)[worker.index()]
     }
 
+    /// Removes the entry of a room, unless a newer room of the same topic has replaced it.
     pub(crate) fn remove(&self, slot: &Arc<RoomSlot>) {
         let mut rooms = self.rooms.lock();
         if rooms.get(&slot.topic).is_some_and(|found| Arc::ptr_eq(found, slot)) {
@@ -201,6 +203,7 @@ impl NodeRooms {
         self.for_each(RoomSlot::wake);
     }
 
+    /// Calls `each` for every room. It works on a copy of the list, so that `each` runs without the lock on `rooms`.
     pub(crate) fn for_each(&self, mut each: impl FnMut(&RoomSlot)) {
         let slots: Vec<_> = self.rooms.lock().values().cloned().collect();
         for slot in &slots {

@@ -25,7 +25,7 @@ pub(crate) struct QueueTicket(u64);
 pub(crate) struct RoomQueue {
     /// The size of the requests of other nodes, for all rooms together.
     account: Arc<QueueAccount>,
-    /// The ticket of the first request.
+    /// The ticket of the first request. Tickets are consecutive, so a ticket minus this is the index of its request.
     first: u64,
     waiting: Option<Box<QueuedRequests>>,
 }
@@ -82,6 +82,7 @@ impl RoomQueue {
         Some(request)
     }
 
+    /// Whether the room has not yet taken the request with this ticket. That is also true if it was withdrawn.
     pub(crate) fn contains(&self, ticket: QueueTicket) -> bool {
         ticket.0 >= self.first
     }

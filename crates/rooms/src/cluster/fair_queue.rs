@@ -34,6 +34,7 @@ impl SendLane {
     pub(crate) fn of(topic: &str) -> Self {
         let mut hasher = DefaultHasher::new();
         topic.hash(&mut hasher);
+        // Clear the lowest bit, which marks the lane for snapshots.
         Self(hasher.finish() & !1)
     }
 
@@ -66,6 +67,7 @@ pub(super) struct FairQueue {
     /// The bytes of short messages that were sent since the last part of a long message.
     short_bytes: usize,
     account: QueueAccount,
+    /// Counts the bodies that were split, to give each its `MessagePiece::stream` id.
     streams: u64,
 }
 
@@ -107,6 +109,7 @@ impl FairQueue {
     pub(super) fn push(&mut self, lane: SendLane, piece: MessagePiece) -> bool {
         let bytes = piece.bytes();
         let is_short = piece.body.len() <= self.part_bytes;
+        // `kind` is `None` for a message without a body. The receiver adds up `Taken` messages, so each one counts.
         let is_idempotent = piece.kind.is_none() && !matches!(piece.message, WireMessage::Taken { .. });
         let fits = match self.lanes.get(&lane) {
             Some(queue) if is_idempotent && queue.pieces.back() == Some(&piece) => return true,

@@ -8,6 +8,9 @@
 //!
 //! The next call follows when the answer to the one before has left this node. So a member's burst cannot fill the
 //! room's send queue with replies and broadcasts, which would end the channels of the other members.
+//!
+//! The *owner* is the node that runs the room, and the *guest* is the member's node. A reply is *taken* once the guest
+//! has passed it on to the client.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -69,6 +72,7 @@ pub(crate) struct HeldCall {
     charge: HeldCharge,
 }
 
+/// A call's share in the account of all held calls. Dropping it subtracts the share.
 struct HeldCharge {
     account: Arc<QueueAccount>,
     bytes: usize,
@@ -120,7 +124,8 @@ impl HeldCalls {
         Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, given_up_to: 0, turn: CallTurn::Free }
     }
 
-    /// Adds a call. Call [`poll_release`](Self::poll_release) after this, and after each other change.
+    /// Adds a call. If the member already has `MAX_HELD_BYTES` waiting, all its held and later calls are refused. Call
+    /// [`poll_release`](Self::poll_release) after this, and after each other change.
     pub(crate) fn push(&mut self, id: u64, payload: Payload) {
         if self.bytes >= MAX_HELD_BYTES {
             self.stop();

@@ -3,6 +3,9 @@
 //! An outage can end a member's channel with `phx_error` before the kick reaches the member's node, and the client then
 //! joins again. So the owner remembers its kicks, and sends them again if their session has ended. The guest remembers
 //! the members whose channels have failed, so that it can find the client of a late kick.
+//!
+//! A *kick* removes a member from its room for good. The *owner* is the node that runs the room, and the *guest* is the
+//! member's node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -106,6 +109,7 @@ impl FailedMembers {
             self.recipients.remove(&member);
             self.account.remove(bytes);
         }
+        // Give the memory of the empty collections back.
         if self.failures.is_empty() {
             self.recipients = Map::default();
             self.failures = VecDeque::new();

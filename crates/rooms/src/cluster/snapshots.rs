@@ -6,6 +6,9 @@
 //!
 //! The guest must also fetch a snapshot that waits for a save, whatever its size. The owner *holds* such a snapshot: it
 //! answers the fetch only after the save.
+//!
+//! A *snapshot* is the room's state as the reply to a join. The *owner* is the node that runs the room, and the *guest*
+//! is the member's node.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -54,7 +57,8 @@ impl Snapshots {
         snapshot.borrow().len() <= MAX_SMALL_BYTES
     }
 
-    /// Keeps a snapshot. Returns its size; `None` if there is no space for it.
+    /// Keeps a snapshot until it is fetched. `is_held` means that it waits for a save. Returns its size, or `None` if
+    /// there is no space for it.
     pub(crate) fn keep(&self, member: u64, snapshot: &Payload, is_held: bool) -> Option<usize> {
         let snapshot = Bytes::copy_from_slice(message::body(Some(snapshot)).1);
         let mut waiting = self.0.lock();
@@ -65,7 +69,8 @@ impl Snapshots {
         waiting.account.add(bytes);
         waiting.rests.insert(member, snapshot);
         if is_held {
-            waiting.held.insert(member, false);
+            let is_asked = false;
+            waiting.held.insert(member, is_asked);
         }
         Some(bytes)
     }
@@ -85,6 +90,7 @@ impl Snapshots {
         self.0.lock().held.remove(&member).unwrap_or(true)
     }
 
+    /// Removes and returns the next part of the snapshot of `member`, of at most `max_bytes`.
     pub(crate) fn take(&self, member: u64, max_bytes: usize) -> Option<Bytes> {
         let mut waiting = self.0.lock();
         let mut rest = waiting.rests.remove(&member)?;

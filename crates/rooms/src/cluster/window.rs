@@ -20,8 +20,8 @@ const GROW_BELOW: Duration = Duration::from_millis(750);
 /// A window is halved if an acknowledgement takes longer than this.
 const SHRINK_ABOVE: Duration = Duration::from_millis(1500);
 
-/// On a more distant link, each acknowledgement is later than these bounds, and the window would shrink to its smallest
-/// size. There the window grows and shrinks by how much later than the fastest one an acknowledgement is.
+/// On a very distant link, every acknowledgement is slower than `GROW_BELOW` or `SHRINK_ABOVE`, even without traffic.
+/// So each of these bounds is raised to at least the link's shortest round trip plus this extra time.
 const GROW_BELOW_EXTRA: Duration = Duration::from_millis(250);
 const SHRINK_ABOVE_EXTRA: Duration = Duration::from_millis(1000);
 
@@ -29,12 +29,15 @@ const SHRINK_ABOVE_EXTRA: Duration = Duration::from_millis(1000);
 /// of the acknowledgements.
 #[derive(Debug)]
 pub(super) struct SendWindow {
+    /// The size of one part of a split body, which is the unit of the window's limits.
     part_bytes: usize,
+    /// The current size of the window.
     bytes: usize,
     /// The bytes that were sent, but are not acknowledged. `unmarked` counts those of them that were sent after the
     /// last request for an acknowledgement.
     unacked_bytes: usize,
     unmarked: usize,
+    /// The requests for an acknowledgement that have no answer yet, the oldest first.
     marks: VecDeque<AckRequest>,
     /// The shortest delay of an acknowledgement so far, which is about the round trip of the idle link.
     round_trip: Duration,
@@ -66,6 +69,7 @@ impl SendWindow {
         }
     }
 
+    /// Whether the window has space, so that another message may be sent.
     pub(super) fn is_open(&self) -> bool {
         self.unacked_bytes < self.bytes
     }

@@ -5,6 +5,11 @@
 //! sides, and its members join again.
 //!
 //! Only kicks are ever sent twice. Heartbeats belong to the session, so a quiet room causes no traffic.
+//!
+//! The *owner* is the node that runs a room, and a *guest* is another node that uses it. A *kick* removes a member from
+//! its room for good. A session is *paced* if it has flow control: its *window* limits the bytes that are not yet
+//! acknowledged, and further messages wait in a send queue, which has a *lane* for each room. `remote.rs` explains
+//! calls that are sent *in line* and *ahead*.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -128,7 +133,8 @@ impl Wire {
         if !self.transmit(EnvelopeTarget::Node(node), &head, &[]) {
             return None;
         }
-        sessions.insert(id, WireSession::new(node.clone(), true));
+        let is_guest = true;
+        sessions.insert(id, WireSession::new(node.clone(), is_guest));
         Some(id)
     }
 
@@ -169,6 +175,7 @@ impl Wire {
         message: &WireMessage<'_>,
         body: Option<&Payload>,
     ) -> bool {
+        // Report each answer to the task in `host.rs`, which decides by it when the member's next call may run.
         match *message {
             WireMessage::Answer { id: request, stop: None, sent_bytes, .. } => {
                 let bytes = sent_bytes.saturating_add(message::body(body).1.len());
@@ -220,6 +227,7 @@ impl Wire {
         let is_large = body.borrow().len() > self.max_body_bytes();
         let mut sessions = self.sessions.lock();
         let lane = LazyCell::new(|| SendLane::of(topic));
+        // The sessions in `together` share one envelope, and each one in `apart` gets a message of its own.
         let mut together = Vec::new();
         let mut apart = Vec::new();
         let mut missed = Vec::new();
@@ -257,6 +265,8 @@ impl Wire {
         missed
     }
 
+    /// Sends a message in one session. With flow control, the message goes through the send queue if the window is
+    /// full, or its body is larger than one part. Returns `false` if it will certainly not arrive.
     fn send_in(
         &self,
         id: SessionId,
@@ -434,6 +444,7 @@ impl Wire {
         }
     }
 
+    /// Sends the recent kicks again whose sessions have ended, because they may not have arrived.
     fn repeat_kicks(&self, sessions: &WireSessions) {
         let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.received_at));
         for (session, members) in in_doubt {
@@ -450,6 +461,7 @@ impl Wire {
         }
     }
 
+    /// Tells `node` that the session `id` has ended. This does not remove the session on this node.
     fn reset(&self, node: &str, id: SessionId) {
         self.transmit(EnvelopeTarget::Node(node), &WireHead::new(vec![(id, 0)], &WireMessage::Reset), &[]);
     }
@@ -474,6 +486,7 @@ impl Wire {
         };
         received.kicked = std::mem::take(&mut head.kicked);
         let mut sessions = self.sessions.lock();
+        // This node gets the broadcast in a message of its own, so ignore this shared copy.
         if head.apart.iter().any(|id| sessions.contains_key(id)) {
             return received;
         }
@@ -482,11 +495,15 @@ impl Wire {
                 if let Some(earlier) = self.end_earlier_session(&mut sessions, node, id) {
                     received.ended.push(earlier);
                 }
-                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), false));
+                // The node that opens a session is its guest, so this node is the owner.
+                let is_guest = false;
+                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), is_guest));
                 self.handle_acks(id, session, &head);
                 continue;
             }
             let Some(session) = sessions.get_mut(&id).filter(|session| *session.node == *node) else {
+                // The session is unknown here. Tell the sender, unless the message went to all nodes, and so may name
+                // the sessions of others. Never answer a `Reset` with another one.
                 if !head.all && head.message != WireMessage::Reset {
                     self.reset(node, id);
                 }
@@ -503,6 +520,7 @@ impl Wire {
             }
         }
 
+        // The session has stored this part of a split body. The message itself comes with the last part.
         if head.message == WireMessage::Part {
             return received;
         }
@@ -574,6 +592,7 @@ impl Wire {
         if let Some(has_space) = head.ahead {
             session.calls_ahead = if has_space { CallsAhead::Welcome } else { CallsAhead::Paused };
         }
+        // The other node uses acknowledgements, so the session has flow control from now on.
         let new = || Pacing {
             window: SendWindow::new(self.part_bytes()),
             queue: FairQueue::new(self.part_bytes(), self.memory.queue()),
