@@ -26,7 +26,12 @@ impl Call {
     /// Creates a call for a room on this node. If `serializes` is set, the call is serialized as if it came from
     /// another node.
     pub(crate) fn new<T: Serialize + Send + 'static>(value: T, serializes: bool) -> Result<Self, PayloadError> {
-        if serializes { serialize(&value, true).map(Self::Serialized) } else { Ok(Self::Value(Box::new(value))) }
+        let may_be_binary = true;
+        if serializes {
+            serialize(&value, may_be_binary).map(Self::Serialized)
+        } else {
+            Ok(Self::Value(Box::new(value)))
+        }
     }
 
     /// Returns the value of the call. `T` must be the type that the call was made with.
@@ -77,6 +82,7 @@ pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Pa
     if !may_be_binary {
         return Payload::json(call);
     }
+    // Write the call as JSON, but collect its byte strings in `found`. Without any, that JSON is the result.
     let mut json = Vec::with_capacity(128);
     let mut found = Vec::new();
     let mut serializer = serde_json::Serializer::with_formatter(&mut json, WithoutBytes(&mut found));

@@ -1,4 +1,6 @@
 //! Adds rooms to an endpoint, and starts and ends their tasks with its workers.
+//!
+//! A *drain* is the server's graceful shutdown.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -67,6 +69,8 @@ impl Extension for NodeRooms {
 
     fn start(self: Arc<Self>, workers: &Workers, has_threads: bool) {
         metrics::describe();
+        // Workers without threads of their own are those of the testing kit. There, serialize every call as if it came
+        // from another node, so that a test shows the fields that would be lost.
         if !has_threads {
             for kind in self.kinds.lock().iter() {
                 kind.serializes_calls.store(true, Ordering::Relaxed);
@@ -78,11 +82,12 @@ impl Extension for NodeRooms {
             // An error only means that the worker has ended.
             let _ = hooks::post_job(workers, worker, move |turn| {
                 let mut tasks = JoinSet::new();
-                let ringing = node.clone();
-                tasks.spawn(async move { ringing.alarms(worker).run(|slot| slot.wake_here()).await });
+                let alarms_node = node.clone();
+                tasks.spawn(async move { alarms_node.alarms(worker).run(|slot| slot.wake_here()).await });
+                // Each worker runs the alarms of its own rooms. The other tasks exist once for the whole node.
                 if worker.index() == 0 {
-                    let counting = node.clone();
-                    tasks.spawn(async move { counting.summary.run().await });
+                    let summary_node = node.clone();
+                    tasks.spawn(async move { summary_node.summary.run().await });
                     tasks.spawn(host::serve(node.clone()));
                     tasks.spawn(limit_tasks_in_drain(node.clone(), turn.workers().clone()));
                     guard.spawn(drain(node.clone(), turn.workers().clone()));
@@ -91,6 +96,7 @@ impl Extension for NodeRooms {
             });
         }
         if let Some(keeper) = self.cluster.get().map(|cluster| cluster.claims.keeper.clone()) {
+            // When the lease is in doubt or has ended, each room checks whether it must save or end.
             let wake_rooms = move |lease: &Lease| {
                 if !(planted!(NoSaveInDoubt) && lease.serves()) {
                     self.for_each(RoomSlot::wake);

@@ -1,4 +1,7 @@
 //! The requests in the queue of a room, and how their answers reach a caller on this node or on another.
+//!
+//! A *guest* is another node that uses a room of this one. A *snapshot* is the room's state as the reply to a join. The
+//! room's side makes a `RoomReply`, and the caller's side receives a `RoomAnswer`.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -177,9 +180,11 @@ impl RoomRequest {
 
 impl WaitingCaller {
     pub(crate) fn answer(self, outcome: impl Into<Outcome>) {
-        self.send_outcome(outcome.into(), 0);
+        let sent_bytes = 0;
+        self.send_outcome(outcome.into(), sent_bytes);
     }
 
+    /// Sends `outcome` to the caller. `sent_bytes` is the size of the broadcasts and pushes that its call has made.
     fn send_outcome(self, outcome: Outcome, sent_bytes: usize) {
         match self {
             Self::Here(sender) => {
@@ -205,6 +210,7 @@ impl WaitingCaller {
             (RoomReply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
                 self.send_snapshot();
             }
+            // The guest has not asked for the snapshot yet. Its fetch will be answered when it arrives.
             (RoomReply::HeldSnapshot, None, _) => {}
         }
     }
@@ -215,7 +221,8 @@ impl WaitingCaller {
         let lane = lane.for_snapshots();
         let max_bytes = if wire.is_paced(session) { usize::MAX } else { PART_BYTES };
         let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
-            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), 0);
+            let sent_bytes = 0;
+            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), sent_bytes);
             wire.send(session, lane, &answer, body.as_ref())
         });
         if !is_sent {

@@ -60,6 +60,7 @@ impl<R: Room> RoomHandle<R> {
         self.address.send(RoomRequest::Update(Box::new(update)));
         match value.await {
             Ok(value) => value,
+            // The update was dropped without running, so there is no value. Wait until the task is aborted.
             Err(_) => std::future::pending().await,
         }
     }
@@ -106,6 +107,7 @@ where
     let notice = EndNotice { address, id, end: TaskEnd::Normal };
     let lease = audience.cluster.as_ref().map(|(lease, _)| lease.clone());
     let running = tokio::spawn(OwnTask::new(async move {
+        // Move the whole guard into the task, so that it is dropped when the task ends.
         let mut notice = notice;
         let Some(lease) = lease else { return task.await };
         // The task watches the lease itself. The runner cannot cancel the task while the runner waits for `load` or
