@@ -119,8 +119,10 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     let mut send = async |topic: &str, bytes| {
         let sent = nodes[1].handle.broadcast_confirmed(topic, "said", Payload::Binary(vec![0; bytes].into()));
         sent.await.expect("a confirmation");
-        for subscription in subscriptions.iter_mut().filter(|_| topic == "log:busy") {
-            timeout(TIMEOUT, subscription.recv()).await.expect("a message in time").expect("no lag");
+        if topic == "log:busy" {
+            for subscription in subscriptions.iter_mut() {
+                timeout(TIMEOUT, subscription.recv()).await.expect("a message in time").expect("no lag");
+            }
         }
     };
     for inbox in 0..INBOXES {

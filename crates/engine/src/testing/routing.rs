@@ -118,7 +118,9 @@ pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connec
     }
     // A duplicate of the first broadcast would arrive before the second.
     for n in 0..2 {
-        topics.iter().for_each(|topic| sender.say(topic, n));
+        for topic in topics.iter() {
+            sender.say(topic, n);
+        }
         for subscription in &mut subscriptions {
             assert_eq!(recv(subscription).await, n);
         }
