@@ -10,11 +10,13 @@ import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
+import { WebSocket } from "ws";
 
+import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
 import { Broker, BROKERS, skipIfChosen } from "../kit/brokers.js";
 import { pathOf } from "../kit/installed.js";
 import { holdPort, isListening } from "../kit/port.js";
-import { variable } from "../kit/program.js";
+import { Program, variable } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
 import { Listener } from "./fleet.js";
 
@@ -60,6 +62,11 @@ class Unit {
   }
 }
 
+/** @param {string} http the directives of the block `http` */
+function nginxFile(http) {
+  return `daemon off; master_process off; pid nginx.pid; error_log /dev/null; events {}\nhttp {\naccess_log off;\n${http}}\n`;
+}
+
 /** The configuration of each proxy from the guide, and how to run it in the foreground. */
 const PROXIES = {
   nginx: {
@@ -68,8 +75,7 @@ const PROXIES = {
       const server = block("listen 443 ssl")
         .replace("listen 443 ssl", `listen 127.0.0.1:${port}; listen 127.0.0.1:${http2Port}`)
         .replace("http://unix:/run/wingbeat/http.sock", "http://nodes");
-      const http = `access_log off;\n${block("upstream nodes")}${server}`;
-      return `daemon off; master_process off; pid nginx.pid; error_log /dev/null; events {}\nhttp {\n${http}}\n`;
+      return nginxFile(`${block("upstream nodes")}${server}`);
     },
     options: (folder, file) => ["-p", folder, "-c", file],
   },
@@ -79,12 +85,12 @@ const PROXIES = {
   },
 };
 
-async function startProxy(t, name, ports, http2Port) {
+/** @param {(port: number) => string} configure returns the configuration, for the port to listen on */
+async function startProxy(t, name, configure) {
   const folder = await mkdtemp(join(tmpdir(), `wingbeat-${name}-`));
   const port = await holdPort();
   const file = join(folder, "proxy.conf");
-  const text = PROXIES[name].text(port, http2Port);
-  await writeFile(file, text.replaceAll(/\b400([12])\b/g, (_, node) => `${ports[node - 1]}`));
+  await writeFile(file, configure(port));
   const child = spawn(pathOf(name), PROXIES[name].options(folder, file), { stdio: ["ignore", "ignore", "inherit"] });
   t.after(async () => {
     const ended = once(child, "exit");
@@ -117,7 +123,8 @@ describe("the guide to deploying", { concurrency: true }, () => {
       });
       await Promise.all(units.map((unit) => unit.start()));
       const http2Port = await holdPort();
-      const address = await startProxy(t, name, ports, http2Port);
+      const configure = (port) => PROXIES[name].text(port, http2Port).replaceAll(/\b400([12])\b/g, (_, node) => `${ports[node - 1]}`);
+      const address = await startProxy(t, name, configure);
 
       const token = execFileSync(WINGBEAT, ["token", "jwt", '{"sub": "7"}'], { env, encoding: "utf8" }).trim();
       if (name === "nginx") await expectEventsOverHttp2(http2Port, token);
@@ -151,4 +158,46 @@ describe("the guide to deploying", { concurrency: true }, () => {
       assert.ok(recovered >= listeners.length / 2, `only ${recovered} clients had to come back`);
     });
   }
+});
+
+test("nginx serves clients under a path prefix as the guide says", { skip: skipIfChosen, timeout: 120_000 }, async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), "wingbeat-prefix-"));
+  const unix = join(folder, "http.sock");
+  const apiPort = await holdPort();
+  const options = ["--standalone", "--api-listen", `127.0.0.1:${apiPort}`, "--unix", unix, "--trusted-proxy", "127.0.0.1"];
+  const server = new Program([WINGBEAT, "serve", ...options], { t, env, isQuiet: true });
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  await server.untilAccepts(apiPort);
+
+  const [map] = /^map .*?^}/ms.exec(block("listen 443 ssl"));
+  const location = block("location /live/").replace("/run/wingbeat/http.sock", unix);
+  const address = await startProxy(t, "nginx", (port) => nginxFile(`${map}\nserver { listen 127.0.0.1:${port};\n${location}}`));
+  const prefix = `http://${address}/live`;
+  await eventually("the server is ready", async () => (await fetch(`${prefix}/ready`)).ok);
+
+  const token = execFileSync(WINGBEAT, ["token", "jwt", '{"sub": "7"}'], { env, encoding: "utf8" }).trim();
+  const headers = { Authorization: `Bearer ${env.WINGBEAT_API_KEY}` };
+  const broadcast = { method: "POST", headers, body: JSON.stringify({ topic: "inbox:7", event: "said", payload: { n: 1 } }) };
+  for (const transport of [WebSocket, LongPoll]) {
+    const socket = new Socket(`${prefix}/socket`, { transport, authToken: token });
+    t.after(() => socket.disconnect());
+    socket.connect();
+    const inbox = socket.channel("inbox:7");
+    const said = new Promise((resolve) => inbox.on("said", resolve));
+    await inbox.join().answer();
+    await fetch(`http://127.0.0.1:${apiPort}/api/broadcast`, broadcast);
+    assert.deepEqual(await said, { n: 1 }, transport.name);
+    await new Promise((resolve) => socket.disconnect(resolve));
+  }
+
+  const statusOf = async (path, request) => {
+    const response = await fetch(`${prefix}${path}`, request);
+    await response.body.cancel();
+    return response.status;
+  };
+  const events = `/socket/sse?topic=inbox:7&token=${token}`;
+  assert.equal(await statusOf(events, { headers: { Origin: env.WINGBEAT_ORIGIN } }), 200);
+  assert.equal(await statusOf(events, { headers: { Origin: "https://other.example.com" } }), 403);
+  assert.equal(await statusOf("/wingbeat.js"), 200);
+  assert.equal(await statusOf("/api/broadcast", broadcast), 404);
 });
