@@ -1,49 +1,63 @@
-// Runs the code for React and Vue in docs/guide/browser-client.md: in Chromium, served by Vite, with the installed
-// package and the real server. Also with their renderers for servers, which Next.js and Nuxt use.
+// Runs the inbox of docs/guide/browser-client.md with React and Vue: in Chromium, served by Vite, with the installed
+// package and the standalone server. Also with their renderers for servers, which Next.js and Nuxt use.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { createServer as createHttpServer } from "node:http";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createServer } from "vite";
 
 import { chromiumForFile } from "../kit/chromium.js";
-import { startReferenceApp } from "../kit/program.js";
+import { eventually } from "../kit/wait.js";
+import { api, now, serve, sign } from "../standalone/server.js";
 import { installFolder } from "./application.js";
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
+const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
 
-/** The components around the guide's `useChat`. `show(topic)` renders one, and `show(null)` removes it. */
+/** The application around the guide's code. `show.React(user)` and `show.Vue(user)` render the page of a user, or of `null`. */
 const APP = `
-import { createElement, StrictMode, useEffect } from "react";
+import { createElement, StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { h, render } from "vue";
+import { Socket } from "wingbeat";
+import { Page } from "./Page.jsx";
 import * as react from "./react.js";
-import { socket } from "./socket.js";
+import { useLatest } from "./topic.js";
 import * as vue from "./vue.js";
 
-function ReactChat({ topic }) {
-  const { lines, shout } = react.useChat(topic);
-  useEffect(() => void app.effects++, []);
-  return createElement("button", { onClick: () => shout("Hello") }, topic + " " + lines);
-}
-const VueChat = {
-  props: ["topic"],
-  setup({ topic }) {
-    const { lines, shout } = vue.useChat(topic);
-    return () => h("button", { onClick: () => shout("Hello") }, topic + " " + lines.value);
+const sockets = [];
+const { connect } = Socket.prototype;
+Socket.prototype.connect = function () {
+  sockets.push(this);
+  connect.call(this);
+};
+
+const VueInbox = {
+  props: ["userId"],
+  setup({ userId }) {
+    const { notes, online } = vue.useInbox(userId);
+    return () => [h("p", "Online: " + online.value.join(", ")), h("ul", notes.value.map(({ text }) => h("li", text)))];
   },
 };
+function Price({ userId, topic }) {
+  const { socket } = react.useInbox(userId);
+  return createElement("p", null, topic + " " + useLatest(socket, topic, "price")?.euros);
+}
 const root = createRoot(document.querySelector("#react"));
+const renderStrictly = (component, props) => root.render(createElement(StrictMode, null, createElement(component, props)));
 const show = {
-  React: (topic) => root.render(createElement(StrictMode, null, topic && createElement(ReactChat, { topic }))),
-  Vue: (topic) => render(topic && h(VueChat, { topic, key: topic }), document.querySelector("#vue")),
+  React: (user) => renderStrictly(Page, { user }),
+  Vue: (user) => render(user && h(VueInbox, { userId: user.id, key: user.id }), document.querySelector("#vue")),
+  price: (props) => renderStrictly(Price, props),
 };
-globalThis.app = { socket, show, effects: 0 };
+globalThis.app = { sockets, show };
 `;
 
-/** Renders the guide's `useChat` as a server does. */
+/** Renders the guide's `useInbox` as a server does. */
 const RENDERER = `
 import { createElement } from "react";
 import * as reactServer from "react-dom/server";
@@ -52,100 +66,135 @@ import * as vueServer from "vue/server-renderer";
 import * as react from "./react.js";
 import * as vue from "./vue.js";
 
-export { socket } from "./socket.js";
 function setup() {
-  const { lines } = vue.useChat("room:1");
-  return () => lines.value.length + " lines";
+  const { notes } = vue.useInbox("ann");
+  return () => notes.value.length + " notes";
 }
 export const pages = [
-  reactServer.renderToString(createElement(() => react.useChat("room:1").lines.length + " lines")),
+  reactServer.renderToString(createElement(() => react.useInbox("ann").notes.length + " notes")),
   await vueServer.renderToString(createSSRApp({ setup })),
 ];
 `;
 
+/** Answers `/token` with the guide's claims, for the user whom the cookie names. */
+function answerWithToken(request, response) {
+  const sub = request.headers.cookie.replace("user=", "");
+  const claims = JSON.parse(/^```json\n(.*?)^```/ms.exec(guide)[1]);
+  response.end(JSON.stringify({ token: sign({ ...claims, sub, iat: now(), exp: now() + 600, info: { name: sub } }) }));
+}
+
 const browser = await chromiumForFile();
+const backend = createHttpServer(answerWithToken);
 let home;
 let server;
 let vite;
 
 before(async () => {
-  [home, server] = await Promise.all([installFolder(), startReferenceApp()]);
-  const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
-  for (const [, name, code] of guide.matchAll(/^```js (\S+)\n(.*?)^```/gms)) await writeFile(join(home, name), code);
+  const flags = /^wingbeat serve (.*)$/m.exec(guide)[1].replaceAll("'", "");
+  [home, server] = await Promise.all([installFolder(), serve(undefined, `${flags} --public prices:*`)]);
+  await once(backend.listen(0, "127.0.0.1"), "listening");
+  const addresses = { 4000: server.address, 8000: `127.0.0.1:${backend.address().port}` };
+  for (const [, name, code] of guide.matchAll(/^```jsx? (\S+)\n(.*?)^```/gms)) {
+    await writeFile(join(home, name), code.replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port) => addresses[port]));
+  }
   await writeFile(join(home, "app.js"), APP);
   await writeFile(join(home, "renderer.js"), RENDERER);
   await writeFile(join(home, "index.html"), '<div id="react"></div><div id="vue"></div><script type="module" src="/app.js"></script>');
   for (const name of ["react", "react-dom", "vue"]) {
     await symlink(beside(`../node_modules/${name}`), join(home, "node_modules", name));
   }
-  const proxy = { "/socket/": { target: `http://${server.address}`, ws: true } };
-  vite = await createServer({ root: home, logLevel: "error", server: { host: "127.0.0.1", port: 0, proxy } });
+  // Vite would reload the page if it found the runtime of JSX only while it serves the page.
+  const optimizeDeps = { include: ["react/jsx-dev-runtime"] };
+  vite = await createServer({ root: home, logLevel: "error", optimizeDeps, server: { host: "127.0.0.1", port: 0 } });
   await vite.listen();
 });
 
 after(async () => {
   await Promise.all([vite?.close(), server?.stop()]);
+  backend.close().closeAllConnections();
   await rm(dirname(home), { recursive: true });
 });
 
-/** Runs in the page: waits until the socket has these channels and no others, and all have joined. */
-const hasJoined = (topics) => `${app.socket.channels.map(({ topic, state }) => `${topic} ${state}`)}` === `${topics.map((topic) => `${topic} joined`)}`;
-
-/** Runs in the page: waits for replies of the server, which come after all that it has sent before. */
-async function roundTrip() {
-  const probe = app.socket.channel("room:probe");
-  await probe.join().answer();
-  await probe.leave().answer();
+/** Opens the application. `faults` collects its exceptions, and the warnings of the client. */
+async function openPage({ blocksWebSockets = false } = {}) {
+  const page = await (await browser.newContext()).newPage();
+  const faults = [];
+  page.on("pageerror", (error) => faults.push(String(error)));
+  page.on("console", (message) => message.text().startsWith("wingbeat:") && faults.push(message.text()));
+  if (blocksWebSockets) await page.routeWebSocket(/\/live\//, (connection) => connection.close({ code: 1011 }));
+  await page.goto(vite.resolvedUrls.local[0]);
+  await page.waitForFunction(() => globalThis.app);
+  return { page, faults };
 }
 
-for (const framework of ["React", "Vue"]) {
-  for (const isConnected of [true, false]) {
-    test(`the guide's code for ${framework} keeps one channel, if it mounts ${isConnected ? "after" : "before"} the socket opens`, async () => {
-      const page = await (await browser.newContext()).newPage();
-      const faults = [];
-      const shouts = [];
-      page.on("pageerror", (error) => faults.push(String(error)));
-      page.on("websocket", (connection) => {
-        connection.on("framereceived", ({ payload }) => payload.includes('"shout"') && shouts.push(JSON.parse(payload)[2]));
-      });
-      await page.goto(vite.resolvedUrls.local[0]);
-      await page.waitForFunction(() => globalThis.app?.socket.isConnected());
-      const show = (topic) => page.evaluate(([framework, topic]) => app.show[framework](topic), [framework, topic]);
-      if (!isConnected) await page.evaluate(() => new Promise((resolve) => app.socket.disconnect(resolve)));
+const setSession = (page, id) => page.context().addCookies([{ name: "user", value: id, url: page.url() }]);
+const notify = (id, text) => api(server, "broadcast", { topic: `inbox:${id}`, event: "notification", payload: { text } });
 
-      for (const topic of ["room:1", "room:2"]) {
-        await show(topic);
-        await page.getByRole("button", { name: topic }).waitFor();
-        await page.evaluate(() => app.socket.connect());
-        await page.waitForFunction(hasJoined, [topic]);
-        await page.getByRole("button").click();
-        await page.getByRole("button", { name: "Hello" }).waitFor();
-        await page.evaluate(roundTrip);
-        assert.equal(await page.getByRole("button").textContent(), `${topic} Hello`);
-      }
-      if (framework === "React") assert.equal(await page.evaluate(() => app.effects), 2, "StrictMode runs effects twice");
+/** Runs in the page: whether the page shows these notes and no others. */
+const showsNotes = (texts) => `${Array.from(document.querySelectorAll("li"), (item) => item.textContent)}` === `${texts}`;
 
-      await show(null);
-      await page.waitForFunction(hasJoined, []);
-      // The server must not have kept a channel either.
-      for (const topic of ["room:1", "room:2"]) {
-        const response = await fetch(`http://${server.address}/admin/broadcast?topic=${topic}&event=shout`, { method: "POST" });
-        assert.ok(response.ok);
-      }
-      await page.evaluate(roundTrip);
-      assert.deepEqual(shouts, ["room:1", "room:2"]);
-      assert.deepEqual(faults, []);
-    });
+/** Runs in the page: whether this many sockets are connecting or connected. */
+const hasSockets = (count) => app.sockets.filter((socket) => socket.connectionState() !== "closed").length === count;
+
+for (const [framework, transport] of [["React", "WebSocket"], ["React", "LongPoll"], ["Vue", "WebSocket"]]) {
+  test(`the guide's inbox for ${framework} has missed messages and presence, and follows the login, over ${transport}`, async () => {
+    const [ann, bob] = ["ann", "bob"].map((name) => `${name}-${framework}-${transport}`);
+    const { page, faults } = await openPage({ blocksWebSockets: transport === "LongPoll" });
+    const show = (user) => page.evaluate(([framework, user]) => app.show[framework](user), [framework, user]);
+    const logIn = async (id) => {
+      await setSession(page, id);
+      await show({ id });
+      await page.getByText(new RegExp(`Online: .*${id}`)).waitFor();
+      await page.waitForFunction(hasSockets, 1);
+    };
+
+    await notify(ann, "early");
+    await logIn(ann);
+    await notify(ann, "live");
+    await page.waitForFunction(showsNotes, ["early", "live"]);
+    assert.equal(await page.evaluate(() => app.sockets.length), framework === "React" ? 2 : 1, "StrictMode runs effects twice");
+    assert.equal(await page.evaluate(() => app.sockets.at(-1).conn instanceof WebSocket), transport === "WebSocket");
+
+    await page.evaluate(() => new Promise((resolve) => app.sockets.at(-1).disconnect(resolve)));
+    await notify(ann, "missed");
+    await page.evaluate(() => app.sockets.at(-1).connect());
+    await page.waitForFunction(showsNotes, ["early", "live", "missed"]);
+
+    await logIn(bob);
+    await page.waitForFunction(showsNotes, []);
+    await notify(ann, "private");
+    await notify(bob, "welcome");
+    await page.waitForFunction(showsNotes, ["welcome"]);
+
+    await show(null);
+    await page.waitForFunction(hasSockets, 0);
+    await logIn(ann);
+    await page.waitForFunction(showsNotes, ["early", "live", "missed", "private"]);
+    assert.deepEqual(faults, []);
+  });
+}
+
+test("the guide's hook for a further topic keeps one channel on the shared socket", async () => {
+  const { page, faults } = await openPage();
+  await setSession(page, "cleo");
+  for (const topic of ["prices:1", "prices:2"]) {
+    await page.evaluate((topic) => app.show.price({ userId: "cleo", topic }), topic);
+    await page.getByText(`${topic} undefined`).waitFor();
+    const expected = `inbox:cleo joined,team:1 joined,${topic} joined`;
+    const channels = () => page.evaluate(() => `${app.sockets.at(-1).channels.map(({ topic, state }) => `${topic} ${state}`)}`);
+    await eventually("the socket has joined only the expected topics", async () => (await channels()) === expected);
+    await api(server, "broadcast", { topic, event: "price", payload: { euros: 5 } });
+    await page.getByText(`${topic} 5`).waitFor();
   }
-}
+  assert.deepEqual(faults, []);
+});
 
-test("the guide's code neither connects nor joins while a server renders the page", async (t) => {
+test("the guide's code does not connect while a server renders the page", async (t) => {
   const { Socket } = await import(pathToFileURL(join(home, "node_modules/wingbeat/wingbeat.js")));
   const connect = t.mock.method(Socket.prototype, "connect");
-  const { socket, pages } = await import(pathToFileURL(join(home, "renderer.js")));
-  assert.deepEqual(pages, ["0 lines", "0 lines"]);
-  assert.ok(socket instanceof Socket);
-  assert.deepEqual([connect.mock.callCount(), socket.channels], [0, []]);
+  const { pages } = await import(pathToFileURL(join(home, "renderer.js")));
+  assert.deepEqual(pages, ["0 notes", "0 notes"]);
+  assert.equal(connect.mock.callCount(), 0);
 });
 
 test("a page of another origin imports the client from the server", async () => {
