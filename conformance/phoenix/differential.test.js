@@ -1,5 +1,5 @@
 // Runs the same random calls and network events on our client and on the npm package `phoenix`. Both must send the same
-// frames and call the same callbacks at the same times, except where the guide names a difference.
+// frames and call the same callbacks at the same times, except where differential/README.md names a difference.
 //
 // `SEEDS=50000 node --test differential.test.js` searches longer.
 
@@ -59,11 +59,11 @@ test("the runs reach every kind of callback and frame, and nothing throws", () =
   assert.doesNotMatch(lines, /"throws".*/);
 });
 
-const guide = await readFile(new URL("../../docs/guide/browser-differences.md", import.meta.url), "utf8");
+const list = await readFile(new URL("differential/README.md", import.meta.url), "utf8");
 
 for (const row of ALL_ROWS) {
-  test(`the guide names this difference, and the runs find it without its exception: ${row}`, () => {
-    assert.ok(guide.includes(`\n| ${row} |`), "the guide has no such row");
+  test(`the list names this difference, and the runs find it without its exception: ${row}`, () => {
+    assert.ok(list.includes(`\n| ${row} |`), "the list has no such row");
     assert.ok(findDifference(wingbeat, ALL_ROWS.filter((other) => other !== row), 500), "no run differs");
   });
 }

@@ -1,4 +1,4 @@
-// The rows of the table of differences in docs/guide/browser-differences.md that a run can reach, by their first column.
+// The rows of the tables of differences in README.md that a run can reach, by their first column.
 // Code that hides or avoids a difference asks `run.excepts(ROWS.name)`.
 
 export const ROWS = {
