@@ -149,7 +149,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["connection", "options"],
     &["context.rs", "handle.rs", "handler.rs", "message_stream.rs", "recv_loop", "worker"],
     &["config.rs", "error.rs", "event_loop", "http", "mount", "server"],
-    &["listen.rs", "memory.rs", "service.rs", "workers.rs"],
+    &["in_memory.rs", "listen.rs", "service.rs", "workers.rs"],
     &["hooks.rs"],
 ];
 

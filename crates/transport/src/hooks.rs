@@ -6,7 +6,7 @@ pub use crate::budget::{Claim, ClientCharge, Newcomer, QueueAccount, QueueCharge
 pub use crate::http::endless::note_endless_wait;
 #[cfg(feature = "testing")]
 pub use crate::http::intake::simulation::simulate_http2_input;
-use crate::memory::MemoryClient;
+use crate::in_memory::MemoryClient;
 use crate::mount::Request;
 pub use crate::mount::refusal::refuse_for_now;
 use crate::observer::Redaction;

@@ -24,8 +24,8 @@ macro_rules! setters {
 
 // A public module must not have the name of a crate that applications use, such as `http`. Beside a glob import of this
 // crate, `use http::..` would be ambiguous.
+pub mod in_memory;
 pub mod listen;
-pub mod memory;
 pub mod mount;
 pub mod observer;
 pub mod options;
@@ -81,14 +81,14 @@ pub use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMes
 
 // Up to 0.1.2, all names were at the root. These paths keep working. The compiler does not warn of a deprecated
 // re-export. The attribute tells cargo-semver-checks that the hidden name is still public.
+#[deprecated(note = "import it from the module `in_memory`")]
+#[doc(hidden)]
+pub use crate::in_memory::{MemoryClient, MemoryLimits, MemoryStream, memory};
 #[deprecated(note = "import it from the module `listen`")]
 #[doc(hidden)]
 pub use crate::listen::{
     ForwardedFields, ListenAddress, Listener, Network, NetworkError, TlsConfig, TlsError, raise_open_files_limit,
 };
-#[deprecated(note = "import it from the module `memory`")]
-#[doc(hidden)]
-pub use crate::memory::{MemoryClient, MemoryLimits, MemoryStream, memory};
 #[deprecated(note = "import it from the module `mount`")]
 #[doc(hidden)]
 pub use crate::mount::{
