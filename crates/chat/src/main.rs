@@ -27,7 +27,7 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
     wingbeat::log::init();
     // Each client takes a file descriptor. If the limit cannot be raised, the server logs a warning when it nears the
     // limit.
-    let _ = wingbeat::transport::raise_open_files_limit();
+    let _ = wingbeat::transport::listen::raise_open_files_limit();
     // Ignore SIGHUP. This program has nothing to reload, and by default the signal would end the process without
     // closing the connections in an orderly way.
     let _hangup = Signals::new([Signal::Hangup])?;

@@ -111,7 +111,7 @@ fn main() -> ExitCode {
         }
     }
     // If the limit on open files cannot be raised, the server logs a warning when it nears the limit.
-    let _ = wingbeat::transport::raise_open_files_limit();
+    let _ = wingbeat::transport::listen::raise_open_files_limit();
     let outcome = match command {
         Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
         Command::Connect(connect) => connect.run(),

@@ -5,9 +5,10 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
+use wingbeat::transport::mount::{StatusCode, refuse};
+use wingbeat::transport::workers::ConnectionId;
 use wingbeat::transport::{
-    Closed, Config, ConnectionId, Context, Drain, EncodedMessage, Error, Handler, Message, Running, Server,
-    SocketOptions, StatusCode, not_found, refuse,
+    Closed, Config, Context, Drain, EncodedMessage, Error, Handler, Message, Running, Server, SocketOptions, not_found,
 };
 
 /// The groups of one worker, with those of its connections that are in them. Only the worker's thread uses this value,

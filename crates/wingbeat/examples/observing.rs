@@ -8,10 +8,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat::transport::{
-    Closed, Config, ConnectionId, Context, Drain, Exchange, Frame, Handler, Message, Observer, Redaction, Server,
-    SocketOptions, not_found,
-};
+use wingbeat::transport::observer::{Exchange, Frame, Observer, Redaction};
+use wingbeat::transport::workers::ConnectionId;
+use wingbeat::transport::{Closed, Config, Context, Drain, Handler, Message, Server, SocketOptions, not_found};
 
 struct Echo;
 

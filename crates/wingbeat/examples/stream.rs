@@ -4,9 +4,11 @@
 
 use std::net::SocketAddr;
 
+use wingbeat::transport::mount::{StatusCode, refuse};
+use wingbeat::transport::options::Limits;
 use wingbeat::transport::{
-    Config, Context, Drain, Error, Fragment, Handler, Limits, Message, MessageKind, Running, Server, SocketOptions,
-    StatusCode, WebSocket, not_found, refuse,
+    Config, Context, Drain, Error, Fragment, Handler, Message, MessageKind, Running, Server, SocketOptions, WebSocket,
+    not_found,
 };
 
 /// Counts the bytes of a message while it arrives. The server does not store the message.

@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat::client::callback::{Options, start};
-use wingbeat::transport::{Drain, Signal, Signals};
+use wingbeat::transport::Drain;
+use wingbeat::transport::workers::{Signal, Signals};
 
 use crate::client::{ChannelMessage, Command, Credentials, Game, GossipSocket, Player, Players, Tell};
 use crate::server::games::Registered;

@@ -16,7 +16,7 @@ use user_socket::UserSocket;
 async fn main() -> Result<(), Error> {
     wingbeat::log::init();
     // Each client takes a file descriptor. If the limit cannot be raised, the server logs a warning near the limit.
-    let _ = wingbeat::transport::raise_open_files_limit();
+    let _ = wingbeat::transport::listen::raise_open_files_limit();
     let endpoint = endpoint(Config::from_env()?);
     // To connect several servers, enable the feature "nats" of `wingbeat` in Cargo.toml and add:
     // let endpoint = endpoint.with_adapter(wingbeat::nats::Nats::connect("nats://127.0.0.1:4222"));
