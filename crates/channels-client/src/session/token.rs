@@ -35,8 +35,8 @@ const FRESH_FOR: Duration = Duration::from_secs(30);
 /// The pause from which a series starts. Each step multiplies it, also the first.
 const BASE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// The longest pause after an invalid token. It is short, because the application's function may return such a token
-/// only while its backend is down.
+/// The longest pause after an invalid token. It is short, because such a token may merely mean that the application's
+/// backend is down.
 const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);
 /// A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected.
 const RETRY_WITHIN: Duration = Duration::from_secs(16);

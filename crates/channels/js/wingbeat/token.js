@@ -19,7 +19,7 @@ const DOUBT_MS = 4000;
 const FRESH_FOR_MS = 30_000;
 const BASE_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
-/** The longest pause after an invalid token. The application may return such a token only while its backend is down. */
+/** The longest pause after an invalid token. It is short, because such a token may merely mean that the backend is down. */
 const MAX_INVALID_PAUSE_MS = 30_000;
 /** A retry usually follows a pause within this time. Beyond it, the machine has slept or was not connected. */
 const RETRY_WITHIN_MS = 16_000;

@@ -184,7 +184,7 @@ impl<M> TopicRoster<M> {
             }
         }
         let taken = self.slots.swap_remove(slot);
-        // Drop the table only one key below the size at which it is built, so that a key that comes and goes does not
+        // Drop the table only two keys below the size at which it is built, so that a key that comes and goes does not
         // rebuild it each time. Halve a table that is less than an eighth full.
         if self.slots.len() + 1 < INDEXED {
             self.table = Box::default();

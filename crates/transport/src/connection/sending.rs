@@ -112,8 +112,9 @@ impl ConnectionMut<'_> {
         corked: &mut CorkedFrames,
     ) -> Result<(), SendError> {
         // The usual case in a broadcast: the connection has no compression, and the frame is small and was already
-        // copied into the cork for an earlier receiver. Unlike `cork_frame`, this does not call `note_broadcast`. That
-        // note matters only for output that a socket refuses, and this socket is not blocked.
+        // copied into the cork for an earlier receiver. Unlike `cork_frame`, this does not call `note_broadcast`,
+        // because the socket is not blocked and will probably accept the frame. If it does not, and no receiver was
+        // blocked before, the frame is stored in the private chunk of one receiver, which the others then keep.
         let bytes = message.as_frame().len();
         if let Some(range) = &corked.plain
             && self.connection.pool.is_none()

@@ -19,9 +19,9 @@
 //! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
 //! winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
 //!
-//! The *share* is the number of bytes that the log may take in the broker, and a *window* is a quarter of it (see
-//! `share.rs`). This file follows the claims and parts that the node reads. `writer` and `loader` encode and decode the
-//! content of a checkpoint, `needs` adds up the limits of all nodes, and `extent` measures the log.
+//! The *share* is the number of bytes that the log may take in the broker, and a *window* is at most a quarter of it
+//! (see `share.rs`). This file follows the claims and parts that the node reads. `writer` and `loader` encode and
+//! decode the content of a checkpoint, `needs` adds up the limits of all nodes, and `extent` measures the log.
 
 mod attempts;
 mod compaction;

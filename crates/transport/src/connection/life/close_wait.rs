@@ -85,7 +85,6 @@ impl LifeMut<'_> {
     /// connection after it. Returns `None` if the server goes on waiting.
     pub(super) fn handle_overdue_close(&mut self, queues: &Queues, peer: &PeerProgress) -> Option<EndAction> {
         let ending = *self.life.ending()?;
-        // Without an output, a handler that has paused until `handle_drained` would never resume.
         let awaits_drain = self.life.pauses.contains(PauseReason::Application) && queues.is_congested;
         // A handler that has paused until `handle_drained` would never resume, because a lost output never drains.
         if awaits_drain && ending.output == OutputState::Lost {
