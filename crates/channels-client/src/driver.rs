@@ -2,6 +2,9 @@
 //! state machine without IO, and carries out the actions that the state machine returns. It finishes the actions for
 //! one command or message before it takes the next, so that the application sees everything in order. All futures in
 //! [`SocketDriver::run`] must be cancel-safe, because `select!` drops those that are not ready.
+//!
+//! A renewal sends fresh credentials for the open socket, or for a joined channel, before the old ones expire. A question
+//! is a request from the server that a handler of the application answers.
 
 use std::mem;
 use std::sync::Arc;
@@ -93,8 +96,13 @@ enum DriverConnection {
 }
 
 enum ConnectionProgress {
-    Asked { credentials: ConnectCredentials, by_long_poll: bool },
+    /// The application has provided its params, so the driver can connect.
+    Asked {
+        credentials: ConnectCredentials,
+        by_long_poll: bool,
+    },
     Opened(Result<Connection, SocketError>),
+    /// Messages have arrived, and wait in the connection.
     Received,
     Ended,
 }
@@ -171,6 +179,7 @@ impl SocketDriver {
                 progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
                 Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
                 () = self.inbox.arrived() => {
+                    // Hand the empty vector back to the inbox, which reuses its memory.
                     commands = self.inbox.take(commands);
                     for command in commands.drain(..) {
                         self.handle_command(command, now());
@@ -256,13 +265,14 @@ impl SocketDriver {
                 self.run_actions();
             }
             if !self.dispatcher.full_queues.is_empty() {
-                self.wait_for_readers();
+                self.pause_for_full_queues();
             }
         }
         self.dispatcher.forget_recent();
     }
 
-    fn wait_for_readers(&mut self) {
+    /// Sets `pause`, so that the task reads no more messages until the full queues of events have space. Does not block.
+    fn pause_for_full_queues(&mut self) {
         let queues = mem::take(&mut self.dispatcher.full_queues);
         if matches!(&self.connection, DriverConnection::Open(connection) if connection.can_pause()) {
             self.pause = Some(Box::pin(async move {
@@ -423,6 +433,7 @@ impl SocketDriver {
         let before = connection.waiting_bytes();
         let bytes = self.output.len();
         let session = &mut self.dispatcher.session;
+        // An empty output accepts a message of any size. A full one refuses only pushes; see `MAX_EXCESS_BYTES`.
         if before == 0 || before.saturating_add(bytes) <= self.options.max_buffered_bytes {
             self.excess_bytes = 0;
         } else if session.is_push(outgoing.message_ref) {
@@ -436,6 +447,7 @@ impl SocketDriver {
         Ok(())
     }
 
+    /// Starts to get fresh credentials for the socket from the application.
     fn request_credentials(&mut self, call: TokenCall) {
         if self.renewing.len() < MAX_RENEWING {
             let options = self.options.clone();
@@ -444,8 +456,10 @@ impl SocketDriver {
         }
     }
 
+    /// Starts to get a fresh payload from the application, to renew a joined channel.
     fn request_renewal(&mut self, renewal: ChannelRenewal) {
         let Some(entry) = self.dispatcher.channels.get(&renewal.channel) else { return };
+        // Each running call holds a clone of `renewal_calls`, and the entry holds one more.
         if Arc::strong_count(&entry.renewal_calls) > MAX_RENEWING {
             return;
         }
@@ -459,6 +473,8 @@ impl SocketDriver {
         }));
     }
 
+    /// Gets the payload for the channel's attempt number `join`: at once if it is a value, or else by starting a call of
+    /// the application's function.
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
         let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
         let skip_cache = match self.dispatcher.session.rights(channel) {

@@ -2,6 +2,9 @@
 //! request waits for messages of the server while another carries messages to it. There is never more than one of each,
 //! so that messages keep their order. [`LongPoll`] has the same methods as a WebSocket, so the driver treats both
 //! alike.
+//!
+//! A poll is the request that waits for messages, and a post is the one that carries them. The statuses of the protocol
+//! resemble those of HTTP: 200 is success, 204 means no messages, and 410 means that the request had no live session.
 
 mod request;
 
@@ -257,6 +260,7 @@ impl LongPoll {
         let mut body = String::new();
         let is_alone = self.lines.front().is_some_and(|line| line.is_alone);
         let mut count = 0;
+        // The first line is always taken, whatever its size.
         while let Some(line) = self.lines.front() {
             let has_space = count < MAX_BATCH_LINES && body.len() + line.text.len() < MAX_BATCH_BYTES;
             if count > 0 && (is_alone || line.is_alone || !has_space) {
@@ -282,6 +286,7 @@ impl LongPoll {
     /// Ends the session after a failed poll. A closing session still sends its messages, which may well succeed.
     fn end_polls(&mut self, code: CloseCode, reason: &str) {
         if self.closing.is_some() {
+            // Stop polling. `poll_ready` ends the session after the last post.
             self.have_polls_ended = true;
         } else {
             self.end(code, reason);

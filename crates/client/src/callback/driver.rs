@@ -53,6 +53,7 @@ struct CallbackDriver<C: Client> {
 /// message ends.
 type PendingSends = VecDeque<(u64, oneshot::Sender<Result<(), ClientSendError>>)>;
 
+/// Starts the task. The returned receiver is notified when the first connection is open.
 pub(super) fn spawn<C: Client>(
     client: C,
     target: Target,
@@ -99,6 +100,8 @@ impl<C: Client> CallbackDriver<C> {
 
     /// Connects, and reconnects after each loss, until the client ends.
     async fn run_connections(&mut self) -> Reason {
+        // `attempt` is the number for `handle_disconnect`, and starts again with every open connection. `attempts`
+        // computes the delay, and starts again only after a connection that lasted 5 s.
         let mut attempt = 0;
         let mut attempts = ConnectAttempts::default();
         loop {
@@ -192,6 +195,7 @@ impl<C: Client> CallbackDriver<C> {
         socket.outcome().cloned().expect("it has ended")
     }
 
+    /// Runs callbacks of the application, and records meanwhile that a callback of this client is running.
     fn call(&mut self, socket: &mut WebSocket, call: impl FnOnce(&mut C, &mut WebSocket)) {
         let _calling = RunningCallback::begin(self.id);
         call(&mut self.client, socket);
@@ -250,6 +254,7 @@ impl<C: Client> CallbackDriver<C> {
     }
 }
 
+/// Whether so much output waits that infos must stay in their queue.
 fn is_congested(socket: &WebSocket) -> bool {
     socket.waiting_bytes() > MAX_OUTPUT_BYTES_FOR_INFOS.min(socket.state.max_output_bytes / 2)
 }
@@ -274,6 +279,7 @@ fn deliver_input<C: Client>(client: &mut C, socket: &mut WebSocket) {
     }
 }
 
+/// Reports success to the callers whose messages are written.
 fn answer_pending(pending: &mut PendingSends, socket: &WebSocket) {
     while pending.front().is_some_and(|(until, _)| socket.state.has_written(*until)) {
         if let Some((_, answer)) = pending.pop_front() {
@@ -285,23 +291,24 @@ fn answer_pending(pending: &mut PendingSends, socket: &WebSocket) {
 /// The application closed or stopped the client while there was no connection.
 struct StopRequest {
     closed: WebSocketEnd,
+    /// True for `HandleCommand::Stop`, which ends the client without a further call of `handle_disconnect`.
     is_final: bool,
 }
 
 /// Takes the handles' commands while there is no connection, and fails each `Send` and `Ping` with `Opening`. Returns
 /// when the application closes or stops the client.
 async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequest {
-    let stop =
-        |is_final| StopRequest { closed: WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL), is_final };
+    let closed = || WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL);
     while let Some(command) = commands.recv().await {
         match command {
             HandleCommand::Send(_, answer) | HandleCommand::Ping(_, answer) => {
                 let _ = answer.send(Err(ClientSendError::Opening));
             }
-            HandleCommand::Close(..) => return stop(false),
-            HandleCommand::Stop => return stop(true),
+            HandleCommand::Close(..) => return StopRequest { closed: closed(), is_final: false },
+            HandleCommand::Stop => return StopRequest { closed: closed(), is_final: true },
         }
     }
+    // All handles are dropped. The client keeps running, and no request to stop can arrive any more.
     std::future::pending().await
 }
 

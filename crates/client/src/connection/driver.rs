@@ -1,8 +1,12 @@
 //! The background task of a `Connection`. It connects, runs HTTP/1.1 or HTTP/2 on each new byte stream, and reconnects.
 //! Only this task sets the state of the connection (`DriverPhase`). The last state must be `DriverPhase::Over`, even
 //! after a panic, because callers wait for that state.
+//!
+//! A link (`HttpLink`) is the shared state of one open connection to the server. A session is the task that speaks HTTP
+//! on that connection.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::error::{Lost, RequestError};
-use super::event::{Event, ObserverEvent, Protocol};
+use super::event::{Event, ObserverEvent, Protocol, StreamId};
 use super::http1::Http1Session;
 use super::http2::Http2Session;
 use super::inner::{ConnectionInner, DriverPhase};
@@ -51,6 +55,37 @@ struct OpenedLink {
     report: oneshot::Receiver<Lost>,
 }
 
+/// How a lost connection has ended. This decides whether the loss counts as a failure, and how soon to reconnect.
+#[derive(Clone, Copy)]
+struct LossKind {
+    /// Whether the connection was closed in a way that HTTP allows.
+    is_orderly: bool,
+    /// Whether the close looks like the server's idle timeout: it was orderly, ended no request, and came after at
+    /// least `MIN_IDLE_TIME`.
+    was_idle: bool,
+    /// Whether the connection has shown that the server works, so that earlier failures no longer count.
+    was_success: bool,
+}
+
+impl LossKind {
+    /// `killed` lists the requests and WebSockets that the loss has ended.
+    fn classify(reason: &Lost, killed: &[StreamId], link: &HttpLink, opened_at: Instant) -> Self {
+        let is_orderly = reason.is_orderly();
+        let was_idle = is_orderly && killed.is_empty() && opened_at.elapsed() >= MIN_IDLE_TIME;
+        let was_success = link.has_answered() || was_idle || *reason == Lost::GoAway;
+        Self { is_orderly, was_idle, was_success }
+    }
+}
+
+/// When to connect again after a connection was lost.
+struct PlannedRetry {
+    delay: Duration,
+    loss: LossKind,
+    /// A copy of `ConnectionDriver::attempts` in which this loss is not counted as a failed attempt. It replaces the
+    /// original if a waiting request ends the delay early.
+    attempts_without_loss: ConnectAttempts,
+}
+
 impl ConnectionDriver {
     pub(super) fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
         Self { inner, events, attempts: ConnectAttempts::default(), failures: 0, sessions: JoinSet::new() }
@@ -79,7 +114,12 @@ impl ConnectionDriver {
     async fn reconnect(&mut self) -> Option<Arc<ConnectError>> {
         loop {
             match open(&self.inner).await {
-                Ok(opened) => self.run_session(opened).await?,
+                Ok(opened) => {
+                    if self.run_session(opened).await.is_break() {
+                        // The attempt itself has succeeded, so there is no error to return.
+                        return None;
+                    }
+                }
                 Err(error) => {
                     let error = Arc::new(error);
                     let Some(delay) = self.handle_failure(error.clone()) else { return Some(error) };
@@ -89,76 +129,109 @@ impl ConnectionDriver {
         }
     }
 
-    /// Runs one connection, and waits until the next attempt is due. Returns `None` if no attempt follows.
-    async fn run_session(&mut self, OpenedLink { link, session, report }: OpenedLink) -> Option<()> {
-        let inner = self.inner.clone();
-        let protocol = link.protocol;
-        let begin = Instant::now();
-        self.attempts.handle_open();
-        inner.phase.send_replace(DriverPhase::Up(link.clone()));
-        tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
-        inner.notify(&ObserverEvent::Up(protocol));
-        let _ = self.events.send(Event::Up(protocol));
+    /// Runs one connection until it is lost, and waits until the next attempt is due. Returns `Break` if no attempt
+    /// follows.
+    async fn run_session(&mut self, OpenedLink { link, session, report }: OpenedLink) -> ControlFlow<()> {
+        let opened_at = Instant::now();
+        self.handle_open(&link);
+
         // Remove the tasks of earlier connections that have ended.
         while self.sessions.try_join_next().is_some() {}
         self.sessions.spawn(session);
-        let reason = report.await.ok()?;
-        if inner.closing.is_cancelled() {
-            return None;
-        }
-        inner.phase.send_replace(DriverPhase::Waiting);
 
-        let killed = if reason == Lost::GoAway { Vec::new() } else { link.killed() };
-        let is_orderly = reason.is_orderly();
-        let was_idle = is_orderly && killed.is_empty() && begin.elapsed() >= MIN_IDLE_TIME;
-        if link.answered.is_cancelled() || was_idle || reason == Lost::GoAway {
-            self.failures = 0;
-        }
-        inner.notify(&ObserverEvent::Down(&reason, &killed));
-        // The state of the attempts for the case that this end does not count as a failure.
-        let mut uncounted = self.attempts;
-        uncounted.handle_cancel();
-        let retry_in = if reason == Lost::Cancelled {
-            self.attempts = uncounted;
-            Some(Duration::ZERO)
-        } else {
-            self.next_delay(None)
+        let Ok(reason) = report.await else {
+            // The session was dropped without a report: it has panicked, or has run into a timeout while closing.
+            return ControlFlow::Break(());
         };
-        tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
-        let _ = self.events.send(Event::Down { reason, killed, retry_in });
+        if self.inner.closing.is_cancelled() {
+            return ControlFlow::Break(());
+        }
 
-        // HTTP lets a healthy server close the connection at any time, so after an orderly close a waiting request ends
-        // the delay early. These reconnects cannot flood the server: the delay is only skipped if the closed connection
-        // has answered a request, or was idle for `MIN_IDLE_TIME`.
-        let needed = async {
-            if !was_idle {
-                link.answered.cancelled().await;
-            }
-            inner.queue.filled().await;
-        };
-        let delay = retry_in?;
-        tokio::select! {
-            () = sleep(delay) => {}
-            () = needed, if is_orderly => self.attempts = uncounted,
-        }
-        Some(())
+        let Some(retry) = self.handle_loss(reason, &link, opened_at) else { return ControlFlow::Break(()) };
+        self.wait_before_retry(&retry, &link).await;
+        ControlFlow::Continue(())
     }
 
+    /// Tells the handles and the application that a connection is open.
+    fn handle_open(&mut self, link: &Arc<HttpLink>) {
+        let protocol = link.protocol;
+        self.attempts.handle_open();
+        self.inner.phase.send_replace(DriverPhase::Up(link.clone()));
+        tracing::debug!(host = self.inner.origin.host(), ?protocol, "connected");
+        self.inner.notify(&ObserverEvent::Up(protocol));
+        let _ = self.events.send(Event::Up(protocol));
+    }
+
+    /// Counts and reports the loss of an open connection. Returns `None` if no further attempt is allowed.
+    fn handle_loss(&mut self, reason: Lost, link: &HttpLink, opened_at: Instant) -> Option<PlannedRetry> {
+        self.inner.phase.send_replace(DriverPhase::Waiting);
+
+        // After GOAWAY, the old session keeps serving its open streams, so none of them has ended.
+        let killed = if reason == Lost::GoAway { Vec::new() } else { link.killed() };
+        let loss = LossKind::classify(&reason, &killed, link, opened_at);
+        if loss.was_success {
+            self.failures = 0;
+        }
+        self.inner.notify(&ObserverEvent::Down(&reason, &killed));
+
+        // Make this copy before `count_failure` counts the loss in `self.attempts`.
+        let mut attempts_without_loss = self.attempts;
+        attempts_without_loss.handle_cancel();
+        let retry_in = if reason == Lost::Cancelled {
+            // The client itself has closed the connection to cancel a request. That is no failed attempt.
+            self.attempts = attempts_without_loss;
+            Some(Duration::ZERO)
+        } else {
+            self.count_failure(None)
+        };
+
+        let inner = &self.inner;
+        tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
+        let _ = self.events.send(Event::Down { reason, killed, retry_in });
+        retry_in.map(|delay| PlannedRetry { delay, loss, attempts_without_loss })
+    }
+
+    /// Waits until the next attempt is due after the loss of `link`.
+    ///
+    /// HTTP lets a healthy server close the connection at any time, so after an orderly close a waiting request ends
+    /// the delay early. These reconnects cannot flood the server: the delay is only skipped if the closed connection
+    /// has answered a request, or was idle for `MIN_IDLE_TIME`.
+    async fn wait_before_retry(&mut self, retry: &PlannedRetry, link: &HttpLink) {
+        let queue = &self.inner.queue;
+        let may_skip_delay = async {
+            if !retry.loss.was_idle {
+                // After GOAWAY, the first answer may still arrive during the delay.
+                link.wait_for_answer().await;
+            }
+            queue.filled().await;
+        };
+        tokio::select! {
+            () = sleep(retry.delay) => {}
+            () = may_skip_delay, if retry.loss.is_orderly => self.attempts = retry.attempts_without_loss,
+        }
+    }
+
+    /// Counts and reports a failed attempt to connect. Returns the delay before the next one; `None` if none is allowed.
     fn handle_failure(&mut self, error: Arc<ConnectError>) -> Option<Duration> {
         self.inner.phase.send_replace(DriverPhase::Waiting);
         self.inner.notify(&ObserverEvent::Failed(&error));
-        let retry_in = self.next_delay(Some(&error));
+        let retry_in = self.count_failure(Some(&error));
         tracing::debug!(host = self.inner.origin.host(), %error, ?retry_in, "no connection");
         let _ = self.events.send(Event::Failed { error, retry_in });
         retry_in
     }
 
-    fn next_delay(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
+    /// Counts a failed attempt or a lost connection, and returns the delay before the next attempt. `None` if no further
+    /// attempt is allowed.
+    fn count_failure(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
         let retry = &self.inner.options.retry;
         let delay = self.attempts.handle_end(retry.backoff, error);
-        // Cap `failures` at the count of `attempts`. That count starts again after a connection that lasted 5 s, so the
-        // cap makes `failures` start again, too.
-        self.failures = self.failures.saturating_add(1).min(self.attempts.count());
+        self.failures = self.failures.saturating_add(1);
+        // `attempts` starts to count again after a connection that lasted 5 s, and does not count a loss whose delay
+        // was skipped. Lower `failures` in these cases, too.
+        if self.failures > self.attempts.count() {
+            self.failures = self.attempts.count();
+        }
         retry.delay(self.failures, error, delay)
     }
 }

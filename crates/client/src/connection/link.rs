@@ -42,7 +42,9 @@ pub(super) struct HttpLinkState {
     pub(super) is_taken: bool,
     /// Whether the latest response had the version HTTP/1.0. hyper then sends the next request in that version.
     pub(super) is_http10: bool,
+    /// Whether the HTTP/2 server supports WebSockets (RFC 8441). `None` until its settings are known.
     pub(super) takes_websockets: Option<bool>,
+    /// The round-trip time of the latest answered HTTP/2 Ping.
     pub(super) rtt: Option<Duration>,
     /// When flow control last let any request on this connection send a part of its body.
     pub(super) uploaded_at: Option<Instant>,
@@ -60,6 +62,17 @@ impl HttpLink {
         self.state.lock()
     }
 
+    /// Whether the server has answered a request on this connection.
+    pub(super) fn has_answered(&self) -> bool {
+        self.answered.is_cancelled()
+    }
+
+    /// Waits until the server has answered a request on this connection.
+    pub(super) fn wait_for_answer(&self) -> impl Future<Output = ()> {
+        self.answered.cancelled()
+    }
+
+    /// Lists `id` as a running stream until the last clone of the returned guard is dropped.
     pub(super) fn open_stream(self: &Arc<Self>, id: StreamId) -> Arc<ListedStream> {
         self.lock().streams.insert(id);
         Arc::new(ListedStream { id, link: self.clone() })

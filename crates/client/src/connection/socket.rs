@@ -29,7 +29,7 @@ pub(super) type Receipts = mpsc::UnboundedSender<oneshot::Sender<()>>;
 struct SharedStreamState {
     /// The stream to the server. `None` after `close_timeout` or `delivery_timeout` has forced it to close.
     stream: Option<Box<dyn Io>>,
-    /// The tasks that wait to read and to write.
+    /// The tasks that wait to read and to write, at the indexes `READ` and `WRITE`.
     wakers: [Option<Waker>; 2],
     receipts: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
     read_bytes: usize,
@@ -37,6 +37,7 @@ struct SharedStreamState {
     last_write: Instant,
     /// When the stream stopped accepting output; `None` while it accepts output.
     blocked_since: Option<Instant>,
+    /// Whether a read or write has failed because the server has reset the connection.
     is_reset: bool,
 }
 
@@ -93,12 +94,15 @@ impl SharedStream {
         if inner.closing.run_until_cancelled(&mut session).await.is_some() {
             return;
         }
-        let latest = || {
+        let last_transfer = || {
             let state = self.lock();
             state.last_read.max(state.last_write)
         };
-        let finishing = idle_timeout(inner.options.close_timeout, latest, session);
-        if !matches!(timeout(inner.options.delivery_timeout.unwrap_or(Duration::MAX), finishing).await, Ok(Ok(()))) {
+        let finishing = idle_timeout(inner.options.close_timeout, last_transfer, session);
+        let delivery_timeout = inner.options.delivery_timeout.unwrap_or(Duration::MAX);
+        let has_finished = matches!(timeout(delivery_timeout, finishing).await, Ok(Ok(())));
+        if !has_finished {
+            // Close the stream, and wake the tasks that wait for it, so that they get an error.
             let mut state = self.lock();
             state.stream = None;
             for slot in &mut state.wakers {
@@ -138,6 +142,8 @@ impl SharedStream {
 }
 
 impl SharedStreamState {
+    /// Calls `poll` on the stream, and records the waker, a reset, and whether output is blocked. `direction` is `READ`
+    /// or `WRITE`.
     fn poll<T>(
         &mut self,
         direction: usize,

@@ -28,12 +28,14 @@ pub(super) enum UploadPiece {
 pub(super) type PieceSender = mpsc::Sender<(UploadPiece, oneshot::Sender<()>)>;
 
 pub(super) struct UploadPieces {
+    /// The pieces from the caller that the connection has not taken yet.
     new: mpsc::Receiver<(UploadPiece, oneshot::Sender<()>)>,
+    /// The receipt of the latest piece; see `PieceSender`.
     receipt: Option<oneshot::Sender<()>>,
     /// Copies of all pieces so far, for sending the request again. `None` once they exceed `MAX_KEPT_BYTES`.
     kept: Option<Vec<UploadPiece>>,
     kept_bytes: usize,
-    /// The index of the next piece to send.
+    /// The index in `kept` of the next piece to send. It is below the length of `kept` only after `Upload::rewind`.
     next: usize,
 }
 
@@ -67,6 +69,8 @@ impl UploadPieces {
             self.next += 1;
             return Poll::Ready(Some(piece.clone()));
         }
+
+        // The connection asks for a new piece, so it is done with the previous one.
         self.handle_passed_on();
         if self.kept_bytes > MAX_KEPT_BYTES {
             self.kept = None;

@@ -1,4 +1,8 @@
 //! Moves the bytes of a [`WebSocket`] while its owner awaits one of its methods: writes, reads, and acts on deadlines.
+//!
+//! `poll_progress` is the central loop. `poll_recv` runs it until a message arrives, and `poll_flush` until the output is
+//! written up to a position, `until`. The link is the network path to the server; a link check asks the kernel whether
+//! the server's system still acknowledges TCP segments.
 
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -50,6 +54,8 @@ impl WebSocket {
         }
     }
 
+    /// Writes, reads and handles deadlines until there is input to take, the output is written up to the position
+    /// `until`, or the connection has ended.
     pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, until: Option<u64>) -> Poll<Progress> {
         loop {
             if self.state.phase.has_ended() {
@@ -72,7 +78,8 @@ impl WebSocket {
             if !self.state.phase.has_input_ended() && self.read(cx) {
                 continue;
             }
-            // A close that has already begun keeps its times. The `Connection` limits it with timeouts of its own.
+            // If this WebSocket runs on a `Connection` that is closing, start the closing handshake. A handshake that has
+            // already begun keeps its deadlines; the `Connection` limits it with timeouts of its own.
             if let Some(shared_connection) = &mut self.shared_connection
                 && self.state.phase.is_open()
                 && shared_connection.poll_closing(cx).is_ready()
@@ -120,6 +127,7 @@ impl WebSocket {
                     return Poll::Ready(Ok(()));
                 }
                 Progress::Closed => return Poll::Ready(Err(ClientSendError::Lost)),
+                // In the next two cases the flush cannot take more input, so it waits for the socket or a deadline.
                 Progress::Received if self.holds_close() => ready!(self.poll_deadlines(cx)),
                 Progress::Received if self.unread.is_full() => {
                     self.state.deadlines.handle_paused_input(Instant::now());
@@ -138,7 +146,8 @@ impl WebSocket {
         for _ in 0..MAX_READS_AHEAD {
             // Stop reading once the closing handshake has begun. A later call, such as `recv`, then finds the end of
             // the stream and reports it.
-            if !(self.input.needs_more && self.state.can_send() && self.read(cx)) {
+            let may_read = self.input.needs_more && self.state.can_send();
+            if !may_read || !self.read(cx) {
                 break;
             }
             self.keep_input();

@@ -71,8 +71,8 @@ impl Http2Session {
         let window = options.max_unread_bytes.clamp(1, MAX_WINDOW_BYTES);
         // The window of the connection covers the windows of all streams, so that an unread stream does not block the
         // others.
-        let all = window.saturating_mul(u32::from(options.max_streams.max(1))).min(MAX_WINDOW_BYTES);
-        builder.initial_window_size(window).initial_connection_window_size(all);
+        let connection_window = window.saturating_mul(u32::from(options.max_streams.max(1))).min(MAX_WINDOW_BYTES);
+        builder.initial_window_size(window).initial_connection_window_size(connection_window);
         builder.data_frame_budget((window as usize).saturating_mul(FRAME_BUDGET_WINDOWS));
         builder.max_send_buffer_size(MAX_OUTPUT_BYTES).max_header_list_size(options.max_head_bytes).enable_push(false);
         let (requests, mut connection) = builder.handshake(socket.clone()).await.map_err(io::Error::other)?;
@@ -96,11 +96,13 @@ impl Http2Session {
         let mut report = Some(report);
         let reason = poll_fn(|cx| {
             let ended = self.poll_transfer(cx);
-            if self.poll_requests(cx, ended.is_pending()).is_ready()
+            let is_open = ended.is_pending();
+            if self.poll_requests(cx, is_open).is_ready()
                 && let Some(report) = report.take()
             {
                 let _ = report.send(Lost::GoAway);
             }
+            // Drive all streams, and remove those that have finished.
             while self.streams.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
             ended
         })
@@ -115,6 +117,7 @@ impl Http2Session {
         }
     }
 
+    /// Lets h2 read and write, and sends Pings. Returns the reason when the connection has ended.
     fn poll_transfer(&mut self, cx: &mut Context<'_>) -> Poll<Lost> {
         match Pin::new(&mut self.connection).poll(cx) {
             Poll::Ready(Err(error)) if !error.get_io().is_some_and(is_hang_up) => {
@@ -136,7 +139,10 @@ impl Http2Session {
                 Poll::Ready(Err(error)) => {
                     self.requests = None;
                     // An h2 error that has no error code and is no IO error means that the stream IDs are used up.
-                    let is_orderly = error.reason().map_or(!error.is_io(), |reason| reason == Reason::NO_ERROR);
+                    let is_orderly = match error.reason() {
+                        Some(reason) => reason == Reason::NO_ERROR,
+                        None => !error.is_io(),
+                    };
                     return if is_orderly { Poll::Ready(()) } else { Poll::Pending };
                 }
                 ready => ready.is_ready() && is_open,
@@ -145,10 +151,13 @@ impl Http2Session {
             let mut state = self.link.lock();
             // The server sends its settings before it answers the first Ping (RFC 9113 §3.4). So once there is a
             // round-trip time, h2 knows whether the server supports WebSockets.
-            state.takes_websockets = state.rtt.map(|_| requests.is_extended_connect_protocol_enabled());
+            let has_settings = state.rtt.is_some();
+            state.takes_websockets = has_settings.then(|| requests.is_extended_connect_protocol_enabled());
             let takes_websockets = state.takes_websockets;
             let is_free = is_ready && state.streams.len() < max_streams;
             drop(state);
+
+            // A WebSocket waits in the queue until it is known whether the server supports WebSockets.
             let can_start =
                 |job: &RequestJob| takes_websockets.is_some() || !matches!(job.head.kind, RequestKind::WebSocket(_));
             match std::task::ready!(self.inner.queue.poll_next(cx, |job| is_free && can_start(job))) {
@@ -159,6 +168,7 @@ impl Http2Session {
         Poll::Pending
     }
 
+    /// Opens a stream for `job`, or tells its caller that a WebSocket is not possible on this connection.
     fn start(&mut self, mut job: RequestJob, takes_websockets: bool) {
         if matches!(&job.head.kind, RequestKind::WebSocket(connect) if connect.is_none() || !takes_websockets) {
             let _ = job.replies.try_send(JobReply::NoWebSockets);
@@ -168,7 +178,8 @@ impl Http2Session {
         let id = job.id;
         let is_request = matches!(job.head.kind, RequestKind::Request);
         let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
-            let sent = requests.send_request(request, is_request && upload.is_empty());
+            let is_end_of_stream = is_request && upload.is_empty();
+            let sent = requests.send_request(request, is_end_of_stream);
             Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))
         });
         if let Some(((response, output), open_stream)) = started {
