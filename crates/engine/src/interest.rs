@@ -44,11 +44,12 @@ impl TopicInterest {
     pub(crate) fn add(&mut self, key: TopicKey) -> Option<u64> {
         let topic = self.topics.entry(key).or_default();
         topic.users += 1;
+        // A topic without a subscription gets it in the next round.
         let round = topic.round.unwrap_or(self.begun + 1);
         if topic.users == 1 || topic.round.is_none() {
-            self.update(key);
+            self.mark_changed_or_forget(key);
         }
-        self.if_awaited(round)
+        self.round_to_wait_for(round)
     }
 
     /// Removes a member or subscriber of a topic.
@@ -56,7 +57,7 @@ impl TopicInterest {
         if let Some(topic) = self.topics.get_mut(&key) {
             topic.users = topic.users.saturating_sub(1);
             if topic.users == 0 {
-                self.update(key);
+                self.mark_changed_or_forget(key);
             }
         }
     }
@@ -70,7 +71,7 @@ impl TopicInterest {
             if topic.users > 0 {
                 self.lost += 1;
             }
-            self.update(key);
+            self.mark_changed_or_forget(key);
         }
     }
 
@@ -78,11 +79,12 @@ impl TopicInterest {
     /// because the adapter already logs the cause.
     pub(crate) fn handle_unsubscribed_if(&mut self, is_lost: impl Fn(TopicKey) -> bool) {
         let keys = Vec::from_iter(self.topics.keys().copied().filter(|key| is_lost(*key)));
-        let lost = self.lost;
+        // `handle_unsubscribed` raises the count, so it is restored afterwards.
+        let lost_before = self.lost;
         for key in keys {
             self.handle_unsubscribed(key);
         }
-        self.lost = lost;
+        self.lost = lost_before;
     }
 
     /// Records that the broker has refused to subscribe to a topic in the running round of subscription changes.
@@ -92,7 +94,7 @@ impl TopicInterest {
         topic.refused_in = Some(self.begun);
         self.refusals += 1;
         if topic.users == 0 {
-            self.update(key);
+            self.mark_changed_or_forget(key);
         }
     }
 
@@ -164,7 +166,7 @@ impl TopicInterest {
     /// is nothing to wait for.
     pub(crate) fn last_round(&self) -> Option<u64> {
         let round = if self.has_changes() { self.begun + 1 } else { self.begun };
-        self.if_awaited(round)
+        self.round_to_wait_for(round)
     }
 
     pub(crate) fn has_changes(&self) -> bool {
@@ -177,13 +179,13 @@ impl TopicInterest {
     }
 
     /// Returns `round` if a caller must wait for it: the round has not ended, and the broker is connected.
-    fn if_awaited(&self, round: u64) -> Option<u64> {
+    fn round_to_wait_for(&self, round: u64) -> Option<u64> {
         (self.is_connected && round > self.ended).then_some(round)
     }
 
     /// Records whether the next round must subscribe or unsubscribe a topic. Forgets a topic that has neither users nor
     /// a subscription.
-    fn update(&mut self, key: TopicKey) {
+    fn mark_changed_or_forget(&mut self, key: TopicKey) {
         let Some(topic) = self.topics.get(&key) else { return };
         let is_used = topic.users > 0;
         let is_subscribed = topic.round.is_some();

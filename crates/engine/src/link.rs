@@ -29,6 +29,7 @@ pub struct Link<E: Engine> {
     receiver: Mutex<Option<OutboxReceiver>>,
 }
 
+/// The state that a link shares with its thread and its `Calls`.
 #[derive(Debug)]
 pub(crate) struct LinkState<E: Engine> {
     pub(crate) engine: E,
@@ -37,6 +38,7 @@ pub(crate) struct LinkState<E: Engine> {
     pub(crate) subscriptions: Option<Arc<Subscriptions>>,
     pub(crate) closed: watch::Sender<bool>,
     pub(crate) has_leases: AtomicBool,
+    /// `None` while the broker is not connected.
     current: watch::Sender<Option<OpenConnection<E::Connection>>>,
 }
 
@@ -106,13 +108,14 @@ impl<E: Engine> Link<E> {
 
         self.shared.outbox.count_in(inbound.memory());
         let driver = LinkDriver { shared: self.shared.clone(), receiver, inbound, outage: LinkOutage::default() };
-        let (attempted, first) = mpsc::sync_channel(1);
+        let (attempt_sender, first_attempt) = mpsc::sync_channel(1);
         let attempted = move || {
-            let _ = attempted.try_send(());
+            // Only the first attempt is awaited, so it does not matter that later signals fail.
+            let _ = attempt_sender.try_send(());
         };
         let thread = thread::Builder::new().name(format!("wingbeat-{}", E::NAME.to_lowercase()));
         thread.spawn(move || driver.run(attempted)).map_err(|error| AdapterError::Engine(error.into()))?;
-        if let Err(mpsc::RecvTimeoutError::Timeout) = first.recv_timeout(patience) {
+        if let Err(mpsc::RecvTimeoutError::Timeout) = first_attempt.recv_timeout(patience) {
             tracing::warn!("{} has not answered within {patience:?}; serving without other nodes", E::NAME);
         }
         Ok(())
@@ -182,6 +185,8 @@ impl<E: Engine> Link<E> {
                     Some(flushed) => {
                         let _ = flushed.await;
                     }
+                    // The queue is closed, but its last batch may still be on its way. The other branch of the
+                    // `select!` below waits for the end of the connection.
                     None => std::future::pending().await,
                 }
             };
@@ -238,6 +243,7 @@ impl<E: Engine> Drop for Link<E> {
     }
 }
 
+/// Wraps the error of a call in `AdapterError::Engine`. `BrokerFull` and `TooLarge` stay as they are.
 fn to_adapter_error(fault: Fault) -> AdapterError {
     match fault.downcast() {
         Ok(error) if matches!(*error, AdapterError::BrokerFull(_) | AdapterError::TooLarge(_)) => *error,

@@ -1,6 +1,9 @@
 //! The bounded queue of broadcasts to the broker. Workers add broadcasts and never block; the link's thread takes them
 //! out in batches, in the same order. A broadcast counts towards the limits until it was sent, so that they bound all
 //! memory that waits for the broker.
+//!
+//! The link is the node's connection to the broker (`link.rs`). An envelope is an encoded broadcast. A removal is a
+//! logout or a kick: a broadcast that removes clients, and so should get through even when the queue is full.
 
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -65,7 +68,7 @@ pub(crate) struct LinkOutbox {
 struct QueueUsage {
     messages: AtomicUsize,
     bytes: AtomicUsize,
-    /// Set before the queue opens.
+    /// Counts the queue towards the server's memory. It is set before the queue opens.
     account: OnceLock<QueueAccount>,
 }
 
@@ -163,12 +166,17 @@ impl LinkOutbox {
         let messages = self.usage.messages.fetch_add(1, Ordering::Relaxed);
         let bytes = self.usage.bytes.fetch_add(size, Ordering::Relaxed);
         let QueueLimits { max_messages, max_bytes } = self.limits.unwrap_or_default();
-        let is_within =
-            |times: usize| messages < times * max_messages && bytes.saturating_add(size) <= times * max_bytes;
+        let is_within_limits_times =
+            |factor: usize| messages < factor * max_messages && bytes.saturating_add(size) <= factor * max_bytes;
         let fits = match self.limits {
-            Some(_) => is_within(1),
-            // Logouts and kicks have a reserve, so that broadcasts cannot keep them out.
-            None => (is_within(1) && !is_short_of_memory) || (is_within(2) && item.is_removal()),
+            // Limits that the application has set are exact: `QueueLimits` promises to refuse every broadcast beyond
+            // them. A reserve for logouts and kicks would exceed them, so there is none.
+            Some(_) => is_within_limits_times(1),
+            // The default limits apply, and also the server's memory. Logouts and kicks may fill the queue to twice
+            // the limits, even if memory is short, so that other broadcasts cannot keep them out.
+            None => {
+                (is_within_limits_times(1) && !is_short_of_memory) || (is_within_limits_times(2) && item.is_removal())
+            }
         };
         if !fits {
             self.usage.release(1, size);

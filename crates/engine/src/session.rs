@@ -1,5 +1,8 @@
 //! The thread of a link: it connects, sends the queue, passes on what other nodes send, and reconnects.
 //!
+//! A link is the node's lasting interface to its broker (`link.rs`). A session is one connection of the link, from the
+//! attempt to connect until its end.
+//!
 //! Each connection has a runtime of its own, so that the tasks of the broker's client end with it, unless the adapter
 //! keeps it. Delivery is at most once: a batch that was being sent when the connection was lost is dropped, because the
 //! broker may have received it.
@@ -51,7 +54,9 @@ pub struct Session {
     is_closed: Arc<dyn Fn() -> bool + Send + Sync>,
     subscriptions: Option<Arc<Subscriptions>>,
     has_leases: bool,
+    /// Limits how long a delivery waits for a worker whose inbox is full.
     patience: Arc<Patience>,
+    /// The reason why the session has ended. `None` while it lasts.
     end: watch::Sender<Option<String>>,
 }
 
@@ -146,9 +151,9 @@ impl<E: Engine> LinkDriver<E> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             match runtime {
                 Ok(runtime) => {
-                    runtime.block_on(self.connect_once(&attempted));
+                    runtime.block_on(self.connect_and_serve(&attempted));
                     while self.shared.engine.keeps_runtime() && self.shared.outbox.state() != OutboxState::Closed {
-                        runtime.block_on(self.connect_once(&attempted));
+                        runtime.block_on(self.connect_and_serve(&attempted));
                     }
                     runtime.shutdown_background();
                 }
@@ -160,7 +165,9 @@ impl<E: Engine> LinkDriver<E> {
         }
     }
 
-    async fn connect_once(&mut self, attempted: impl Fn()) {
+    /// Waits for the backoff delay, and makes one attempt to connect. If it succeeds, uses the connection until it is
+    /// lost or the link is closed.
+    async fn connect_and_serve(&mut self, attempted: impl Fn()) {
         let mut closed = self.shared.closed.subscribe();
         if let Some(delay) = self.outage.delay() {
             let _ = timeout(delay, closed.wait_for(|is_closed| *is_closed)).await;
@@ -256,6 +263,7 @@ impl<E: Engine> Drop for LinkDriver<E> {
 /// line when it begins, one for each further cause that lasts, and one when it ends.
 #[derive(Debug, Default)]
 pub(crate) struct LinkOutage {
+    /// When the current outage began. `None` if there is none.
     since: Option<Instant>,
     unreachable: OutageCauses,
     /// The errors with which the broker has refused this node. They are separate from `unreachable`, so that the first
@@ -267,6 +275,7 @@ pub(crate) struct LinkOutage {
 }
 
 impl LinkOutage {
+    /// Begins an outage or continues the current one, and logs the error if a log line is due.
     fn begin<E: Engine>(&mut self, error: &ConnectError) {
         if !self.handle_error(error, Instant::now()) {
             return;
@@ -281,7 +290,7 @@ impl LinkOutage {
         }
     }
 
-    /// Returns whether to log the error.
+    /// Records the error, and the start of the outage if this is its first error. Returns whether to log the error.
     fn handle_error(&mut self, error: &ConnectError, now: Instant) -> bool {
         self.since.get_or_insert(now);
         let causes = if matches!(error, ConnectError::Refused(_)) { &mut self.refusals } else { &mut self.unreachable };

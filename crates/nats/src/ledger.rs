@@ -1,6 +1,10 @@
 //! The leases of the cluster and the owners of its topics, as JSON records in one stream. If NATS loses the stream, it
 //! loses the epoch, too. `own_lease.rs` notices the loss of the last records.
 //!
+//! A lease says that a node is alive, and expires unless the node renews it. A node claims a topic under its lease, and
+//! owns the topic until it releases it or the lease ends. The epoch is a random number that identifies the stream's
+//! contents: a different epoch shows that they were lost.
+//!
 //! Nodes of different releases use the same records, so these must keep their form. Their subjects begin with
 //! `wingbeat.CLUSTER.leases.`:
 //!
@@ -10,7 +14,8 @@
 //! | `lease.LEASE`, in 16 hexadecimal digits | `{"node":"a","epoch":1,"duration_micros":1}`, or `null` after its end |
 //! | `topic.HASH`, the topic's SHA-256 in hexadecimal | `{"lease":1}`, or `{"lease":0}` after a release |
 //!
-//! A generation is a timestamp on the clock of NATS, between the write of a topic's record and the answer to its claim.
+//! Each granted claim has a generation, which orders the owners of a topic. It is a timestamp on the clock of NATS,
+//! between the write of the topic's record and the answer to its claim.
 //!
 //! The records have no expiry in NATS, because each replica would expire them at another moment. Instead, a node that
 //! finds an expired lease replaces its record by `null`. This write and a renewal are both a compare-and-set, so only
@@ -98,7 +103,7 @@ impl LocalLeaseState {
 
     /// Finds the lease of this node that was granted the topic `key` with this `generation`. Returns the lease's
     /// number, its state, and the sequence number of the topic's record.
-    fn grant(&self, key: TopicKey, generation: u64) -> Option<(u64, Arc<OwnLease>, u64)> {
+    fn find_grant(&self, key: TopicKey, generation: u64) -> Option<(u64, Arc<OwnLease>, u64)> {
         self.own.lock().iter().find_map(|(lease, own)| {
             let grant = own.grants.lock().get(&key).copied().filter(|grant| grant.generation == generation)?;
             Some((*lease, own.clone(), grant.sequence))
@@ -114,11 +119,12 @@ pub(crate) struct LeaseLedger {
 }
 
 impl LeaseLedger {
+    /// Writes the first record of a lease, and returns the epoch.
     pub(crate) async fn begin(self, lease: u64, node: String) -> Result<u64, Fault> {
         self.wait_for_leader().await;
         self.records.ensure(self.local.replicas).await?;
         let subject = self.local.subjects.lease(lease);
-        let epoch = self.epoch(lease).await?;
+        let epoch = self.write_epoch(lease).await?;
         let value = LeaseRecord { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
         loop {
             // Read first, because an earlier attempt to begin this lease may have left a record, which the write must
@@ -145,7 +151,7 @@ impl LeaseLedger {
     ///
     /// The epoch's record is written again even if it exists, so that it never becomes the oldest record: NATS keeps
     /// track of all sequence numbers since the oldest record of a stream.
-    async fn epoch(&self, random: u64) -> Result<u64, Fault> {
+    async fn write_epoch(&self, random: u64) -> Result<u64, Fault> {
         let subject = self.local.subjects.leases("epoch");
         let new = random ^ SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
         loop {
@@ -160,6 +166,7 @@ impl LeaseLedger {
         }
     }
 
+    /// Renews a lease of this node. Returns `false` if the lease has ended, or if NATS has lost its records.
     pub(crate) async fn renew(self, lease: u64) -> Result<bool, Fault> {
         let Some(own) = self.local.own(lease) else { return Ok(false) };
         let is_renewed = match self.try_renew(&own).await {
@@ -187,9 +194,11 @@ impl LeaseLedger {
 
     pub(crate) async fn end(self, lease: u64) -> Result<(), Fault> {
         self.wait_for_leader().await;
-        self.end_if_over(lease, u64::MAX).await.map(drop)
+        // At the latest possible time, every lease has expired, so this ends the lease unconditionally.
+        self.end_if_expired(lease, u64::MAX).await.map(drop)
     }
 
+    /// Makes `lease` the owner of the topic whose record has this `subject`, unless another live lease owns it.
     pub(crate) async fn claim(self, lease: u64, key: TopicKey, subject: String) -> Result<Claim, Fault> {
         let Some(own) = self.local.own(lease) else { return Ok(Claim::NoLease) };
         let expects_record = &self.local.expects_record;
@@ -205,6 +214,8 @@ impl LeaseLedger {
             let sent_at = Instant::now();
             let written = self.records.replace(&subject, old.map(|old| old.sequence), &OwnerRecord { lease }).await?;
             if let Some(sequence) = written {
+                // The claim counts only after a later write of the lease's record (`own_lease.rs` says why). The time
+                // of that write becomes the generation.
                 let Some(RecordStamp { micros: generation, .. }) = own.extend(&self.records, Instant::now()).await?
                 else {
                     return Ok(Claim::NoLease);
@@ -223,7 +234,7 @@ impl LeaseLedger {
     /// Releases a topic that this node was granted with `generation`. If its lease has ended, the topic is already
     /// free.
     pub(crate) async fn release(self, key: TopicKey, subject: String, generation: u64) -> Result<(), Fault> {
-        let Some((lease, own, sequence)) = self.local.grant(key, generation) else { return Ok(()) };
+        let Some((lease, own, sequence)) = self.local.find_grant(key, generation) else { return Ok(()) };
         // A stream that has lost records reuses their sequence numbers, so the release could replace the record of
         // another node. A recent write of the lease proves that NATS has not lost the claim.
         let since = Instant::now().checked_sub(TRUST_WRITE).unwrap_or_else(Instant::now);
@@ -251,7 +262,7 @@ impl LeaseLedger {
     }
 
     /// Returns the name of the node that holds `lease`. That answer may be a moment old. `None` means that the lease
-    /// has ended, and is never outdated.
+    /// has ended, and is never outdated. If the lease has expired, this call also ends it in NATS.
     pub(crate) async fn holder(&self, lease: u64) -> Result<Option<String>, Fault> {
         if lease == NOBODY {
             return Ok(None);
@@ -265,7 +276,7 @@ impl LeaseLedger {
             holder.clone()
         };
         let read = holder.get_or_try_init(|| async {
-            let live = self.end_if_over(lease, self.local.clock.micros()).await?;
+            let live = self.end_if_expired(lease, self.local.clock.micros()).await?;
             Ok::<_, Fault>(live.map(|lease| (lease.node, Instant::now())))
         });
         Ok(read.await?.as_ref().map(|(node, _)| node.clone()))
@@ -278,7 +289,7 @@ impl LeaseLedger {
 
     /// Ends the lease if it has expired at `micros`, a time on the clock of NATS. Returns the lease if it is still
     /// live.
-    async fn end_if_over(&self, lease: u64, micros: u64) -> Result<Option<LeaseRecord>, Fault> {
+    async fn end_if_expired(&self, lease: u64, micros: u64) -> Result<Option<LeaseRecord>, Fault> {
         let subject = self.local.subjects.lease(lease);
         loop {
             let old = match self.records.read(&subject).await? {

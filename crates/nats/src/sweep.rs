@@ -23,8 +23,8 @@ const SWEEP_PAUSE: u32 = 60;
 /// stay until a sweep finds them.
 const MAX_RELEASED: usize = 65_536;
 
-/// A node removes one more record at a time for each such part of its round trip to NATS, up to [`MAX_REMOVALS`]. So it
-/// removes about as many records a second at any distance, and keeps up with its releases.
+/// The number of records that a node removes at once is 1 plus its round trip to NATS divided by this time, up to
+/// [`MAX_REMOVALS`]. So it removes about as many records a second at any distance, and keeps up with its releases.
 const ROUND_TRIP_PER_REMOVAL: Duration = Duration::from_millis(2);
 const MAX_REMOVALS: usize = 128;
 
@@ -51,15 +51,16 @@ impl Sweeper {
     pub(crate) fn handle_renewed(&self, ledger: &LeaseLedger, end: u64) {
         let remover = ledger.clone();
         let sweeper = ledger.clone();
-        start(&self.removal, async move {
+        spawn_unless_running(&self.removal, async move {
             if let Err(error) = remove_released(&remover).await {
                 tracing::debug!(%error, "cannot remove the record of a released topic; a sweep tries again");
             }
         });
-        start(&self.sweep, async move {
+        spawn_unless_running(&self.sweep, async move {
             if let Err(error) = sweep(&sweeper, end).await {
                 tracing::warn!(%error, "cannot remove the records of ended leases; the next sweep tries again");
             }
+            // The pause is part of the task, so that no renewal starts the next sweep before it is over.
             sleep(sweeper.local.duration.saturating_mul(SWEEP_PAUSE)).await;
         });
     }
@@ -68,14 +69,14 @@ impl Sweeper {
 /// Removes the records of the topics that this node released at least the duration of a lease ago. If the node was
 /// draining, other nodes have usually claimed its topics by then, so those records need no removal.
 async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result<(), Fault> {
-    let next = || {
+    let pop_due = || {
         let mut released = local.sweeper.released.lock();
         let (released_at, _) = released.front()?;
         if released_at.elapsed() >= local.duration { released.pop_front() } else { None }
     };
     loop {
         let count = 1 + records.round_trip().div_duration_f32(ROUND_TRIP_PER_REMOVAL) as usize;
-        let due = Vec::from_iter(std::iter::from_fn(next).take(count.min(MAX_REMOVALS)));
+        let due = Vec::from_iter(std::iter::from_fn(pop_due).take(count.min(MAX_REMOVALS)));
         if due.is_empty() {
             return Ok(());
         }
@@ -99,6 +100,7 @@ async fn sweep(ledger: &LeaseLedger, end: u64) -> Result<(), Fault> {
     let mut after = 0;
     while let Some(record) = ledger.records.next(after).await?.filter(|record| record.sequence < end) {
         after = record.sequence;
+        // A subject ends with `topic.HASH`, `lease.LEASE` or `epoch`. The tokens are read from its end.
         let mut tokens = record.subject.rsplit('.');
         let lease = match (tokens.next(), tokens.next()) {
             (_, Some("topic")) => record.parse::<OwnerRecord>()?.lease,
@@ -113,7 +115,7 @@ async fn sweep(ledger: &LeaseLedger, end: u64) -> Result<(), Fault> {
     Ok(())
 }
 
-fn start(task: &Mutex<Option<JoinHandle<()>>>, work: impl Future<Output = ()> + Send + 'static) {
+fn spawn_unless_running(task: &Mutex<Option<JoinHandle<()>>>, work: impl Future<Output = ()> + Send + 'static) {
     let mut task = task.lock();
     if task.as_ref().is_none_or(JoinHandle::is_finished) {
         *task = Some(tokio::spawn(work));

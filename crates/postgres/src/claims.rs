@@ -1,6 +1,9 @@
 //! Sends the claims and releases of rooms in batches. Each statement waits for the disk, so one statement for each room
 //! would be too slow when thousands of rooms move to another node. The renewal of a lease uses the same connection, and
 //! waits for at most one batch of claims and one of releases.
+//!
+//! A node claims a room to become its only owner. It does so under its lease, which expires unless the node renews it.
+//! A granted claim has a generation, a number that orders the owners of the room.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -58,11 +61,11 @@ impl ClaimQueues {
     }
 
     pub(crate) async fn claim(&self, lease: u64, key: Vec<u8>) -> Result<Claim, Fault> {
-        ask(&self.claims, key, lease).await
+        enqueue_and_wait(&self.claims, key, lease).await
     }
 
     pub(crate) async fn release(&self, key: Vec<u8>, generation: u64) -> Result<(), Fault> {
-        ask(&self.releases, key, generation).await
+        enqueue_and_wait(&self.releases, key, generation).await
     }
 }
 
@@ -76,7 +79,11 @@ impl LastGenerations {
     }
 }
 
-async fn ask<T: Send + 'static>(queue: &mpsc::Sender<BatchRequest<T>>, key: Vec<u8>, number: u64) -> Result<T, Fault> {
+async fn enqueue_and_wait<T: Send + 'static>(
+    queue: &mpsc::Sender<BatchRequest<T>>,
+    key: Vec<u8>,
+    number: u64,
+) -> Result<T, Fault> {
     let (answer, answered) = oneshot::channel();
     queue.send(BatchRequest { key, number, answer }).await?;
     Ok(answered.await??)
@@ -90,11 +97,13 @@ async fn send_claims(
     let mut waiting = Vec::new();
     while queue.recv_many(&mut waiting, MAX_BATCH).await > 0 {
         waiting.retain(|request| !request.answer.is_closed());
+        // A statement claims for one lease only, so each pass takes out all requests with the first request's lease.
         while let Some(&BatchRequest { number: lease, .. }) = waiting.first() {
             let batch = waiting.extract_if(.., |request| request.number == lease);
             let (keys, answers): (_, Vec<_>) = batch.map(|request| (request.key, request.answer)).unzip();
             let mut claims = claim_all(connection, granted, lease, keys).await.map(Vec::into_iter);
             for answer in answers {
+                // The list of results is empty if the lease has ended.
                 let claim = claims.as_mut().map(|claims| claims.next().unwrap_or(Claim::NoLease));
                 let _ = answer.send(claim.map_err(|error| error.to_string()));
             }

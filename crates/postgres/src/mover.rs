@@ -1,6 +1,9 @@
 //! Decides when a node calls `move_outbox` of `schema/moving.sql`. The call moves messages from the outbox to the
 //! shared log, and can also report how far the node has read the log.
 //!
+//! The outbox is the table into which applications write messages in their own transactions. The shared log is the
+//! ordered list of entries that all nodes read. A backlog means that a move has left messages in the outbox.
+//!
 //! After a few moves, a node moves again only once it has read their entries, so the log grows no faster than the
 //! fastest node reads. With the reports, `move_outbox` holds a backlog back until the slower nodes have caught up.
 
@@ -37,6 +40,7 @@ pub(crate) struct MoveSchedule {
     moved_at: Instant,
     /// The offset of the entry that this node's last move has added to the log, or 0 if that move has added none.
     entry: u64,
+    /// Whether the last move has left messages in the outbox.
     has_more: bool,
     /// How many polls had found messages in the outbox when this node last moved messages to the shared log. If the
     /// current count is higher, the outbox has new messages.
@@ -46,9 +50,11 @@ pub(crate) struct MoveSchedule {
 /// Decides when a node reports how far it has read the shared log. It outlasts the node's sessions.
 #[derive(Debug)]
 pub(crate) struct ReportSchedule {
+    /// The random id under which the database stores this node's reports.
     reader: i64,
     has_reported: bool,
     due: Instant,
+    /// The bytes that the node has read since its last report.
     bytes: usize,
 }
 
@@ -64,6 +70,7 @@ impl MoveSchedule {
         if read < self.entry {
             None
         } else if self.is_hurrying() {
+            // This time has passed, so the next move is due at once.
             Some(self.moved_at)
         } else {
             (self.has_more || finds != self.finds).then(|| self.moved_at + MOVE_INTERVAL)

@@ -1,6 +1,8 @@
 //! Polls the server with one statement for everything new: packets, entries of the shared log, and messages in the
 //! outbox.
 //!
+//! A packet is a batch of broadcasts from another node. The outbox is the table into which applications write messages.
+//!
 //! All data travels in rows. A notification from another node only ends the wait for the next poll early, so nothing is
 //! lost without notifications.
 
@@ -55,13 +57,13 @@ pub(crate) struct DatabasePoller {
 
 /// How much a poll has brought from other nodes.
 enum PollOutcome {
-    None,
+    /// The poll has found neither packets nor new entries.
+    Nothing,
+    /// The poll has found something new, and no packets are left on the server.
     All,
     /// The poll has brought only some of the packets. More are waiting on the server, and the next poll should make
     /// this many calls.
-    Part {
-        calls: usize,
-    },
+    Part { calls: usize },
 }
 
 impl DatabasePoller {
@@ -85,9 +87,11 @@ impl DatabasePoller {
                     continue;
                 }
                 PollOutcome::All => wait = shortest_wait,
-                PollOutcome::None => {}
+                PollOutcome::Nothing => {}
             }
             calls = 1;
+            // `gap` is the least time between two polls, even if a notification arrives. `wait` is the time until the
+            // next poll if none arrives.
             let gap = MAX_GAP.min(GAP_PER_NODE * self.log.nodes().saturating_sub(2));
             let was_woken = timeout(wait.max(gap), self.listener.wait(polled_at + gap)).await.is_ok();
             wait = if was_woken { shortest_wait } else { INTERVAL.min(2 * wait) };
@@ -96,7 +100,7 @@ impl DatabasePoller {
 
     async fn poll(&mut self, calls: usize) -> Result<PollOutcome, Fault> {
         let asked_at = Instant::now();
-        let rows = self.ask(calls).await?;
+        let rows = self.fetch_rows(calls).await?;
         let growth = if asked_at.elapsed() < FAST_POLL { 2 } else { 1 };
         let last = rows.last().ok_or("expected a row from poll, got none")?;
         let clock = last.try_get("clock")?;
@@ -122,12 +126,12 @@ impl DatabasePoller {
             let bytes: usize = bodies.iter().map(|body| body.len()).sum();
             return Ok(PollOutcome::Part { calls: (growth * bytes / CALL_BYTES).clamp(1, MAX_CALLS) });
         }
-        Ok(if bodies.is_empty() && !has_entries { PollOutcome::None } else { PollOutcome::All })
+        Ok(if bodies.is_empty() && !has_entries { PollOutcome::Nothing } else { PollOutcome::All })
     }
 
     /// Calls `poll` up to `calls` times in one statement, each time from where the previous call has ended. Returns a
     /// row for each call, in order.
-    async fn ask(&self, calls: usize) -> Result<Vec<Row>, Fault> {
+    async fn fetch_rows(&self, calls: usize) -> Result<Vec<Row>, Fault> {
         let after = self.cursor.lock().after;
         let arguments = vec![self.node.clone().into(), after.into(), String::new().into()];
         if calls == 1 {

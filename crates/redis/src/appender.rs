@@ -1,4 +1,8 @@
 //! Appends to the shared log, with the script `append.lua`.
+//!
+//! A node retries an append that got no answer, so Redis keeps a key for each entry's id, to recognise duplicates. An
+//! id is private if only this node uses it, and only until the entry is confirmed. If the first attempt with such an
+//! id succeeds, no duplicate can follow, and its key is deleted early.
 
 use std::mem;
 use std::sync::LazyLock;
@@ -46,7 +50,7 @@ pub(crate) struct LogAppender {
     unconfirmed: Mutex<Vec<(u64, Instant)>>,
     /// The private ids whose only attempt is confirmed. The next append deletes their keys, which for small entries
     /// would take more memory than the log.
-    needless: Mutex<Vec<u64>>,
+    ids_to_delete: Mutex<Vec<u64>>,
 }
 
 impl LogAppender {
@@ -58,21 +62,23 @@ impl LogAppender {
         entries: Vec<NewEntry>,
     ) -> Result<Vec<bool>, AdapterError> {
         if self.clock.lock().is_none() {
-            // This call only fetches the time of Redis.
+            // The deadline of an append is a time on the clock of Redis. This empty append only fetches that time.
             self.try_append(calls, limits, Vec::new()).await?;
         }
-        let first_attempts = Vec::from_iter(entries.iter().map(|new| self.handle_attempt(new)));
+        let first_attempts = Vec::from_iter(entries.iter().map(|new| self.record_attempt(new)));
         let are_new = self.try_append(calls, limits, entries).await?;
         let are_new = are_new.ok_or_else(|| AdapterError::Engine("the clock of Redis has jumped ahead".into()))?;
+        // The answer has one flag for each entry that it confirms. Only the keys of those entries may be deleted.
         for id in first_attempts.into_iter().take(are_new.len()).flatten() {
             self.unconfirmed.lock().retain(|(other, _)| *other != id);
-            self.needless.lock().push(id);
+            self.ids_to_delete.lock().push(id);
         }
         Ok(are_new)
     }
 
-    /// Returns the id of the entry if it is private, and no earlier attempt can still reach Redis in time.
-    fn handle_attempt(&self, entry: &NewEntry) -> Option<u64> {
+    /// Records an attempt to append an entry with a private id, and forgets attempts that are too old to matter.
+    /// Returns the id if no earlier attempt with it was recorded. Returns `None` for an id that is not private.
+    fn record_attempt(&self, entry: &NewEntry) -> Option<u64> {
         if !entry.has_private_id {
             return None;
         }
@@ -105,8 +111,9 @@ impl LogAppender {
         let deadline = self.clock.lock().map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
         let names = &calls.engine().names;
         let mut keys = Vec::from(["state", "entries", "index"].map(|part| names.log(part)));
-        let needless = mem::take(&mut *self.needless.lock());
-        keys.extend(entries.iter().map(|new| new.id).chain(needless).map(|id| names.log(&format!("id:{id:x}"))));
+        let ids_to_delete = mem::take(&mut *self.ids_to_delete.lock());
+        // The keys of the new entries' ids come first. The script deletes the keys that follow them.
+        keys.extend(entries.iter().map(|new| new.id).chain(ids_to_delete).map(|id| names.log(&format!("id:{id:x}"))));
         let must_trim = !entries.is_empty() && self.take_due_trim();
         let command = move |name, script: &str| {
             let mut command = sized_command(name, entries.iter().map(|new| new.entry.len()).sum());

@@ -1,5 +1,8 @@
 //! One connection to the primary, which is given up when it is silent. Every answer shows that the connection is alive.
 //! So does a backlog of published messages, because the answer to a command may be queued behind many large messages.
+//!
+//! The primary is the Redis server that accepts writes. A session has up to three such connections to it: for commands,
+//! for subscriptions, and for leases.
 
 use std::io;
 use std::sync::Arc;
@@ -45,6 +48,7 @@ pub(crate) struct PrimaryConnections {
 pub(crate) struct PrimaryConnection {
     connection: ServerConnection,
     heard: Arc<Mutex<LastInput>>,
+    /// Whether the connection uses the timeout for leases, which follows the measured round trip.
     is_for_leases: bool,
     health: Arc<SessionHealth>,
 }
@@ -76,17 +80,20 @@ impl PrimaryConnections {
         let health = Arc::<SessionHealth>::default();
         let open = async |is_for_leases| {
             let heard = Arc::new(Mutex::new(LastInput::now()));
-            let of_line = heard.clone();
-            let of_all = health.clone();
+            let last_input = heard.clone();
+            let session_health = health.clone();
             let handle_push = move |push: &PushInfo| match (&push.kind, &push.data[..]) {
-                (PushKind::Disconnection, _) => of_all.fail("the connection was lost".into()),
-                (PushKind::Message, [_, Value::BulkString(payload)]) => of_line.lock().handle_published(payload.len()),
-                _ => *of_line.lock() = LastInput::now(),
+                (PushKind::Disconnection, _) => session_health.fail("the connection was lost".into()),
+                (PushKind::Message, [_, Value::BulkString(payload)]) => {
+                    last_input.lock().handle_published(payload.len());
+                }
+                _ => *last_input.lock() = LastInput::now(),
             };
             let mut connection = listen(address, session, phoenix.cloned(), handle_push).await?;
             connection.set_response_timeout(MAX_WAIT);
             RedisResult::Ok(PrimaryConnection { connection, heard, is_for_leases, health: health.clone() })
         };
+        // The argument of `open` is `is_for_leases`.
         let leases = async { if session.has_leases() { open(true).await.map(Some) } else { Ok(None) } };
         let (commands, subscriber, leases) = tokio::try_join!(open(false), open(false), leases)?;
         Ok(Self { leases: leases.unwrap_or_else(|| commands.clone()), commands, subscriber })
@@ -106,14 +113,16 @@ impl PrimaryConnection {
     }
 
     pub(crate) async fn subscribe(&self, channels: &[String]) -> RedisResult<()> {
-        self.wait_for(self.connection.clone().subscribe(channels)).await
+        self.await_answer_or_fail(self.connection.clone().subscribe(channels)).await
     }
 
     pub(crate) async fn unsubscribe(&self, channels: &[String]) -> RedisResult<()> {
-        self.wait_for(self.connection.clone().unsubscribe(channels)).await
+        self.await_answer_or_fail(self.connection.clone().unsubscribe(channels)).await
     }
 
-    async fn wait_for<T>(&self, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+    /// Waits for the answer to a command. If the connection is silent for too long, reports it as failed, which ends
+    /// the wait in `PrimaryConnections::failed`.
+    async fn await_answer_or_fail<T>(&self, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         let sent_at = Instant::now();
         let round_trip = &self.health.round_trip;
         let limit = if self.is_for_leases { round_trip.lease_timeout() } else { TIMEOUT };
@@ -129,7 +138,7 @@ impl PrimaryConnection {
 
 impl ConnectionLike for PrimaryConnection {
     fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
-        Box::pin(async move { self.wait_for(self.connection.clone().send_packed_command(command)).await })
+        Box::pin(async move { self.await_answer_or_fail(self.connection.clone().send_packed_command(command)).await })
     }
 
     fn req_packed_commands<'a>(
@@ -138,9 +147,9 @@ impl ConnectionLike for PrimaryConnection {
         offset: usize,
         count: usize,
     ) -> RedisFuture<'a, Vec<Value>> {
-        Box::pin(
-            async move { self.wait_for(self.connection.clone().send_packed_commands(commands, offset, count)).await },
-        )
+        Box::pin(async move {
+            self.await_answer_or_fail(self.connection.clone().send_packed_commands(commands, offset, count)).await
+        })
     }
 
     fn get_db(&self) -> i64 {

@@ -71,6 +71,7 @@ impl ShardMap {
         owners
     }
 
+    /// Locks the table that has the server of each group.
     pub(crate) fn lock(&self) -> MutexGuard<'_, [ShardHandle; GROUPS]> {
         self.of_group.lock()
     }
@@ -156,10 +157,12 @@ impl ShardSupervisor {
             if self.owners.is_fatal(&self.server, &error) {
                 return self.owners.session.end(error);
             }
+            // Groups that have moved to another server may still have had subscriptions here, which are now lost. Clear
+            // all flags of this server, and subscribe to those groups again on their new servers.
             let groups = self.groups();
-            let has_left =
+            let take_lost_subscription =
                 |group: usize| self.server.subscribed[group].swap(false, Ordering::Relaxed) && !groups[group];
-            self.owners.subscribe_again(array::from_fn(has_left));
+            self.owners.subscribe_again(array::from_fn(take_lost_subscription));
             if !groups.contains(&true) {
                 return;
             }
@@ -168,6 +171,7 @@ impl ShardSupervisor {
             let since = Instant::now();
             let connections = tokio::select! {
                 connections = self.reopen(&mut causes) => Some(connections),
+                // The last `ShardHandle` was dropped, so no group needs this server any more.
                 () = self.state.closed() => None,
                 never = self.relocate() => match never {},
             };
@@ -183,8 +187,8 @@ impl ShardSupervisor {
     async fn open(&self) -> RedisResult<ShardConnections> {
         // All broadcasts of the node wait while a shard is silent. So the shards other than the primary, whose failure
         // does not end the session, get a shorter timeout.
-        let patience = if self.owners.primary.is(&self.server) { TIMEOUT } else { MIN_TIMEOUT };
-        ShardConnections::open(&self.server.address, &self.owners.session, patience).await
+        let timeout = if self.owners.primary.is(&self.server) { TIMEOUT } else { MIN_TIMEOUT };
+        ShardConnections::open(&self.server.address, &self.owners.session, timeout).await
     }
 
     /// Makes the connections available for commands until they fail, or until no group of topics and no running command
@@ -245,11 +249,14 @@ impl ShardSupervisor {
         loop {
             sleep(RETRY_DELAY).await;
             // Errors can be ignored here, because the task that checks the primary notices when the primary fails.
-            let _ = self.ask_primary().await;
+            let _ = self.reassign_moved_groups().await;
         }
     }
 
-    async fn ask_primary(&self) -> RedisResult<()> {
+    /// Publishes an empty probe on the primary for each group of this server. Success means that the primary now has
+    /// the group, and a `MOVED` error names the server that has it. Reassigns the groups that have moved, and
+    /// subscribes to their topics again.
+    async fn reassign_moved_groups(&self) -> RedisResult<()> {
         let ShardMap { names, primary, .. } = &*self.owners;
         let is_own = self.groups();
         let groups = Vec::from_iter((0..GROUPS).filter(|group| is_own[*group]));

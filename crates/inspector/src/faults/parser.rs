@@ -118,7 +118,7 @@ impl<'t> RuleTokens<'t> {
     fn pattern(&mut self) -> Result<Regex, RuleError> {
         let expected = "\"a text\" or /a regex/";
         match self.need(expected)? {
-            (RuleToken::Text(text), _) => regex(&regex::escape(&text), false),
+            (RuleToken::Text(text), _) => literal_regex(&text),
             (RuleToken::Regex(regex), _) => Ok(regex),
             (RuleToken::Word(_), found) => Err(RuleError { expected, found }),
         }
@@ -135,6 +135,12 @@ impl<'t> RuleTokens<'t> {
     fn has_next(&self, is_it: impl FnOnce(char) -> bool) -> bool {
         self.0.trim_start().chars().next().is_some_and(is_it)
     }
+}
+
+/// Builds a regex that matches exactly `text`.
+fn literal_regex(text: &str) -> Result<Regex, RuleError> {
+    let ignores_case = false;
+    regex(&regex::escape(text), ignores_case)
 }
 
 fn regex(source: &str, ignores_case: bool) -> Result<Regex, RuleError> {
@@ -157,7 +163,7 @@ impl FromStr for Rule {
         let mut conditions = Conditions { from: None, opcodes: 0, pattern: None, share: 1.0, every: 1 };
         while let Some(token) = tokens.next()? {
             match token {
-                RuleToken::Text(text) => conditions.pattern = Some(regex(&regex::escape(&text), false)?),
+                RuleToken::Text(text) => conditions.pattern = Some(literal_regex(&text)?),
                 RuleToken::Regex(regex) => conditions.pattern = Some(regex),
                 RuleToken::Word("every") => {
                     conditions.every =

@@ -32,6 +32,10 @@ const MAX_HELD_BYTES: usize = 4 << 20;
 const MAX_REORDER_DELAY: Duration = Duration::from_secs(1);
 /// The largest payload of a control frame (RFC 6455 §5.5).
 const MAX_CONTROL_BYTES: usize = 125;
+/// The bit that is set in the opcodes of control frames (RFC 6455 §5.5).
+const CONTROL_BIT: u8 = 0b1000;
+/// The reserved bit RSV1, which marks a compressed message (RFC 7692 §6).
+const COMPRESSED_BIT: u8 = 0b100;
 
 /// Applies rules to the frames of one side.
 pub(crate) struct Shaper {
@@ -53,8 +57,8 @@ pub(crate) struct Shaper {
     /// Whether later messages must be compressed again, because they may refer to a message that the receiver did not
     /// get unchanged.
     recompresses: bool,
-    /// Whether decoding has failed. Then everything passes unchanged.
-    has_failed: bool,
+    /// Whether everything passes unchanged from now on, because the input was invalid or too large, or has ended.
+    passes_everything: bool,
 }
 
 /// A message whose last frame has not arrived.
@@ -87,6 +91,7 @@ impl Shaper {
         Self {
             from,
             match_counts: vec![0; rules.rules.len()],
+            // Each side of each connection gets its own seed. The large odd factor spreads their numbers over all bits.
             random: SeededRandom::new(rules.seed ^ (connection << 1 | from as u64).wrapping_mul(0xD134_2543_DE82_EF95)),
             rules,
             codec: MessageCodec::new(from, extensions, pool),
@@ -96,7 +101,7 @@ impl Shaper {
             queue: StepQueue::default(),
             last_held_id: from as u64,
             recompresses: false,
-            has_failed: false,
+            passes_everything: false,
         }
     }
 
@@ -130,19 +135,20 @@ impl Shaper {
     pub(crate) fn decide(&mut self, now: Instant, id: u64, decision: Decision) {
         let codec = &mut self.codec;
         self.queue.decide(now, id, decision, |held, payload| {
-            codec.write(&DecodedMessage { kind: held.kind, payload }, false)
+            let compresses = false;
+            codec.write(&DecodedMessage { kind: held.kind, payload }, compresses)
         });
     }
 
     /// Processes input of the sender.
     pub(crate) fn handle_input(&mut self, now: Instant, mut input: &[u8]) {
         while !input.is_empty() {
-            if self.has_failed {
+            if self.passes_everything {
                 return self.pass(now, input.to_vec());
             }
             let mut head = None;
             let used = self.finder.find_next(input, |frame| {
-                let payload = if frame.opcode & 8 != 0 { frame.payload.to_vec() } else { Vec::new() };
+                let payload = if frame.opcode & CONTROL_BIT != 0 { frame.payload.to_vec() } else { Vec::new() };
                 head = Some(FrameHead { fin: frame.fin, reserved: frame.reserved, opcode: frame.opcode, payload });
             });
             self.frame.extend_from_slice(&input[..used]);
@@ -165,7 +171,7 @@ impl Shaper {
 
     /// Stops applying rules: from now on everything passes unchanged.
     fn stop_applying(&mut self, now: Instant) {
-        self.has_failed = true;
+        self.passes_everything = true;
         let mut wire = self.message.take().map(|message| message.wire).unwrap_or_default();
         wire.append(&mut self.frame);
         if !wire.is_empty() {
@@ -179,12 +185,13 @@ impl Shaper {
     }
 
     fn handle_frame(&mut self, now: Instant, head: &FrameHead, wire: Vec<u8>) {
-        if head.opcode & 8 != 0 {
+        if head.opcode & CONTROL_BIT != 0 {
             return self.handle_control(now, head, wire);
         }
         // A continuation frame must come if a message is unfinished, and only then (RFC 6455 §5.4).
         let is_continuation = head.opcode == Opcode::Continuation as u8;
         if is_continuation != self.message.is_some() {
+            // Put the frame back, so that `stop_applying` forwards it.
             self.frame = wire;
             return self.stop_applying(now);
         }
@@ -192,6 +199,7 @@ impl Shaper {
         // Collect the frames if the message must be compressed again, or if a rule may match it. Otherwise forward
         // them as they arrive.
         let needs_whole_message = (self.recompresses && message.is_compressed) || !message.rules.is_empty();
+        // With context takeover, a compressed message may refer to earlier ones, so the codec must read them all.
         let decoded = if needs_whole_message || self.codec.has_takeover { self.codec.read(&wire) } else { Ok(None) };
         if needs_whole_message {
             message.wire.extend_from_slice(&wire);
@@ -220,15 +228,16 @@ impl Shaper {
             if !rule.can_match(self.from, head.opcode) {
                 continue;
             }
-            // A rule with a pattern is sampled later, in `effects`, once the content is known to match.
+            // A rule with a pattern is sampled later, in `apply_rules`, once the content is known to match.
             if rule.conditions.pattern.is_some() || self.passes_sampling(index) {
                 selected.push(index);
             }
         }
-        CollectedMessage { is_compressed: head.reserved & 4 != 0, wire: Vec::new(), rules: selected }
+        CollectedMessage { is_compressed: head.reserved & COMPRESSED_BIT != 0, wire: Vec::new(), rules: selected }
     }
 
-    /// Checks the conditions `10%` and `every` of a rule for a message that matches its other conditions.
+    /// Checks the conditions `10%` and `every` of a rule for a message that matches its other conditions. Call it only
+    /// once for each message, because it may draw a random number and count the message.
     fn passes_sampling(&mut self, index: usize) -> bool {
         let conditions = &self.rules.rules[index].conditions;
         let share = conditions.share;
@@ -245,7 +254,7 @@ impl Shaper {
     fn handle_control(&mut self, now: Instant, head: &FrameHead, wire: Vec<u8>) {
         let rules = self.select_rules(head).rules;
         let effects =
-            self.effects(&rules, &mut DecodedMessage { kind: MessageKind::Binary, payload: head.payload.clone() });
+            self.apply_rules(&rules, &mut DecodedMessage { kind: MessageKind::Binary, payload: head.payload.clone() });
         if effects.is_dropped || effects.end.is_some() {
             return self.drop_and_replace(now, wire, effects);
         }
@@ -264,7 +273,7 @@ impl Shaper {
 
     fn handle_message(&mut self, now: Instant, message: CollectedMessage, mut decoded: DecodedMessage) {
         let CollectedMessage { is_compressed, wire, rules } = message;
-        let mut effects = self.effects(&rules, &mut decoded);
+        let mut effects = self.apply_rules(&rules, &mut decoded);
         // The rule `reorder` delays only one message at a time. If it is already delaying one, the current message
         // overtakes that one and is not delayed itself.
         effects.is_reordered &= self.queue.reordered().is_none();
@@ -306,7 +315,9 @@ impl Shaper {
     /// Queues the texts of `inject` rules as text messages, behind the message that matched the rules.
     fn inject(&mut self, now: Instant, texts: Vec<String>) {
         for text in texts {
-            let wire = self.codec.write(&DecodedMessage { kind: MessageKind::Text, payload: text.into_bytes() }, false);
+            let compresses = false;
+            let wire =
+                self.codec.write(&DecodedMessage { kind: MessageKind::Text, payload: text.into_bytes() }, compresses);
             self.queue.push(QueuedStep::new(FaultStep::Pass(wire, Origin::Injected), now));
         }
     }
@@ -322,8 +333,8 @@ impl Shaper {
         }
     }
 
-    /// Applies `rules` to a message, and returns their effects.
-    fn effects(&mut self, rules: &[usize], decoded: &mut DecodedMessage) -> Effects {
+    /// Applies `rules` to a message, and returns their effects. The rule `replace` edits `decoded` in place.
+    fn apply_rules(&mut self, rules: &[usize], decoded: &mut DecodedMessage) -> Effects {
         let mut effects = Effects::default();
         let all = self.rules.clone();
         for &index in rules {

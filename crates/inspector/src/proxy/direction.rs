@@ -33,6 +33,7 @@ pub(super) struct TunnelDirection {
     observer: FrameObserver,
     /// Bytes that the receiver has not accepted yet.
     output: Vec<u8>,
+    /// How many bytes at the start of `output` are already written.
     written: usize,
     is_flushed: bool,
     rules: Option<ActiveRules>,
@@ -141,7 +142,7 @@ impl TunnelDirection {
             if self.stage == DirectionStage::Over || self.stage == DirectionStage::Stalled {
                 return Ok(has_moved);
             }
-            if self.insert() {
+            if self.insert_next_frame() {
                 continue;
             }
             match self.poll_rules(cx)? {
@@ -288,7 +289,7 @@ impl TunnelDirection {
             let used = self.observer.observe_frame(input, Origin::Wire);
             self.output.extend_from_slice(&input[..used]);
             input = &input[used..];
-            while self.insert() {}
+            while self.insert_next_frame() {}
             if self.stage == DirectionStage::Closing {
                 return self.observer.observe(input, Origin::Dropped);
             }
@@ -296,7 +297,7 @@ impl TunnelDirection {
     }
 
     /// Inserts the next frame of the inspector, if that is allowed at this position. Returns whether it did.
-    fn insert(&mut self) -> bool {
+    fn insert_next_frame(&mut self) -> bool {
         if !self.observer.is_between() {
             return false;
         }

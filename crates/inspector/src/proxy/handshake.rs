@@ -38,14 +38,16 @@ impl HandshakeRequest {
         let commands = ProxyCommands::default();
         let connection = self.connection(context, answer, Vec::new());
         let shapers = context.options.faults.shapers(connection.handshake.response_header("sec-websocket-extensions"));
-        let tape = context.recorder.open(connection, true, Some(Box::new(commands.clone())));
+        let checks_protocol = true;
+        let tape = context.recorder.open(connection, checks_protocol, Some(Box::new(commands.clone())));
         TunnelRecording { tape, commands, shapers, cause: None }
     }
 
     /// Records a refused WebSocket, with the body of the response.
     pub(super) fn refused(self, context: &ProxyContext, answer: &response::Parts, body: Vec<u8>) {
         let connection = self.connection(context, answer, body);
-        if let Some(tape) = context.recorder.open(connection, true, None) {
+        let checks_protocol = true;
+        if let Some(tape) = context.recorder.open(connection, checks_protocol, None) {
             tape.end(Timestamp::now(), Some(format!("the handshake was answered with {}", answer.status)));
         }
     }

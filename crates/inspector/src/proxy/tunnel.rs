@@ -120,7 +120,8 @@ impl Tunnel {
             self.record.cause.get_or_insert_with(|| CLOSED.to_owned());
             // The inspector has sent a Close to both sides. Do not restart the timer for new data, or a side that
             // ignores the Close and keeps sending would keep the connection open.
-            return self.poll_close_timer(cx, true);
+            let is_by_inspector = true;
+            return self.poll_close_timer(cx, is_by_inspector);
         }
         let are_open = stages.iter().all(|stage| matches!(stage, DirectionStage::Open | DirectionStage::Stalled));
         // Restart the close timer while data still flows, or while rules delay output that must still be delivered.
@@ -154,6 +155,7 @@ impl Tunnel {
     fn poll_close_timer(&mut self, cx: &mut Context<'_>, is_by_inspector: bool) -> Poll<()> {
         let timer = self.close_timer.get_or_insert_with(|| Box::pin(sleep(self.close_timeout)));
         let soon = Instant::now() + SHORT_CLOSE_TIMEOUT;
+        // If the inspector has closed or stalled the connection, wait less, unless `close_timeout` is not the default.
         if is_by_inspector && self.close_timeout == CLOSE_TIMEOUT && soon < timer.deadline() {
             timer.as_mut().reset(soon);
         }

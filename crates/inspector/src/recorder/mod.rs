@@ -243,7 +243,8 @@ impl Recorder {
             if let Entry::Open(connection) = entry {
                 let connection =
                     Connection { from_client: Tally::default(), from_server: Tally::default(), ..*connection };
-                if let Some(tape) = self.open(connection, false, None) {
+                let checks_protocol = false;
+                if let Some(tape) = self.open(connection, checks_protocol, None) {
                     loading.insert(id, (tape, HashMap::new()));
                 }
                 continue;
@@ -418,6 +419,7 @@ impl Resources {
 
     /// Wakes the followers that wait.
     fn wake(&self) {
+        // The `load` avoids a write to the shared flag while no follower waits.
         if self.is_awaited.load(Ordering::Relaxed) && self.is_awaited.swap(false, Ordering::Relaxed) {
             self.news.notify_waiters();
         }

@@ -10,6 +10,9 @@ use crate::record::{Frame, Message, Origin, Side, Timestamp};
 /// The allocator's overhead for each allocation.
 pub(super) const ALLOCATION_BYTES: usize = 16;
 
+/// The bit of a frame's first byte that is set in the opcodes of control frames (RFC 6455 §5.5).
+const CONTROL_BIT: u8 = 0x08;
+
 /// A stored frame.
 pub(super) struct StoredFrame {
     at: Timestamp,
@@ -18,7 +21,7 @@ pub(super) struct StoredFrame {
     payload: PayloadLocation,
     mask: [u8; 4],
     /// The first byte on the wire: FIN, the reserved bits and the opcode.
-    first: u8,
+    first_byte: u8,
     header_bytes: u8,
     from: Side,
     is_masked: bool,
@@ -53,7 +56,7 @@ impl StoredFrame {
             payload_bytes: frame.payload_bytes,
             payload: PayloadLocation::default(),
             mask: frame.mask.unwrap_or_default(),
-            first: u8::from(frame.fin) << 7 | frame.reserved << 4 | frame.opcode,
+            first_byte: u8::from(frame.fin) << 7 | frame.reserved << 4 | frame.opcode,
             header_bytes: frame.header_bytes as u8,
             from,
             is_masked: frame.mask.is_some(),
@@ -64,12 +67,12 @@ impl StoredFrame {
     }
 
     fn is_fin(&self) -> bool {
-        self.first & 0x80 != 0
+        self.first_byte & 0x80 != 0
     }
 
     /// Whether this is a data frame of `from`.
     fn is_data_of(&self, from: Side) -> bool {
-        self.from == from && self.first & 8 == 0
+        self.from == from && self.first_byte & CONTROL_BIT == 0
     }
 
     /// The memory of the frame without its payload.
@@ -144,8 +147,8 @@ impl Ring {
 
     /// Removes the oldest frames until `space` bytes are freed, but frees at most half of the ring's memory.
     pub(super) fn forget(&mut self, space: usize) {
-        let enough = self.bytes() - space.min(self.bytes() / 2 + 1);
-        while self.bytes() > enough && self.forget_first() {}
+        let target_bytes = self.bytes() - space.min(self.bytes() / 2 + 1);
+        while self.bytes() > target_bytes && self.forget_first() {}
     }
 
     /// Changes the frame with this number, if it is still stored.
@@ -194,8 +197,8 @@ impl Ring {
 fn copied(connection: u64, number: u64, frame: &StoredFrame, payload: &[u8]) -> CopiedFrame {
     let payload = (!frame.is_withheld).then(|| payload.to_vec());
     let fin = frame.is_fin();
-    let reserved = frame.first >> 4 & 7;
-    let opcode = frame.first & 15;
+    let reserved = (frame.first_byte >> 4) & 0b111;
+    let opcode = frame.first_byte & 0x0F;
     let extra = frame.extra.as_deref();
     let frame = Frame {
         connection,
@@ -218,6 +221,7 @@ fn copied(connection: u64, number: u64, frame: &StoredFrame, payload: &[u8]) -> 
 
 /// The kind of the message, if the frame is a complete and uncompressed one.
 pub(super) fn unfragmented_kind(frame: &Frame) -> Option<MessageKind> {
+    // Compression sets a reserved bit. The opcodes 1 and 2 are text and binary.
     match (frame.fin, frame.reserved, frame.opcode) {
         (true, 0, 1) => Some(MessageKind::Text),
         (true, 0, 2) => Some(MessageKind::Binary),
