@@ -1,5 +1,10 @@
 //! The reservation for one message or body while it arrives: how large it is, how long the message may wait for it, and
 //! how fast its sender must be to keep it.
+//!
+//! The input budget *admits* a message by reserving memory for it. While memory is short, a large message waits in a
+//! queue, and may be refused in the end. The shared `InputLedger` decides this for all messages. The code that reads a
+//! message owns an `ArrivingMessage`. It calls `handle_progress` as data arrives, `check` at regular intervals, and
+//! `complete` at the end.
 
 use std::time::Duration;
 

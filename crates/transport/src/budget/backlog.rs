@@ -12,7 +12,7 @@ const PIECE_BYTES: usize = 16 << 10;
 pub(crate) struct InputBacklog {
     pieces: VecDeque<Vec<u8>>,
     bytes: usize,
-    /// `None` until the backlog is large enough to count.
+    /// The backlog's charge in the input budget. `None` until the backlog is large enough to be charged.
     claim: Option<Claim>,
 }
 
@@ -26,6 +26,7 @@ impl InputBacklog {
         if let Some(last) = self.pieces.back_mut() {
             let (fitting, rest) = input.split_at(input.len().min(PIECE_BYTES - last.len()));
             input = rest;
+            // Grow to a power of two, so that the capacity never exceeds `PIECE_BYTES`, as `Vec`'s own doubling could.
             last.reserve_exact((last.len() + fitting.len()).next_power_of_two() - last.len());
             last.extend_from_slice(fitting);
         }
@@ -45,16 +46,19 @@ impl InputBacklog {
         Some(piece)
     }
 
-    /// Counts the backlog in the input budget, together with `other_bytes` of the same stream. The count changes in
-    /// steps, so that small frames rarely take the budget's lock.
-    pub(crate) fn count(&mut self, other_bytes: usize, add_holder: impl FnOnce() -> Claim) {
+    /// Charges the backlog to the input budget, together with `other_bytes` of the same stream that wait elsewhere.
+    /// This replaces the previous charge. The budget may refuse the stream, now or later: see `is_refused`.
+    ///
+    /// `add_holder` registers the stream with the budget. It is called only for the first charge above zero.
+    pub(crate) fn charge(&mut self, other_bytes: usize, add_holder: impl FnOnce() -> Claim) {
+        // Round up to whole pieces, so that small frames rarely change the charge, which takes the budget's lock.
         let bytes = (self.bytes + other_bytes).saturating_sub(Claim::UNCOUNTED_BYTES).next_multiple_of(PIECE_BYTES);
         if bytes != self.claim.as_ref().map_or(0, Claim::bytes) {
             self.claim.get_or_insert_with(|| add_holder().for_backlog()).set(bytes);
         }
     }
 
-    /// Whether the budget has ended the stream.
+    /// Whether the budget has refused the stream for lack of memory. The owner must then drop the backlog.
     pub(crate) fn is_refused(&self) -> bool {
         self.claim.as_ref().is_some_and(Claim::is_ended)
     }

@@ -1,5 +1,8 @@
 //! The input budget, which all threads share. A *holder* is a connection, a long-poll session or the body of a
 //! request. It counts the messages that it keeps with [`Claim`]s. `ledger.rs` has the rules.
+//!
+//! When memory runs out, the budget *ends* a holder: it tells the holder to drop its messages. The *backend* is the
+//! application's own service that calls this server over HTTP.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,7 +48,7 @@ wingbeat_base::unwind_safe!(Claim);
 
 impl InputBudgets {
     pub(crate) fn new(memory: &ServerMemory) -> Self {
-        let budget = |is_for_backend| {
+        let new_budget = |is_for_backend| {
             Arc::new(InputBudget {
                 memory: memory.clone(),
                 is_for_backend,
@@ -53,7 +56,7 @@ impl InputBudgets {
                 ledger: Mutex::default(),
             })
         };
-        Self { clients: budget(false), backend: budget(true) }
+        Self { clients: new_budget(false), backend: new_budget(true) }
     }
 }
 
@@ -83,8 +86,9 @@ impl InputBudget {
 }
 
 impl MemoryHolder {
-    /// Calls `change` with the ledger and the holder's key. Then tells the holders what was decided about them. This
-    /// holder is told only of its end, because `change` can see the rest.
+    /// Locks the ledger, and calls `change` with it and this holder's key. The change may admit, refuse or end any
+    /// holder, so those are notified afterwards, without the lock. This holder itself is notified only if it was
+    /// ended, because `change` can see all other decisions about it.
     pub(super) fn with_ledger<R>(&self, change: impl FnOnce(&mut InputLedger, usize) -> R) -> R {
         let budget = &*self.budget;
         let mut ledger = budget.ledger.lock();

@@ -81,11 +81,13 @@ impl QueueAccount {
     #[inline]
     fn update_sum(&self, before: usize, after: usize) {
         if in_steps(before) != in_steps(after) {
+            // If the queue has shrunk, the subtraction wraps around, and the cast turns it into a negative change.
             self.memory.change_queued(in_steps(after).wrapping_sub(in_steps(before)).cast_signed());
         }
     }
 }
 
+/// Rounds `bytes` down to a multiple of `STEP_BYTES`.
 #[inline]
 fn in_steps(bytes: usize) -> usize {
     bytes / STEP_BYTES * STEP_BYTES

@@ -208,7 +208,7 @@ fn a_backlog_that_overflows_the_budget_ends_one_stream_and_no_waiting_message() 
     let backlogs = [4 * MB, 3 * MB].map(|bytes| {
         let mut backlog = InputBacklog::default();
         backlog.push(&vec![0; bytes]);
-        backlog.count(0, || budget.add_holder(|| ()));
+        backlog.charge(0, || budget.add_holder(|| ()));
         backlog
     });
     assert_eq!(backlogs.each_ref().map(InputBacklog::is_refused), [true, false]);

@@ -1,4 +1,7 @@
 //! Passes events to the rules in `life`, and carries out what they decide.
+//!
+//! A connection's `Life` decides about its pings, timeouts, pauses and closing, but does no IO. It returns `Action`s
+//! instead, and this file performs them.
 
 use crate::clock;
 use crate::connection::ConnectionMut;
@@ -53,7 +56,9 @@ impl ConnectionMut<'_> {
     }
 
     fn send_own_ping(&mut self, payload: &[u8]) {
-        self.write_corked(0, |connection, cork| {
+        // A Ping is a control frame, so it does not count as a message.
+        let messages = 0;
+        self.write_corked(messages, |connection, cork| {
             let _ = connection.protocol.send_ping(payload, cork);
         });
     }

@@ -47,7 +47,7 @@ impl ConnectionMut<'_> {
         }
         if connection.output.len() <= connection.options.congested_bytes / 2 {
             connection.congested = false;
-        } else if !self.reports_while_congested() {
+        } else if !self.try_begin_drop_report() {
             return;
         }
         let id = self.id();
@@ -56,7 +56,9 @@ impl ConnectionMut<'_> {
 
     /// Whether to notify the handler of dropped messages although the connection is still congested. Waiting for the
     /// end of the congestion is not enough: it never ends if broadcasts arrive faster than the peer reads.
-    fn reports_while_congested(&mut self) -> bool {
+    ///
+    /// If this returns `true`, it also starts the interval until the next report.
+    fn try_begin_drop_report(&mut self) -> bool {
         let connection = &mut *self.connection;
         let deadlines = &self.turn.deadlines;
         let drained_bytes = connection.options.congested_bytes / 2;
@@ -90,6 +92,7 @@ impl ConnectionMut<'_> {
         }
         let connection = &mut *self.connection;
         connection.rare_mut().dropped += messages;
+        // Group 0 means that the messages were sent without a group, so the handler gets no report of them.
         if group == 0 {
             return;
         }

@@ -1,6 +1,9 @@
 //! The state that all connections of a worker share. It is separate from the connections, so that code can borrow it
 //! together with one connection. Its lists name connections by their index in the slab. By the time an index is used,
 //! its connection may be gone, or a new connection may have the index.
+//!
+//! A *turn* is one round of the worker's event loop: it handles the input and commands that are ready, and then writes
+//! the output that they have caused.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The layer that lets the extractor `WebSocketUpgrade` work in a router that another server serves.
+//! The layer that lets the extractor `WebSocketUpgrade` work in a router that the application serves itself, with its
+//! own axum server in this process.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -39,7 +40,8 @@ impl Mounted {
     }
 }
 
-/// axum clones this for each request.
+/// Wraps a route of the application. For a request that asks for an upgrade, it adds the `RoutedUpgrade` that the
+/// extractor needs, and opens the WebSocket once the route has responded. axum clones this value for each request.
 #[derive(Clone)]
 struct AttachedRoute {
     mounted: Arc<Mounted>,

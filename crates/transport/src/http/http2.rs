@@ -256,8 +256,8 @@ impl Http2Input for WebSocketStream {
         Poll::Ready(Ok(()))
     }
 
-    /// The intake counts the input by itself.
-    fn count(&mut self, _: &Arc<InputBudget>, _: &Waker) -> bool {
+    /// Only reports a refusal, because the connection's `Intake` charges the input as it arrives.
+    fn try_charge(&mut self, _: &Arc<InputBudget>, _: &Waker) -> bool {
         !self.reader.is_refused()
     }
 }

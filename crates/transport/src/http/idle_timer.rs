@@ -47,10 +47,12 @@ impl Future for HeadWait {
         loop {
             ready!(alarm.as_mut().poll(cx));
             let now = clock::now();
+            // If the deadline is still ahead, the shared alarm was set for an earlier wait, and only needs to be reset.
             if let Some(late) = now.checked_duration_since(*deadline) {
                 if *is_extended {
                     return Poll::Ready(());
                 }
+                // An alarm that is very late shows that the process was paused. The client then gets extra time, once.
                 let Some(respite) = clock::respite(late) else { return Poll::Ready(()) };
                 *deadline = now + respite;
                 *is_extended = true;

@@ -4,9 +4,11 @@
 //! A later request on such a connection may still open a WebSocket. The connection then goes back to a worker.
 //!
 //! - `http1.rs`, `http2.rs`: serve one connection of the server's own listeners.
-//! - `mounted.rs`, `attached.rs`: serve the requests that another server has read.
+//! - `mounted.rs`, `attached.rs`: serve the requests that a host server has read. A *host server* is the application's
+//!   own hyper or axum server in this process, which passes requests to Wingbeat.
 //! - `upgrade.rs`: passes a request to its mount, and an accepted WebSocket to a worker.
 //! - `extractor.rs`, `routed.rs`: the same for a WebSocket that an axum handler accepts.
+//! - `intake/`: keeps the unread input of HTTP/2 streams, and charges it to the input budget.
 //! - `application.rs`: the application's own service, which gets all other requests.
 
 pub(crate) mod application;

@@ -1,6 +1,7 @@
-//! The mounts as a tower service, for another server that is built with axum, tower or hyper.
+//! The mounts as a tower service, for a *host server*: the application's own axum, tower or hyper server in this
+//! process.
 //!
-//! The other server accepts connections, handles TLS and HTTP, and routes requests. The response that opens a WebSocket
+//! The host server accepts connections, handles TLS and HTTP, and routes requests. The response that opens a WebSocket
 //! also passes through that server. Then the stream is taken out of that server and passed to a worker. The workers
 //! still have their own threads: a connection is never shared between threads, so it needs no lock, but cannot run on a
 //! multi-threaded runtime.
@@ -50,12 +51,13 @@ pub struct Mounted {
 }
 
 impl Server {
-    /// Starts the workers without a listener, to use the mounts in another server. The options for listening and HTTP,
-    /// such as [`Config::listen`](crate::Config::listen), are ignored, because the other server does this. The limits
+    /// Starts the workers without a listener, to use the mounts in a host server: your own axum, tower or hyper server
+    /// in this process. The options for listening and HTTP,
+    /// such as [`Config::listen`](crate::Config::listen), are ignored, because the host server does this. The limits
     /// for connections, such as [`Config::max_connections`](crate::Config::max_connections), apply when a WebSocket
     /// opens.
     ///
-    /// When the other server shuts down, shut down the returned [`Running`], too. This closes the WebSockets.
+    /// When the host server shuts down, shut down the returned [`Running`], too. This closes the WebSockets.
     ///
     /// The workers also end by themselves, with a default [drain](Running::drain), once the `Running`, every `Mounted`
     /// with its routers, all clones of their [`Workers`], and all connections are gone. So a test needs no clean-up.
@@ -178,7 +180,7 @@ impl Mounted {
         match upgrade::check_connect(&head) {
             Ok(None) => {}
             Ok(Some(response)) => return response,
-            // The stream belongs to the other server and cannot be reset here, so respond with 400.
+            // The stream belongs to the host server and cannot be reset here, so respond with 400.
             Err(_) => {
                 return refuse(StatusCode::BAD_REQUEST, "the extended CONNECT is malformed").map(ResponseBody::new);
             }

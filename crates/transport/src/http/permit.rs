@@ -11,6 +11,7 @@ use crate::worker::turn::Turn;
 
 /// Counts a connection that hyper serves. The connection's worker does not end before the permit is dropped.
 pub(crate) struct HttpPermit {
+    /// Counts the connection towards the server's connection limits.
     permit: Option<ConnectionPermit>,
     /// Counts hyper's buffers in the server's memory.
     buffers: Option<ClientCharge>,
@@ -39,7 +40,7 @@ impl HttpPermit {
         Ok(permit)
     }
 
-    /// Causes a turn, after which the worker publishes its statistics.
+    /// Posts an empty job, only to make the worker run its event loop once and then publish its statistics.
     fn wake_worker(&self) -> Result<(), SendError> {
         self.inbox.post_always(Command::Run(Box::new(|_| {})))
     }
@@ -77,7 +78,8 @@ impl HttpPermit {
 
 impl Drop for HttpPermit {
     fn drop(&mut self) {
-        if self.inbox.http().remove() {
+        let must_wake = self.inbox.http().remove();
+        if must_wake {
             let _ = self.wake_worker();
         }
     }

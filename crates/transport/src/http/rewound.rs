@@ -14,6 +14,7 @@ use crate::stream::AsyncStream;
 
 /// A stream that first returns the bytes that were already read from it.
 pub(crate) struct RewoundStream {
+    /// The bytes that the worker has read before it passed the stream to hyper.
     pub(super) early: Bytes,
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.

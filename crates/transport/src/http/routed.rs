@@ -24,8 +24,9 @@ use crate::server::state::ServerState;
 pub(super) struct RoutedUpgrade {
     pub(super) server: Arc<ServerState>,
     pub(super) source: RequestSource,
-    /// The server had stopped when another server passed it this request.
+    /// Wingbeat had already stopped when the application's own HTTP server passed it this request.
     pub(super) is_stopped: bool,
+    /// Yields the connection's stream after hyper has sent the response.
     upgrading: OnUpgrade,
     uri: Uri,
     /// `None` until the extractor runs. The application may also upgrade the connection without Wingbeat.
@@ -57,8 +58,10 @@ impl RoutedUpgrade {
         Some(routed)
     }
 
-    /// Opens the WebSocket if the router's `response` accepts it, and reports a refusal otherwise. If `place` fails,
-    /// this returns the refusal that must replace `response`.
+    /// Opens the WebSocket if the router's `response` accepts it, and reports a refusal otherwise.
+    ///
+    /// `place` chooses the WebSocket's worker, and counts it towards the connection limits. If `place` fails, this
+    /// returns the refusal that must replace `response`.
     pub(super) fn finish<B>(
         &self,
         response: &http::Response<B>,
@@ -72,6 +75,7 @@ impl RoutedUpgrade {
         let handshake = self.handshake.lock().take()?;
         let decision = self.decision.lock().take();
         let status = response.status();
+        // The extractor's decision holds only if the response still has the status that the extractor gave it.
         let body = match decision {
             Some(Ok(mut upgrade)) if upgrade.response.status() == status => {
                 let headers = upgrade.response.headers_mut();

@@ -1,4 +1,5 @@
-//! The timer for the Pings of HTTP/2. A pause of the process does not end connections whose peers have sent in time.
+//! The timer with which hyper waits for the answer to an HTTP/2 Ping. It extends a wait in two cases in which the peer
+//! is not at fault: this process was paused, or the peer is still reading the output that came before the Ping.
 
 use std::future::pending;
 use std::pin::Pin;

@@ -278,7 +278,8 @@ async fn pass_to_worker(
 ) {
     let Ok(upgraded) = upgrading.await else { return };
     let Placement { worker, permit, served, guard: mut http2 } = placement;
-    // A response other than 101 means HTTP/2. Without a guard, the stream belongs to another server.
+    // A response other than 101 means HTTP/2. Wingbeat's own listeners have set `http2` then. If it is missing, the
+    // stream belongs to the application's own HTTP server.
     if http2.is_none() && upgrade.response.status() != StatusCode::SWITCHING_PROTOCOLS {
         http2 = Some(Box::new(ForeignInput::default()));
     }

@@ -1,4 +1,8 @@
 //! Collects the body of a request, under the same rules of the input budget as a message of a WebSocket.
+//!
+//! Before a large body may grow, the budget must *admit* it, which reserves its memory. While memory is short, the body
+//! waits for that. A sender that is too slow while others wait loses its reservation. `budget/arrival.rs` has the
+//! rules.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,6 +19,7 @@ pub(super) struct CountedBody {
     budget: Arc<InputBudget>,
     /// How many copies of the body the budget must have space for.
     copies: usize,
+    /// The size of the whole body, if the request states it.
     announced_bytes: Option<usize>,
     max_bytes: usize,
     /// `None` while the body is too small to count.
@@ -72,7 +77,8 @@ impl CountedBody {
                 return Ok(more);
             }
             self.checked_at = Instant::now();
-            if message.check(self.bytes.len(), false, MAX_WAIT) == MessageState::Refused {
+            let is_paused = false;
+            if message.check(self.bytes.len(), is_paused, MAX_WAIT) == MessageState::Refused {
                 return Err(BodyError::Busy);
             }
         }
@@ -81,12 +87,14 @@ impl CountedBody {
     /// The complete body, which counts in the budget until it is dropped.
     pub(super) fn into_bytes(mut self) -> Bytes {
         if let Some(message) = &mut self.message {
-            message.complete(self.bytes.len(), false);
+            let is_compressed = false;
+            message.complete(self.bytes.len(), is_compressed);
         }
         Bytes::from_owner(self)
     }
 
     async fn wait_for_admission(&mut self, progress: MessageProgress) -> Result<(), BodyError> {
+        // The budget's callback can be empty, because the loop below waits for the decision with `decided`.
         let message =
             self.message.get_or_insert_with(|| ArrivingMessage::new(&self.budget.add_holder(|| ()), self.copies));
         if message.handle_progress(progress) == MessageState::Waiting {
@@ -94,7 +102,8 @@ impl CountedBody {
         }
         while message.state() == MessageState::Waiting {
             if timeout_at(self.checked_at + ArrivingMessage::CHECK_INTERVAL, message.decided()).await.is_err() {
-                message.check(self.bytes.len(), true, MAX_WAIT);
+                let is_paused = true;
+                message.check(self.bytes.len(), is_paused, MAX_WAIT);
             }
             self.checked_at = Instant::now();
         }

@@ -30,7 +30,8 @@ pub(crate) fn ask(mount: &Arc<dyn Mount>, request: Request, redaction: &Redactio
         span = client_span(request.peer_addr.map(|peer| peer.ip()), None);
     }
     let answer = || {
-        catch_unwind(AssertUnwindSafe(|| mount.handle_request(request))).unwrap_or_else(|_| Answer::Respond(failed()))
+        catch_unwind(AssertUnwindSafe(|| mount.handle_request(request)))
+            .unwrap_or_else(|_| Answer::Respond(report_panic()))
     };
     match span.in_scope(answer) {
         Answer::Later(future) if !span.is_disabled() => Answer::Later(Box::pin(future.instrument(span))),
@@ -41,7 +42,7 @@ pub(crate) fn ask(mount: &Arc<dyn Mount>, request: Request, redaction: &Redactio
 /// Polls the future of an [`Answer::Later`]. If the future panics, the answer is 500.
 pub(crate) fn poll_answer(future: &mut LaterAnswer, cx: &mut Context<'_>) -> Poll<Answer> {
     let poll = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx)));
-    poll.unwrap_or_else(|_| Poll::Ready(Answer::Respond(failed())))
+    poll.unwrap_or_else(|_| Poll::Ready(Answer::Respond(report_panic())))
 }
 
 /// Waits until the mount has decided. Returns the accepted connection, or the response that refuses it.
@@ -62,14 +63,15 @@ pub(crate) fn ask_http(
     body: RequestBody,
 ) -> impl Future<Output = Response<ResponseBody>> + use<> {
     let answer = catch_unwind(AssertUnwindSafe(|| mount.handle_request(request, body)));
-    let mut answer = answer.unwrap_or_else(|_| Box::pin(ready(failed().map(ResponseBody::new))));
+    let mut answer = answer.unwrap_or_else(|_| Box::pin(ready(report_panic().map(ResponseBody::new))));
     poll_fn(move |cx| {
         let poll = catch_unwind(AssertUnwindSafe(|| answer.as_mut().poll(cx)));
-        poll.unwrap_or_else(|_| Poll::Ready(failed().map(ResponseBody::new)))
+        poll.unwrap_or_else(|_| Poll::Ready(report_panic().map(ResponseBody::new)))
     })
 }
 
-fn failed() -> Response<Bytes> {
+/// Logs that a mount has panicked, and returns the response for its request.
+fn report_panic() -> Response<Bytes> {
     tracing::error!("a mount panicked; its request is answered with 500");
     refuse(StatusCode::INTERNAL_SERVER_ERROR, "the server failed")
 }

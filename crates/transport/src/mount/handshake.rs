@@ -111,7 +111,8 @@ impl OpeningError {
         };
         match response {
             Some(response) => response.map(Bytes::from),
-            // Only requests from another server get here. The server's own listeners reset the stream of a malformed
+            // Only requests that the application's own HTTP server has passed on get here.
+            // Wingbeat's own listeners reset the stream of a malformed
             // CONNECT before a mount is called.
             None => refuse(StatusCode::BAD_REQUEST, "the extended CONNECT is malformed"),
         }

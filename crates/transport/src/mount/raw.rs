@@ -13,6 +13,7 @@ use crate::options::SocketOptions;
 
 pub(crate) struct RawMount<M> {
     pub(crate) options: Arc<SocketOptions>,
+    /// The application's function, which accepts or refuses each request.
     pub(crate) open: M,
 }
 

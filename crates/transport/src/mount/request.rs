@@ -14,11 +14,13 @@ use crate::mount::Request;
 pub(crate) struct RequestSource {
     pub(crate) peer_addr: Option<SocketAddr>,
     pub(crate) scheme: Scheme,
-    /// The index of the server's listener; `None` if another server has received the request.
+    /// The index of the server's listener. `None` if a host server has received the request: the application's own
+    /// hyper or axum server in this process.
     pub(crate) listener: Option<u8>,
-    /// The limit beyond which the server has still accepted the connection. It then ends after one short request.
+    /// `Some` if the connection exceeds this limit, and was accepted only from a reserve (see `server/reserve.rs`).
+    /// Such a connection ends after one short request.
     pub(crate) reserve_cause: Option<QuotaExceeded>,
-    /// The worker on whose thread hyper serves the connection; `None` if another server has received the request.
+    /// The worker on whose thread hyper serves the connection; `None` if a host server has received the request.
     pub(crate) worker: Option<WorkerId>,
 }
 

@@ -1,5 +1,5 @@
 //! The task that runs when all workers have ended, for example to send the messages that their callbacks and tasks have
-//! queued for another server. The worker that ends last runs the task, so the task does not depend on how the
+//! queued for a remote server. The worker that ends last runs the task, so the task does not depend on how the
 //! application awaits the shutdown.
 
 use std::pin::Pin;

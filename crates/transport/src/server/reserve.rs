@@ -2,6 +2,9 @@
 //! the file descriptors, or when an address has reached its limit. Each may make one short request: a call of the
 //! backend, or one for the application's own routes, such as a readiness check. A request for any other mount is
 //! refused.
+//!
+//! The *backend* is the application's own service that calls this server over HTTP, for example to broadcast. A
+//! *permit* counts one connection in a `ConnectionQuota` until it is dropped.
 
 use std::net::IpAddr;
 
@@ -20,8 +23,9 @@ pub(crate) struct ListenerReserve {
     for_full_server: ConnectionQuota,
     /// All addresses that have reached their limit share this one, so they cannot use up the other.
     for_full_addresses: ConnectionQuota,
+    /// A mount for the backend can be reached through this listener.
     serves_backend: bool,
-    /// The mounts for the backend are the listener's exclusive path.
+    /// A mount for the backend can be reached only through this listener.
     pub(crate) is_private: bool,
 }
 
@@ -29,10 +33,13 @@ impl ListenerReserve {
     /// The reserves of all `listeners`, in their order.
     pub(crate) fn of_each(listeners: &[Listener], mounts: &[(String, AnyMount)]) -> Vec<Self> {
         let paths = || mounts.iter().filter(|(_, mount)| mount.serves_backend()).map(|(path, _)| path);
+        // A path that no listener owns is served by all listeners.
         let is_everywhere = paths().any(|path| !listeners.iter().any(|listener| listener.owns(path)));
         let reserve = |listener: &Listener| {
             let is_private = paths().any(|path| listener.owns(path));
-            let quota = || ConnectionQuota::new(RESERVED_CONNECTIONS, None, false);
+            let max_per_address = None;
+            let exempts_private_addresses = false;
+            let quota = || ConnectionQuota::new(RESERVED_CONNECTIONS, max_per_address, exempts_private_addresses);
             let serves_backend = is_everywhere || is_private;
             Self { for_full_server: quota(), for_full_addresses: quota(), serves_backend, is_private }
         };
@@ -64,6 +71,7 @@ impl ServerState {
         let reserve = &self.reserves[usize::from(listener)];
         match self.quota.take_for(address) {
             Ok(permit) if self.quota.admits(Newcomer::Connection) => Ok(permit),
+            // The connection limits allow the connection, but the server's memory does not.
             Ok(_) => reserve.for_full_server.try_take().ok_or(QuotaExceeded::Server),
             Err(exceeded) => reserve.take(exceeded),
         }

@@ -1,5 +1,9 @@
 //! Drains a service that nothing can reach any more: first the application drops its last handle, and then each worker
-//! loses its last connection. A *service* is a server from `into_service`, which runs inside another HTTP server.
+//! loses its last connection. A *service* is a server from `into_service`, which runs inside the application's own
+//! HTTP server. A *drain* is a graceful shutdown.
+//!
+//! Two destructors carry this out. Dropping the `ServiceHold` gives each worker a share of one `PendingDrain`. A worker
+//! drops its share when it has no connections, and dropping the last share begins the drain.
 
 use std::sync::{Arc, Weak};
 

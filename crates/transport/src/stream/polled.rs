@@ -1,4 +1,5 @@
-//! Streams that other code reads and writes: an HTTP/2 stream, a TLS session of another server, memory.
+//! Streams whose socket the worker does not own, or that have none: an HTTP/2 stream, a stream in memory, or a TLS
+//! session of a host server (the application's own hyper or axum server in this process).
 //!
 //! The worker polls such a stream instead of a socket. The stream's waker sends a command to the worker's inbox. So
 //! there is no task in between, and a paused handler delays the WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
@@ -39,7 +40,9 @@ pub(crate) struct PolledStream {
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
     pub(super) is_long_poll: bool,
+    /// A task of the HTTP server passes the output on to the client, after the worker has written it.
     pub(super) goes_over_http: bool,
+    /// Tracks the waiting input if this is an HTTP/2 stream.
     pub(super) http2: Option<Box<dyn Http2Input>>,
 }
 
@@ -113,13 +116,15 @@ impl PolledStream {
         io.downcast_ref()
     }
 
-    /// Counts the input that waits in an HTTP/2 stream. Returns `false` if `budget` has refused it.
+    /// Charges the input that waits in an HTTP/2 stream to `budget`. Returns `false` if the budget has refused it: the
+    /// input is then discarded, and the caller must end the connection.
     pub(crate) fn count_waiting_input(&mut self, budget: &Arc<InputBudget>, is_paused: bool) -> bool {
+        // Take `http2` out for a moment, because the closure below borrows all of `self`.
         let Some(mut http2) = self.http2.take() else { return true };
         if is_paused {
             http2.read_ahead(&mut |buffer| self.poll(|io, cx| io.poll_read(cx, buffer)));
         }
-        self.http2.insert(http2).count(budget, &self.waker)
+        self.http2.insert(http2).try_charge(budget, &self.waker)
     }
 
     fn poll_read(&mut self, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

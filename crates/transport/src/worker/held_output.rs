@@ -56,18 +56,23 @@ impl Holds {
         });
     }
 
+    /// Holds back the connection's output, unless it is empty, large or urgent.
     pub(crate) fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
         let is_under_pressure = connection.output.is_blocked || connection.congested || connection.output.is_waited_for;
         let is_small = (1..=MAX_HELD_BYTES).contains(&connection.output.len());
         if !connection.life.is_open() || is_under_pressure || !is_small {
             return;
         }
-        let count = self.count(index as usize, connection.output.corked_only().is_some());
+        // If all output is still in the turn's shared write buffer, none was held back since the last write.
+        let is_first = connection.output.corked_only().is_some();
+        let count = self.increment_count(index as usize, is_first);
         if count.is_multiple_of(HOLDS_PER_WRITE) {
+            // The output was held often enough. `touch` makes the worker write it at the end of this turn.
             return ConnectionMut { connection, turn, index }.touch();
         }
-        // Copy the output, because the shared cork buffer is cleared at the end of the turn.
+        // Copy the output, because the shared write buffer (the "cork") is cleared at the end of the turn.
         connection.output.copy_from_cork(&turn.cork, &mut turn.store);
+        // This is the hold itself: at the end of the turn, the worker writes only connections that are `touched`.
         connection.touched = false;
         self.new.borrow_mut().push((index, count));
     }
@@ -75,7 +80,7 @@ impl Holds {
     /// Counts that a connection's output is held back once more, and returns the new count. After a write, the count
     /// continues from the next multiple of [`HOLDS_PER_WRITE`]. If it began at 0 again, it could equal the count that a
     /// pending `release` waits for, and the new output would be written early.
-    fn count(&self, index: usize, is_first: bool) -> u8 {
+    fn increment_count(&self, index: usize, is_first: bool) -> u8 {
         let mut counts = self.counts.borrow_mut();
         if counts.len() <= index {
             counts.resize(index + 1, 0);

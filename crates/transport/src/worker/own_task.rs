@@ -12,7 +12,9 @@ use slab::Slab;
 enum TrackingPhase {
     /// The tasks of this thread end with its runtime.
     Off,
+    /// Each `OwnTask` stores its waker at its first poll, so that `cancel_all` can reach it.
     Serving,
+    /// Each `OwnTask` ends at its next poll, without running its future.
     Cancelling,
 }
 
@@ -54,7 +56,8 @@ impl<F: Future<Output = ()>> Future for OwnTask<F> {
     }
 }
 
-/// A key of `WAKERS`, plus one. A worker's runtime has one thread, so it drops a task where it has polled it.
+/// Removes a task's waker from `WAKERS` when dropped. It holds the key plus one, so that an `Option` of it needs no
+/// extra space. A worker's runtime has one thread, so the task is dropped on the thread that has stored the waker.
 #[derive(Debug)]
 struct WakerEntry(NonZeroUsize);
 
@@ -95,7 +98,8 @@ pub(crate) async fn cancel_all() {
     PHASE.set(TrackingPhase::Off);
 }
 
-/// A runtime with one thread runs its tasks in the order in which they became ready.
+/// Waits until all tasks that are ready now have run. An empty task is enough for that, because a runtime with one
+/// thread runs its tasks in the order in which they became ready.
 async fn run_ready_tasks() {
     let _ = tokio::spawn(async {}).await;
 }

@@ -1,4 +1,5 @@
-//! Ends a connection whose link is lost, long before the time for a slow reader is over.
+//! Ends a connection whose *link*, the network path to the peer, is lost. Without this, the peer would look like a slow
+//! reader, for which the server waits much longer.
 //!
 //! [`LinkWatch`] has the rule, which the clients share: output has waited for 30 s, the peer's window is open, and
 //! nothing has come from the peer's system for 75 s. Only Linux reports that, and only for a TCP socket that the worker
@@ -35,6 +36,7 @@ impl LifeMut<'_> {
         self.lose_output(Cause::Idle)
     }
 
+    /// Updates the connection's `LinkWatch`, and returns its verdict. The watch is kept only if it needs another check.
     fn is_link_lost(&mut self, peer: &PeerProgress) -> bool {
         let mut watch: LinkWatch = self.life.timers.as_mut().and_then(|timers| timers.link.take()).unwrap_or_default();
         if self.has_default_times()

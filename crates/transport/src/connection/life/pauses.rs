@@ -9,9 +9,9 @@ pub(crate) enum PauseReason {
     Application,
     /// The peer has exceeded its rate limit.
     Rate,
-    /// The queue of a loop is full.
+    /// The application reads the connection in a `recv` loop, and the queue of messages for that loop is full.
     LoopFull,
-    /// The next input is the peer's Close or FIN, and a loop has not reached it yet.
+    /// The next input is the peer's Close or FIN, and the `recv` loop has not taken the messages before it yet.
     HeldEnd,
 }
 

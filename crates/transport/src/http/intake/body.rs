@@ -1,4 +1,8 @@
 //! The body of a request, which tells the intake how far it was read.
+//!
+//! The `Intake` holds back the data of an HTTP/2 stream until its reader asks for more, so `TrackedBody` reports each
+//! read to it. hyper's body lies in a `BodySlot` that both share. Through the slot, the intake can drop the body, or
+//! move its data out of `h2`, while the handler is not reading.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -52,7 +56,8 @@ impl TrackedBody {
 }
 
 impl BodySlot {
-    /// Takes all data out of `h2`. Is ready if the body has failed, which hyper reports again at the next read.
+    /// Moves all available data out of `h2` into `ahead`. Returns `Pending` while the body is still open, and `Ready`
+    /// if it has ended, failed or was dropped. An error is not kept, because hyper reports it again at the next read.
     pub(super) fn read_ahead(&self) -> Poll<()> {
         if let Some(body) = &mut *self.0.lock() {
             let mut cx = Context::from_waker(&body.task);
@@ -65,6 +70,7 @@ impl BodySlot {
         Poll::Ready(())
     }
 
+    /// Drops the body, and wakes its handler, whose next read fails with `BodyError::Busy`.
     pub(super) fn clear(&self) {
         let body = self.0.lock().take();
         if let Some(body) = body {

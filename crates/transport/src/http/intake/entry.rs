@@ -1,4 +1,8 @@
 //! The input of one stream: what waits in its backlog, what `h2` has got, and how much more `h2` may get.
+//!
+//! The *backlog* is the data that has arrived for the stream, and that `h2` (hyper's HTTP/2 implementation) has not got
+//! yet. The *reader* is the WebSocket or request body that takes the data from hyper. To *lend* data is to pass it on
+//! to `h2`: it stays charged to the input budget until the reader has taken it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -72,8 +76,8 @@ pub(super) enum ReaderState {
     Untracked,
     /// The budget has no memory for the stream, so its input is dropped.
     Refused,
-    /// The reader was dropped, and so is its input. `h2` must not see the end of the stream either: it would find the body shorter than its
-    /// `Content-Length`, and reset the stream in the middle of the response.
+    /// The reader was dropped, and so is its input. `h2` must not see the end of the stream either: it would find the
+    /// body shorter than its `Content-Length`, and reset the stream in the middle of the response.
     Gone,
 }
 

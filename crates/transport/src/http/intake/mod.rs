@@ -59,9 +59,12 @@ const MAX_BURST_BYTES: u32 = 1 << 20;
 pub(crate) struct Intake<T> {
     io: T,
     streams: SharedStreams,
+    /// The input that was read from `io`, and is not sorted or passed to `h2` yet. `None` while the connection is idle.
     transit: Option<Box<Transit>>,
     sorter: FrameSorter,
+    /// Finds the WINDOW_UPDATE frames in the output of `h2`.
     scanner: UpdateScanner,
+    /// How much was read in the current burst of input; see `MAX_BURST_BYTES`.
     burst_bytes: u32,
     /// The rest of the intake's own frames. It must leave before `h2` writes again.
     unsent: Vec<u8>,
@@ -171,7 +174,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
     }
 }
 
-/// Makes `h2` stop reading for a moment.
+/// Makes `h2` stop reading for a moment: returns `Pending`, but wakes the task at once so that it is polled again.
 fn interrupt<R>(cx: &Context<'_>) -> Poll<R> {
     cx.waker().wake_by_ref();
     Poll::Pending

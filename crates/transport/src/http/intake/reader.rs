@@ -1,4 +1,9 @@
-//! The handles with which a request and its reader reach their stream's entry.
+//! Handles to one stream's entry in the `StreamTable` of an HTTP/2 connection.
+//!
+//! For each request, the connection's service gets a `StreamReader` from the `StreamAcceptor`. The WebSocket or request
+//! body that reads the stream then calls `note_taken` after hyper has returned data, and `note_waiting` when hyper has
+//! none. From these calls, the `Intake` knows when to pass more of the waiting input on to `h2`, the crate that
+//! implements HTTP/2 for hyper.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -37,7 +42,7 @@ impl StreamReader {
             entry.budget = Some(budget);
             entry.users += 1;
         }
-        streams.count(self.0.id);
+        streams.update_charge(self.0.id);
         EntryGuard { streams: self.0.streams.clone(), id: self.0.id }
     }
 
@@ -77,7 +82,7 @@ impl StreamReader {
             entry.lent_bytes -= bytes as u32;
             entry.taken_bytes = entry.taken_bytes.saturating_add(bytes as u32);
         }
-        streams.count(self.0.id);
+        streams.update_charge(self.0.id);
     }
 
     /// Records that hyper has no more data. `h2` gets more, and then wakes the reader.
@@ -100,7 +105,7 @@ impl StreamReader {
         let entry = streams.entry(self.0.id).filter(|entry| entry.lent_bytes == 0)?;
         let piece = entry.backlog.as_mut()?.take(max_bytes)?;
         streams.credit(CONNECTION, piece.len());
-        streams.count(self.0.id);
+        streams.update_charge(self.0.id);
         Some(piece)
     }
 }

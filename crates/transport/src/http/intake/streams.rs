@@ -23,8 +23,8 @@ use super::entry::{ReaderLink, ReaderState, SenderState, StreamEntry};
 use super::frame::{CONNECTION, END_STREAM, FrameHead, window_update};
 use crate::http::config::{FIRST_WINDOW_BYTES, IntakeLimits, MAX_WINDOW_BYTES};
 
-/// How many past streams may have a [`Credit`] that is not sent yet. Such credits pile up only if a client opens streams
-/// and reads nothing.
+/// How many past streams may have a [`Credit`] that is not sent yet. Such credits pile up only if a client opens
+/// streams and reads nothing.
 const MAX_STALE_CREDITS: usize = 1024;
 
 /// How many [abandoned](StreamTable::abandoned) streams a connection remembers.
@@ -122,7 +122,7 @@ impl StreamTable {
             entry.backlog.get_or_insert_default().push(data);
         }
         self.is_due |= entry.is_due();
-        self.count(head.stream);
+        self.update_charge(head.stream);
 
         // Padding uses up both windows (RFC 9113 §6.9.1).
         let padding_bytes = payload.len() - data.len();
@@ -221,14 +221,14 @@ impl StreamTable {
     }
 
     /// Brings the stream's claim in the input budget up to date, and frees a backlog that is no longer needed.
-    pub(super) fn count(&mut self, id: u32) {
+    pub(super) fn update_charge(&mut self, id: u32) {
         let Some(index) = self.index(id) else { return };
         let entry = &mut self.entries[index];
         if entry.backlog_bytes() == 0 && entry.lent_bytes == 0 {
             entry.backlog = None;
         }
         let (Some(backlog), Some(budget)) = (&mut entry.backlog, &entry.budget) else { return };
-        backlog.count(entry.lent_bytes as usize, || {
+        backlog.charge(entry.lent_bytes as usize, || {
             let table = self.this.clone();
             let runtime = Handle::current();
             // The budget may decide while this table or another one is locked, so a task carries the decision out.

@@ -1,4 +1,7 @@
 //! A message for a long-poll client, which shares its memory with the other receivers if it is large.
+//!
+//! The *beginning* holds the bytes that only this client gets. The *rest* points into a stored frame, of which all
+//! receivers of a broadcast share one copy.
 
 use std::sync::Arc;
 
