@@ -16,7 +16,7 @@ use crate::worker::post;
 
 /// How long before an expiry a client is first asked to renew its credentials. If their lifetime is less than twice
 /// this time, the client is asked after half of the lifetime.
-const LEAD: Duration = Duration::from_secs(150);
+const FIRST_NOTICE_LEAD: Duration = Duration::from_secs(150);
 
 /// The shortest time between two notices that ask a client to renew its credentials.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
 pub(crate) fn notice_pause(remaining: Duration) -> Duration {
-    let until_first_notice = remaining.saturating_sub(LEAD);
+    let until_first_notice = remaining.saturating_sub(FIRST_NOTICE_LEAD);
     let pause = until_first_notice.max(remaining / 2).max(MIN_PAUSE);
     pause.min(remaining)
 }

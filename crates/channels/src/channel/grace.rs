@@ -1,5 +1,9 @@
 //! Runs the last callbacks of a channel that has to end. Each callback may take the grace period (`shutdown_grace`),
 //! and a shutdown of the server waits for them.
+//!
+//! An `Activation` is the future of one callback. It owns the channel (the *actor*) and returns it at its end, so a
+//! channel whose callback is dropped cannot run `terminate`. The *input budget* is the server's limit on the memory of
+//! all messages that it has received and not yet handled.
 
 use std::future::pending;
 use std::time::Duration;
@@ -59,6 +63,7 @@ impl ShutdownGrace {
         // When the latest callback began, counted from `begun`.
         let mut latest_start = Duration::ZERO;
         while !work.queued.is_empty() {
+            // The shutdown may have begun during the latest callback, so its grace period counts from there.
             if right.is_some_and(AccessRight::is_shutting_down) {
                 limit = limit.min(latest_start.saturating_add(self.period));
             }

@@ -1,4 +1,5 @@
-//! The messages that an ending channel still holds, and how they count towards the server's limits.
+//! The messages that an ending channel still holds, and how they count towards the server's limits. One of them is the
+//! *input budget*, which limits the memory of all messages that the server has received and not yet handled.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -42,7 +43,8 @@ impl LastWork {
         }
     }
 
-    /// Waits until the input budget needs the memory.
+    /// Waits until the input budget is full and ends `claim`, so that the messages must be dropped. Without a claim, it
+    /// waits forever.
     pub(super) fn evicted(&self) -> impl Future<Output = ()> + Send {
         let claim = self.claim.as_ref();
         async move { if let Some(claim) = claim { claim.ended().await } else { pending().await } }

@@ -138,7 +138,7 @@ pub(crate) struct CallbackTask {
     is_dismissed: Arc<AtomicBool>,
     /// Set if the task runs no callback, and only waits until the client has read enough of its output. Dropping the
     /// sender ends that wait.
-    pub(crate) wait: Option<oneshot::Sender<()>>,
+    pub(crate) output_wait: Option<oneshot::Sender<()>>,
 }
 
 /// How long a waiting callback may take, unless its channel is cancelled earlier.
@@ -165,8 +165,8 @@ impl CallbackTask {
         let finished = Box::new(TaskReport { instance, done: None, cancelled, grace, next: None });
         let report = ReportGuard { connection, finished: Some(finished) };
         let is_dismissed = Arc::<AtomicBool>::default();
-        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_all(activation, report, limit)));
-        Self { cancel: Some(cancel), is_dismissed, wait: None }
+        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_callbacks(activation, report, limit)));
+        Self { cancel: Some(cancel), is_dismissed, output_wait: None }
     }
 
     /// Records that the client has lost its access to the topic, as after a kick or an expiry. The callback's later
@@ -198,7 +198,8 @@ impl CallbackTask {
         if let Some(sender) = self.cancel.take() {
             let _ = sender.send(cancel);
         }
-        self.wait = None;
+        // If the task only waits for the client to read its output, end that wait.
+        self.output_wait = None;
     }
 }
 
@@ -234,7 +235,7 @@ impl SpareTask {
 }
 
 /// Runs a callback, and then each further callback that [`SpareTask::resume`] sends to this task.
-async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: TimeLimit) {
+async fn run_callbacks(mut activation: Activation, mut report: ReportGuard, limit: TimeLimit) {
     while let Some(finished) = &mut report.finished {
         finished.done = {
             let mut running = pin!(run(activation, &mut finished.cancelled, limit, &finished.grace));
@@ -281,6 +282,8 @@ async fn run(
         cancel = cancelled => cancel.unwrap_or(CancelRequest::CLOSED),
         () = too_late => {
             discard(activation);
+            // This is also the result if `terminate` is too late. For an ending channel, the multiplexer treats it like
+            // `Terminated`, because neither returns the channel.
             return CallbackEnd::JoinTimedOut;
         }
     };
@@ -303,7 +306,7 @@ async fn run(
 /// Lets the running callback and the queued messages finish within their time, and then calls `terminate`.
 async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: CancelRequest, grace: &ShutdownGrace) {
     let right = right.as_deref();
-    let work = async {
+    let finish_and_terminate = async {
         let done = grace.run_with(activation, *work.unwrap_or_default(), right).await;
         if let Some(actor) = done.and_then(CallbackEnd::into_actor) {
             // If the client has lost its access meanwhile, `terminate` gets that as the reason.
@@ -316,5 +319,5 @@ async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: 
             IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
         }
     };
-    AccessRight::watch_during(right, work).await;
+    AccessRight::watch_during(right, finish_and_terminate).await;
 }

@@ -1,6 +1,9 @@
 //! The fastlane: a broadcast goes to the connections of its members without waking their channels, encoded at most
 //! once per serializer, frame header included. Only channels that intercept the event, or have subscribed from another
 //! topic, are woken.
+//!
+//! Besides channels, the members of a topic include the sockets whose id is the topic's name. They have the instance
+//! number `SOCKET`, and are members only so that logouts and kicks find them. Their clients get no broadcasts that way.
 
 use std::cell::OnceCell;
 use std::collections::HashSet;
@@ -121,16 +124,16 @@ pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, tu
     }
 }
 
-/// Sends `broadcast` directly to the members for which `is_fast` holds. Iterates over the members once for each
+/// Sends `broadcast` directly to the members for which `is_direct` holds. Iterates over the members once for each
 /// serializer that they use, which is usually one.
-fn send(broadcast: &Broadcast, members: &TopicMembers, is_fast: impl Fn(&Member) -> bool, turn: &mut Turn) {
+fn send(broadcast: &Broadcast, members: &TopicMembers, is_direct: impl Fn(&Member) -> bool, turn: &mut Turn) {
     let except = broadcast.except();
     for serializer in members.serializers() {
         let wants = |member: &&Member| {
             member.serializer == serializer
                 && member.id.instance != SOCKET
                 && Some(member.id) != except
-                && is_fast(member)
+                && is_direct(member)
         };
         send_to(broadcast, serializer, || members.iter().filter(wants).map(|member| member.id.connection), turn);
     }

@@ -16,7 +16,8 @@ use super::member::{DeliveryLane, Member, MemberId};
 use super::when_slow::SlowPolicy;
 use crate::serializers::{MAX_SERIALIZERS, SerializerSet};
 
-/// The number of a member within its topic, so that it can be removed without a search.
+/// The number of a member within its topic, so that it can be removed without a search. It stores the index plus one,
+/// so that an `Option<MemberIndex>` needs no extra space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemberIndex(NonZeroU32);
 
@@ -51,9 +52,9 @@ pub(crate) struct MemberTable {
     /// The unused indexes, which new members get first.
     vacant: Vec<u32>,
     /// The number of members that are muted or have delivery rules, so that not every broadcast goes directly to them.
-    special: u32,
+    special_count: u32,
     /// The number of members for each serializer.
-    speakers: [u32; MAX_SERIALIZERS],
+    count_by_serializer: [u32; MAX_SERIALIZERS],
     /// The serializers that have members.
     serializers: SerializerSet,
 }
@@ -175,7 +176,7 @@ impl Registry {
             Some(TopicMembers::Many(many)) => {
                 for member in many.members.iter_mut().filter(|member| is_leaving(member.id)) {
                     if member.lane == DeliveryLane::FAST {
-                        many.special += 1;
+                        many.special_count += 1;
                     }
                     member.lane = DeliveryLane::MUTED;
                 }
@@ -194,7 +195,7 @@ impl Registry {
                     && member.id == id
                 {
                     if member.lane == DeliveryLane::FAST {
-                        many.special += 1;
+                        many.special_count += 1;
                     }
                     member.lane = DeliveryLane::MUTED;
                 }
@@ -258,7 +259,8 @@ impl Registry {
         }
     }
 
-    /// Whether `event` goes directly to all `members`. Most of them have the same rules as the member before.
+    /// Whether `event` goes directly to all `members`. Neighbouring members usually share their lane, so the rules are
+    /// looked up only when the lane changes.
     #[inline]
     pub(crate) fn is_direct_for_all(&self, members: &TopicMembers, event: &str) -> bool {
         if !members.any_special() {
@@ -384,7 +386,7 @@ impl TopicMembers {
     pub(crate) fn any_special(&self) -> bool {
         match self {
             Self::One(member) => member.lane != DeliveryLane::FAST,
-            Self::Many(many) => many.special > 0,
+            Self::Many(many) => many.special_count > 0,
         }
     }
 }
@@ -392,9 +394,9 @@ impl TopicMembers {
 impl MemberTable {
     fn insert(&mut self, member: Member) -> MemberIndex {
         if member.lane != DeliveryLane::FAST {
-            self.special += 1;
+            self.special_count += 1;
         }
-        self.speakers[member.serializer.index()] += 1;
+        self.count_by_serializer[member.serializer.index()] += 1;
         self.serializers.insert(member.serializer);
         let place = self.members.len() as u32;
         let index = self.vacant.pop().unwrap_or_else(|| {
@@ -419,11 +421,11 @@ impl MemberTable {
         self.vacant.push(index.get() as u32);
 
         if member.lane != DeliveryLane::FAST {
-            self.special -= 1;
+            self.special_count -= 1;
         }
-        let speakers = &mut self.speakers[member.serializer.index()];
-        *speakers -= 1;
-        if *speakers == 0 {
+        let count = &mut self.count_by_serializer[member.serializer.index()];
+        *count -= 1;
+        if *count == 0 {
             self.serializers.remove(member.serializer);
         }
         if self.members.capacity() > 4 * self.members.len() + 64 {

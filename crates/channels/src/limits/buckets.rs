@@ -39,15 +39,16 @@ impl BucketKey {
 
 impl Buckets {
     /// Checks that the bucket of `key` has a token. If there is no such bucket yet, checks that the connection, which
-    /// may have `most` buckets, has space for a new one. The error is the time after which the client may try again.
-    pub(crate) fn check(&mut self, key: BucketKey, rate: Rate, most: usize, now: u64) -> Result<(), Duration> {
+    /// may have `max_buckets` buckets, has space for a new one. The error is the time after which the client may try
+    /// again.
+    pub(crate) fn check(&mut self, key: BucketKey, rate: Rate, max_buckets: usize, now: u64) -> Result<(), Duration> {
         if let Some((_, bucket)) = self.by_key.iter().find(|(other, _)| *other == key.0) {
             return bucket.check(rate.refill(), 1, now);
         }
-        if self.by_key.len() >= most.max(MIN_KEPT) {
-            self.forget(now);
+        if self.by_key.len() >= max_buckets.max(MIN_KEPT) {
+            self.remove_full(now);
         }
-        if self.by_key.len() < most.max(MIN_KEPT) {
+        if self.by_key.len() < max_buckets.max(MIN_KEPT) {
             return Ok(());
         }
         // There is space again as soon as one of the buckets has refilled.
@@ -62,8 +63,9 @@ impl Buckets {
         if let Some((_, bucket)) = self.by_key.iter_mut().find(|(other, _)| *other == key.0) {
             return bucket.take(rate.refill(), 1, now);
         }
+        // Try to make space before the vector would have to grow.
         if self.by_key.len() >= MIN_KEPT && self.by_key.len() == self.by_key.capacity() {
-            self.forget(now);
+            self.remove_full(now);
         }
         let mut bucket = Bucket::default();
         let taken = bucket.take(rate.refill(), 1, now);
@@ -72,7 +74,7 @@ impl Buckets {
     }
 
     /// Removes the buckets that have refilled completely. This loses nothing, because a new bucket starts full.
-    fn forget(&mut self, now: u64) {
+    fn remove_full(&mut self, now: u64) {
         self.by_key.retain(|(_, bucket)| !bucket.is_full(now));
         if self.by_key.capacity() > MIN_KEPT.max(4 * self.by_key.len()) {
             self.by_key.shrink_to(MIN_KEPT.max(2 * self.by_key.len()));

@@ -100,7 +100,7 @@ impl Posts {
             PostId::BodyHash(_) => {
                 if let Some(index) = original {
                     let is_recent = post.begun_at <= self.recent[index].read_at + MAX_AGE;
-                    if !is_recent || !self.is_unique(post.frames) {
+                    if !is_recent || !self.is_never_sent_twice(post.frames) {
                         original = None;
                     }
                 }
@@ -111,6 +111,7 @@ impl Posts {
             Some(index) if index + 1 < self.recent.len() => {
                 return Err(if self.recent[index].unsent == 0 { PollStatus::Ok } else { PollStatus::Timeout });
             }
+            // A repeat of the newest POST continues with that POST's unsent frames.
             Some(_) => {}
             None => {
                 if self.recent.len() == MAX_POSTS {
@@ -129,7 +130,7 @@ impl Posts {
     /// Whether a second POST with these `frames` must be a repeat. That is so if each frame has a ref, because a client
     /// never sends the same refs twice on purpose. Returns `false` for a body of only heartbeats, because simple
     /// clients give all heartbeats the same ref, and handling a heartbeat twice does no harm.
-    fn is_unique(&self, frames: &[PostedFrame<'_>]) -> bool {
+    fn is_never_sent_twice(&self, frames: &[PostedFrame<'_>]) -> bool {
         let Some(serializer) = &self.serializer else { return false };
         let mut scratch = Vec::new();
         let mut has_push = false;

@@ -55,6 +55,7 @@ struct PollDelivery {
     cursor: u64,
     /// The messages that were sent in responses, but that the client may not have received yet.
     unacknowledged: VecDeque<SharedMessage>,
+    /// The total size of `unacknowledged`.
     bytes: usize,
 }
 
@@ -82,6 +83,7 @@ impl PollDelivery {
         }
         client.release(self.unacknowledged.drain(..count));
         if self.unacknowledged.is_empty() {
+            // Free the queue's capacity.
             self.unacknowledged = VecDeque::new();
         }
     }
@@ -128,6 +130,7 @@ impl PollSession {
         // A poll shows that the client is alive, both when it begins and when it ends. So at both times, a Ping
         // restarts the connection's idle timeout.
         let _ = self.client.ping();
+        // The client has received the previous response, so end the extra time that `handle_response` has granted.
         self.client.set_transfer(None);
         let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
         let _ = self.client.ping();
@@ -193,6 +196,7 @@ impl PollSession {
         self.intake.close();
         let mut delivery = self.delivery.lock();
         self.client.abort();
+        // Drop all stored messages, and make any open poll count as replaced by a newer one.
         delivery.acknowledge(u64::MAX, &self.client);
         delivery.poll += 1;
     }
@@ -234,6 +238,7 @@ impl PollSession {
             }
             self.wait_for_replies().await
         };
+        // The result of `publish` is not needed: the counts below show how far it has come.
         tokio::select! {
             biased;
             () = poll_fn(|cx| self.intake.poll_ended(cx)) => {}

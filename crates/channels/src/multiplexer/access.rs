@@ -24,7 +24,7 @@ impl OpenSocket<'_> {
 
     /// Creates the `AccessRight` for a channel that still runs callbacks after its client has left or disconnected.
     /// With it, the channel checks for a logout, a kick or an expiry by itself.
-    pub(super) fn right(&self, topic: &Topic, instance: u32) -> AccessRight {
+    pub(super) fn access_right(&self, topic: &Topic, instance: u32) -> AccessRight {
         let expires_at = self.expiry().map(|expiry| expiry.deadline);
         AccessRight::new(self.client, topic, instance, expires_at, self.forwarder(instance).cloned())
     }

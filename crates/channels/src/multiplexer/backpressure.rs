@@ -5,6 +5,9 @@
 //! own limit or its share of the server's input budget, the server stops reading, and TCP stops the client. The
 //! client's next heartbeat then waits behind its pushes. Before the client would give up on that heartbeat, the server
 //! ends the channel whose pushes take the most memory, and resumes reading.
+//!
+//! The *input budget* is the server's limit on the memory of all messages that it has received and not yet handled. A
+//! `Claim` counts some bytes in that budget until it is dropped.
 
 use std::time::Duration;
 
@@ -88,7 +91,7 @@ impl OpenSocket<'_> {
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
     /// grown, and also when it has shrunk while the client has a `Backpressure`.
     pub(super) fn apply_backpressure(&mut self, cx: &mut transport::Context<'_>) {
-        let WaitingPushes { memory_bytes, passed_bytes, count } = self.slots.waiting_pushes();
+        let WaitingPushes { memory_bytes, handed_over_bytes, count } = self.slots.waiting_pushes();
         let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
         if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
             return;
@@ -96,7 +99,7 @@ impl OpenSocket<'_> {
 
         let mut state = self.rare().backpressure.take().unwrap_or_default();
         if is_counted {
-            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes - passed_bytes);
+            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes - handed_over_bytes);
         } else {
             state.claim = None;
         }
@@ -127,6 +130,8 @@ impl OpenSocket<'_> {
             _ => {}
         }
 
+        // Free the state if it holds nothing of use. Keep it while an expected heartbeat is overdue: `max_pause` would
+        // otherwise conclude that this client sends no heartbeats.
         let is_needed = state.pause.is_some() || is_counted || (state.awaits_heartbeat && self.is_overdue());
         self.rare().backpressure = is_needed.then_some(state);
     }
@@ -159,6 +164,7 @@ impl OpenSocket<'_> {
     /// Ends a pause in reading that has lasted too long, by ending the channel whose waiting pushes take the most
     /// memory. Returns a close code if that channel cannot be ended, because its join has no reply yet.
     pub(super) fn end_pause(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) -> Result<(), CloseCode> {
+        // The pairs are `(bytes, index)`, so the largest pair belongs to the slot that holds the most memory.
         let fullest =
             self.slots.iter().enumerate().filter_map(|(index, slot)| Some((freeable_bytes(slot)?, index))).max();
         let Some((_, index)) = fullest else { return Ok(()) };

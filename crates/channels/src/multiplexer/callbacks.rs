@@ -74,9 +74,9 @@ impl OpenSocket<'_> {
                 // If the channel expires while its `join` waits, the client must first get the reply to the join. So
                 // the expiry is queued in the channel's mailbox, and only the channel's presences end now.
                 if is_expiry {
-                    self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
+                    self.end_presences_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
-                self.keep_notification(index, busy, notification, cx);
+                self.queue_notification(index, busy, notification, cx);
             }
             SlotStage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
@@ -92,7 +92,7 @@ impl OpenSocket<'_> {
 
     /// Puts a notification into the mailbox of a channel whose callback waits. Ends the channel if the mailbox is full,
     /// because its client would otherwise miss a message without knowing it.
-    fn keep_notification(
+    fn queue_notification(
         &mut self,
         index: usize,
         mut busy: Box<Busy>,
@@ -108,7 +108,7 @@ impl OpenSocket<'_> {
         let is_lost = !busy.mailbox.push_notification(busy.instance, notification);
         if is_lost || !busy.mailbox.may_wait_for_output() {
             // If the channel only waits for space in the client's output, this ends the wait.
-            busy.task.wait = None;
+            busy.task.output_wait = None;
         }
         // A lost notification ends the channel, unless its end, such as a leave, is already queued. The channel would
         // then never have handled the notification, and the pushes before the leave must still run.
@@ -128,7 +128,7 @@ impl OpenSocket<'_> {
         }
         self.slots[index].stage = SlotStage::Busy(busy);
         if is_end || is_lost {
-            self.expect_end(index);
+            self.end_questions_early(index);
         }
     }
 
@@ -149,6 +149,7 @@ impl OpenSocket<'_> {
                 let instance = join.instance;
                 let activity = TaskActivity::Handling(join, message_ref.map(Ref::to_buf));
                 let topic = &self.slots[index].topic;
+                // Reuse the task of the channel's previous callback if `handle_finished` offers it, or start one.
                 let mut busy = match SpareTask::resume(instance, activation) {
                     Ok(task) => {
                         Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
@@ -181,7 +182,7 @@ impl OpenSocket<'_> {
         });
         self.run(index, join, activation, None, cx);
         if let SlotStage::Busy(busy) = &mut self.slots[index].stage {
-            busy.task.wait = Some(wait);
+            busy.task.output_wait = Some(wait);
         }
     }
 
@@ -200,7 +201,7 @@ impl OpenSocket<'_> {
             // The channel has not come back, for example because its task was dropped, so `terminate` cannot be called.
             _ => {
                 self.unsubscribe(index, &join, cx);
-                return self.fail(index, &join.join_ref, Reason::Crashed.error(), cx);
+                return self.remove_with_error(index, &join.join_ref, Reason::Crashed.error(), cx);
             }
         };
         let reply = match &outcome {
@@ -241,10 +242,10 @@ impl OpenSocket<'_> {
         let done = finished.take_done();
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mut task, mut mailbox, .. } = *busy;
-        // If the task has only waited for space in the client's output, clear `wait`, because the next callback may
+        // If the task has only waited for space in the client's output, clear `output_wait`: the next callback may
         // reuse the task. Also restart the timing of a queued `phx_leave`. A leave that waits too long is the sign of a
         // hanging callback, and this delay was the client's fault.
-        if task.wait.take().is_some() {
+        if task.output_wait.take().is_some() {
             mailbox.restart_leave();
         }
         match activity {
@@ -267,9 +268,9 @@ impl OpenSocket<'_> {
 
         // If messages are queued, offer the finished task to their callbacks, which saves starting a new one.
         if mailbox.is_empty() {
-            return self.open_mailbox(&topic, mailbox, cx);
+            return self.process_mailbox(&topic, mailbox, cx);
         }
-        SpareTask { task, finished }.offer(|| self.open_mailbox(&topic, mailbox, cx));
+        SpareTask { task, finished }.offer(|| self.process_mailbox(&topic, mailbox, cx));
         // The channel's next callback has had to wait, but perhaps only for a task that is ready to run. So delay the
         // write of the output briefly: that callback's reply can then share one write with the reply that was just
         // queued.

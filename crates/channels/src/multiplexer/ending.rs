@@ -1,6 +1,10 @@
 //! Ends channels that have left, were kicked, have expired or have crashed, and frees their topics. After `phx_close`
 //! the client does not join again; after `phx_error` it does. As in Phoenix, the pushes of `terminate` arrive after
 //! `phx_close`, but before `phx_error`.
+//!
+//! `close` ends an idle channel normally, `crash` ends it with an error, and `interrupt` ends a channel whose callback
+//! waits. A channel is *dismissed* if its client was kicked or has expired. `index` selects the channel's slot, which
+//! holds the state of one topic, and the *actor* is the application's channel with its type erased.
 
 use std::sync::Arc;
 
@@ -42,7 +46,7 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, join, cx);
-        self.note_end(join.instance, reason, cx);
+        self.block_replies_if_dismissed(join.instance, reason, cx);
         let slot = self.slots.remove(index);
         self.send_close(&join.join_ref, &slot.topic, reason, cx);
         self.terminate(&slot.topic, join.instance, actor, reason);
@@ -65,15 +69,16 @@ impl OpenSocket<'_> {
     pub(super) fn terminate(&mut self, topic: &Topic, instance: u32, actor: Box<dyn Actor>, reason: &Reason) {
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_pending() {
-            self.hide_if_dismissed(topic, instance, reason);
+            self.end_presences_if_dismissed(topic, instance, reason);
+            // The task holds this token until `terminate` ends; `terminating_count` counts the tokens.
             let token = self.rare().ending.get_or_insert_default().clone();
-            self.grace(topic).detach(terminating, self.right(topic, instance), token);
+            self.grace(topic).detach(terminating, self.access_right(topic, instance), token);
         }
     }
 
     /// The number of channels that have left their topics and whose `terminate` still runs. They count towards the
     /// limit of channels, because a client could otherwise pile them up by joining and leaving in a loop.
-    pub(super) fn ending(&self) -> usize {
+    pub(super) fn terminating_count(&self) -> usize {
         let ending = self.rare.as_ref().and_then(|rare| rare.ending.as_ref());
         // The socket holds one reference itself.
         ending.map_or(0, |token| Arc::strong_count(token) - 1)
@@ -101,14 +106,15 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         let topic = self.slots[index].topic.clone();
-        self.note_end(busy.instance, &reason, cx);
-        self.hide_if_dismissed(&topic, busy.instance, &reason);
+        self.block_replies_if_dismissed(busy.instance, &reason, cx);
+        self.end_presences_if_dismissed(&topic, busy.instance, &reason);
         if reason.is_dismissal() {
             busy.task.dismiss();
         }
         busy.mailbox.drop_forwarded();
-        let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
-        let held_bytes = busy.callback_bytes - busy.passed_bytes();
+        // Take the queued joins of a kicked client out of the mailbox, to refuse them below. They would undo the kick.
+        let queued_joins = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
+        let held_bytes = busy.callback_bytes - busy.handed_over_bytes();
 
         // `error_to` is the join that gets `phx_error` once the channel has terminated.
         let error_to = match busy.activity {
@@ -137,18 +143,19 @@ impl OpenSocket<'_> {
             TaskActivity::Ending(ending) => {
                 busy.activity = TaskActivity::Ending(ending);
                 self.slots[index].stage = SlotStage::Busy(busy);
-                return self.refuse_joins(&topic, &waiting, cx);
+                return self.refuse_joins(&topic, &queued_joins, cx);
             }
         };
-        self.refuse_joins(&topic, &waiting, cx);
+        self.refuse_joins(&topic, &queued_joins, cx);
         busy.task.cancel(reason.clone(), self.claim_for_task(held_bytes, cx));
         busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
         self.slots[index].stage = SlotStage::Busy(busy);
     }
 
     /// Call this for a channel that ends. If its client was kicked or has expired, makes the worker drop all replies
-    /// that the application sends later through a `SocketRef` of this channel.
-    pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
+    /// that the application sends later through a `SocketRef` of this channel. Closes the connection if the worker
+    /// already remembers too many such channels of it.
+    pub(super) fn block_replies_if_dismissed(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
         let channel = MemberId { connection: self.client.connection.id(), instance };
         if reason.is_dismissal() && !Deliveries::of(cx.turn()).dismiss(channel) {
             cx.close(CloseCode::TRY_AGAIN_LATER, "too many removals");
@@ -156,8 +163,9 @@ impl OpenSocket<'_> {
     }
 
     /// Call this for a channel that ends, but still runs a callback. If its client was kicked, has expired or was
-    /// logged out, the channel's presences end or begin to linger now, and not when the callback returns.
-    pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
+    /// logged out, the channel's presences end now, and not when the callback returns. If the client may come back,
+    /// they *linger* instead: they stay listed for a limited time.
+    pub(super) fn end_presences_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
         if reason.is_dismissal() || self.client.is_logged_out() {
             let channel = MemberId { connection: self.client.connection.id(), instance };
             let presences = self.client.mounted.endpoint.presence_service();
@@ -203,13 +211,13 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, &join, cx);
-        self.note_end(join.instance, &reason, cx);
+        self.block_replies_if_dismissed(join.instance, &reason, cx);
         let error = reason.error();
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_ready() {
-            return self.fail(index, &join.join_ref, error, cx);
+            return self.remove_with_error(index, &join.join_ref, error, cx);
         }
-        self.hide_if_dismissed(&self.slots[index].topic, join.instance, &reason);
+        self.end_presences_if_dismissed(&self.slots[index].topic, join.instance, &reason);
         let ending = EndingChannel { reason, error_to: Some(join.join_ref) };
         self.wait_for_terminate(index, join.instance, TaskActivity::Ending(ending), terminating);
     }
@@ -227,7 +235,13 @@ impl OpenSocket<'_> {
     }
 
     /// Sends `phx_error` and removes the topic's slot, so that the client can join again.
-    pub(super) fn fail(&mut self, index: usize, join_ref: &JoinRef, reason: &str, cx: &mut transport::Context<'_>) {
+    pub(super) fn remove_with_error(
+        &mut self,
+        index: usize,
+        join_ref: &JoinRef,
+        reason: &str,
+        cx: &mut transport::Context<'_>,
+    ) {
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Error { join_ref: join_ref.given(), topic: &slot.topic, reason }, cx);
     }
@@ -254,7 +268,7 @@ impl OpenSocket<'_> {
         }
         match activity {
             TaskActivity::Ending(EndingChannel { reason, error_to: Some(join_ref) }) => {
-                self.fail(index, &join_ref, reason.error(), cx);
+                self.remove_with_error(index, &join_ref, reason.error(), cx);
             }
             TaskActivity::Replacing { old, join, .. } => {
                 let topic = self.slots.remove(index).topic;

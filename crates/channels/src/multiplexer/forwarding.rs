@@ -83,7 +83,7 @@ impl OpenSocket<'_> {
 fn forward_next(busy: &mut Busy, topic: &str, forwarder: &dyn PushForwarder) -> bool {
     let TaskActivity::Handling(join, _) = &busy.activity else { return false };
     // Begin no new work for a client that does not read its replies.
-    if busy.task.wait.is_some() {
+    if busy.task.output_wait.is_some() {
         return false;
     }
     let Some(message) = busy.mailbox.next_to_forward() else { return false };

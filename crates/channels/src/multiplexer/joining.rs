@@ -3,6 +3,9 @@
 //!
 //! The order of messages is part of the protocol: the reply to a join comes before everything else for the new channel,
 //! and before the `phx_close` of the join that it replaces.
+//!
+//! The *broker* carries broadcasts between the nodes of a cluster. A join may have to wait twice: until the broker has
+//! confirmed this node's subscription to the topic, and for the application's `join` callback.
 
 use std::borrow::Cow;
 use std::num::NonZero;
@@ -78,7 +81,7 @@ impl OpenSocket<'_> {
     /// ended to make way for this join. The client gets its `phx_close` after the reply, whether the new join is
     /// accepted or refused.
     pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
-        self.attempt(JoinAttempt { message, replaces, confirmed: None }, cx);
+        self.join_or_refuse(JoinAttempt { message, replaces, confirmed: None }, cx);
     }
 
     /// Runs the steps of a join up to and including the application's `join` callback. If the callback does not wait,
@@ -197,7 +200,7 @@ impl OpenSocket<'_> {
     }
 
     /// Runs the steps of a join, and answers the client if a step refuses the join.
-    fn attempt(&mut self, mut attempt: JoinAttempt<'_>, cx: &mut transport::Context<'_>) {
+    fn join_or_refuse(&mut self, mut attempt: JoinAttempt<'_>, cx: &mut transport::Context<'_>) {
         let message = attempt.message;
         match self.begin_join(&mut attempt, cx) {
             Ok(()) | Err(JoinHalt::Waits) => {}
@@ -210,6 +213,7 @@ impl OpenSocket<'_> {
             Err(JoinHalt::Unmatched) => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
             Err(JoinHalt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
         }
+        // `replaces` is still set only if no step has taken over the duty to close the earlier join.
         if let Some(topic) = message.topic.as_str() {
             self.close_replaced(topic, attempt.replaces, cx);
         }
@@ -240,7 +244,7 @@ impl OpenSocket<'_> {
             return Err(JoinHalt::Refused(TOO_LONG.into()));
         }
         let max_channels = self.client.mounted.options.max_channels_per_transport;
-        if self.slots.len() + self.ending() >= max_channels {
+        if self.slots.len() + self.terminating_count() >= max_channels {
             if let Some(suppressed) = transport::hooks::count_limit("channels") {
                 let _client = self.client.name_in_log();
                 tracing::error!(topic, max_channels, suppressed, "a client joins more channels than it may");
@@ -275,7 +279,9 @@ impl OpenSocket<'_> {
         let subscribing = Subscribing { join: attempt.message.to_buf(), replaces: attempt.replaces.take(), at_broker };
         let waiting = Box::pin(async { CallbackEnd::Subscribed { is_confirmed: confirmation.await } });
         let instance = self.new_instance();
-        self.wait_for_join(topic, instance, TaskActivity::Subscribing(subscribing), waiting, 0);
+        // The task holds no message: the join is stored in `subscribing`, and is counted there.
+        let task_bytes = 0;
+        self.wait_for_join(topic, instance, TaskActivity::Subscribing(subscribing), waiting, task_bytes);
         Err(JoinHalt::Waits)
     }
 
@@ -291,7 +297,7 @@ impl OpenSocket<'_> {
         let message = &join.to_message(self.socket.unscope(topic));
         let reason = match done {
             CallbackEnd::Subscribed { is_confirmed: true } => {
-                return self.attempt(JoinAttempt { message, replaces, confirmed: Some(at_broker) }, cx);
+                return self.join_or_refuse(JoinAttempt { message, replaces, confirmed: Some(at_broker) }, cx);
             }
             CallbackEnd::JoinTimedOut => self.note_join_timeout(topic),
             _ => UNAVAILABLE,
@@ -434,8 +440,8 @@ impl OpenSocket<'_> {
         bytes: usize,
     ) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
-        // Count the join in the server's memory until it ends. The topic counts three times, which is the estimate of
-        // `join_bytes` for a node whose adapter keeps copies of it.
+        // Count the join in the server's memory until it ends. The cluster's adapter may keep copies of the topic, so
+        // the topic counts three times, as it does in `join_bytes` for a joined channel.
         let topic_copies = 3;
         let charge = self.pubsub().memory().charge(WAITING_JOIN_BYTES + topic_copies * topic.len());
         let waiting = Box::pin(async move {

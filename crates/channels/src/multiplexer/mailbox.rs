@@ -3,6 +3,11 @@
 //! This file has the limits for notifications. The client's messages are limited by the application's options, if it
 //! sets any, and otherwise by the module `backpressure`. One leave, and the channel's own alarms, have space even in a
 //! full mailbox.
+//!
+//! A push for a room on another node can be *forwarded* to that node before its turn. It then stays in the mailbox, so
+//! that its reply is still sent in order.
+//!
+//! A stored message has no topic of its own. This file never needs the topic, so it reads with `to_message("")`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -155,6 +160,7 @@ impl Mailbox {
     /// Removes and returns all `phx_join` messages. The other items stay, in their order.
     pub(super) fn take_joins(&mut self) -> Vec<MessageBuf> {
         let mut joins = Vec::new();
+        // Rotate the queue once, so that `pop` and `put` keep the counters right.
         for _ in 0..self.items.len() {
             match self.pop() {
                 Some(MailboxItem::Message(message)) if has_event(&message, events::JOIN) => joins.push(message),

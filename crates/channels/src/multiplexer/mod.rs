@@ -24,6 +24,9 @@
 //! - An *actor* is a joined channel of any type, and an *activation* is the future of one of its callbacks.
 //! - An *instance* is the number of a channel within its connection. Each join gets a new number, so a late event for
 //!   an ended channel does not reach a newer channel in the same topic.
+//! - An *info* is a message for a channel that comes from the application, and not from the client.
+//! - A *raw* channel gets every message of its topic unchanged, and sends all replies itself.
+//! - A channel is *dismissed* if its client was kicked from the topic or its credentials have expired.
 
 mod access;
 mod admission;
@@ -89,6 +92,7 @@ pub(crate) struct Multiplexer<S: Socket> {
 }
 
 enum SocketPhase<S: Socket> {
+    /// The connection is not open yet. The field is an `Option` only so that `handle_open` can move its value out.
     Opening(Option<Box<(AcceptedClient, S)>>),
     Open(Arc<TypedClient<S>>, SocketState),
     /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. The
@@ -210,6 +214,8 @@ impl OpenSocket<'_> {
         if self.ignores_messages(cx) {
             return;
         }
+
+        // Try the fast path first: split the message into its fields, without checking that its payload is JSON.
         let unchecked = match message {
             transport::Message::Text(text) => self.client.serializer().decode_unchecked(text),
             transport::Message::Binary(_) => None,
@@ -221,6 +227,7 @@ impl OpenSocket<'_> {
         }
 
         let handled = with_scratch(|scratch| {
+            // Reuse those fields if a scan accepts the payload. Otherwise decode the whole message.
             let scanned = unchecked.and_then(UncheckedMessage::scan);
             let check = if scanned.is_some() { PayloadCheck::Readable } else { PayloadCheck::Valid };
             let message = match (scanned, message) {
@@ -228,6 +235,7 @@ impl OpenSocket<'_> {
                 (None, transport::Message::Text(text)) => self.client.serializer().decode_text(text, scratch)?,
                 (None, transport::Message::Binary(bytes)) => self.client.serializer().decode_binary(bytes, scratch)?,
             };
+            // An answer to a question of the application needs neither the rate limits nor routing.
             if self.take_answer(&message, cx) {
                 return Ok(Admission::Admitted);
             }
@@ -281,6 +289,7 @@ impl OpenSocket<'_> {
         match command {
             ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
             ChannelCommand::HandleExpiryAlarm => self.handle_expiry_alarm(cx),
+            // This alarm belongs to the socket and not to a channel: a pause in reading has reached its time limit.
             ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
                 if let Err(code) = self.end_pause(&alarm, cx) {
                     self.disconnect(code, "too many pushes", cx);

@@ -1,6 +1,9 @@
 //! The state of an open socket. It passes the client's messages to their topics, keeps the messages that must wait for
 //! a callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
 //! of them need belongs in [`RareSocketState`].
+//!
+//! Each topic of the client has a *slot*. A slot is idle, or busy while a callback waits; a busy slot queues further
+//! messages in its *mailbox*. `mod.rs` has a diagram of these stages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -219,7 +222,7 @@ impl OpenSocket<'_> {
         match self.slots.take(index) {
             SlotStage::Busy(busy) => {
                 self.slots[index].stage = SlotStage::Busy(busy);
-                self.keep(index, message, cx);
+                self.queue_message(index, message, cx);
             }
             SlotStage::Idle(join, actor) if event == Some(events::JOIN) => {
                 self.rejoin_idle(index, join, actor, message, cx);
@@ -244,7 +247,7 @@ impl OpenSocket<'_> {
     /// A second join does not wait: it replaces the channel, and the mailbox is dropped. But if the mailbox has a
     /// recent leave and other messages, the join waits, so that the pushes before the leave are not lost. If the
     /// callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
-    pub(super) fn keep(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+    pub(super) fn queue_message(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let has_space = self.has_space_for(message);
         let options = &self.client.mounted.options;
         let SlotStage::Busy(busy) = &mut self.slots[index].stage else { return };
@@ -252,13 +255,13 @@ impl OpenSocket<'_> {
             message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, TaskActivity::Handling(..));
         // A new join waits behind a queued leave only for `shutdown_grace`, because the running callback may hang. That
         // limit does not apply while the channel only waits for its client to read.
-        let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
+        let grace = if busy.task.output_wait.is_some() { Duration::MAX } else { options.shutdown_grace };
         let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(grace);
         if may_wait && has_space && busy.mailbox.push_message(message, options) {
             if message.event.as_str() == Some(events::LEAVE)
                 && busy.activity.join_ref().is_none_or(|join_ref| join_ref.accepts(&message.join_ref))
             {
-                self.expect_end(index);
+                self.end_questions_early(index);
             }
             self.forward_pushes(index);
             self.apply_backpressure(cx);
@@ -271,7 +274,7 @@ impl OpenSocket<'_> {
 
     /// Call this when a leave or a `Notification::End` has entered a channel's mailbox. Fails the channel's open
     /// questions: the client will not answer them, so the running callback must not wait for an answer.
-    pub(super) fn expect_end(&mut self, index: usize) {
+    pub(super) fn end_questions_early(&mut self, index: usize) {
         let SlotStage::Busy(busy) = &self.slots[index].stage else { return };
         self.end_questions(busy.instance);
     }
@@ -295,7 +298,7 @@ impl OpenSocket<'_> {
 
     /// Handles the items that have waited in the mailbox of `topic`. If a callback has to wait again, or the client
     /// does not read the replies, the remaining items stay in the mailbox.
-    pub(super) fn open_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
+    pub(super) fn process_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
         while !mailbox.is_empty() {
             if let Some(index) = self.slots.find(topic) {
                 if matches!(self.slots[index].stage, SlotStage::Idle(..))
@@ -338,8 +341,9 @@ impl OpenSocket<'_> {
 
         // A client has not misbehaved if the server merely lacked the memory for its newest message. Its earlier
         // messages are still handled.
-        let is_refused = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.claim_input().is_ended();
-        let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig) && !is_refused;
+        let has_lacked_memory = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.claim_input().is_ended();
+        let has_misbehaved =
+            matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig) && !has_lacked_memory;
         let queued = if has_misbehaved || self.client.is_logged_out() {
             QueuedWorkPolicy::Drop
         } else {
@@ -361,7 +365,8 @@ impl OpenSocket<'_> {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
 
-        // All channels with queued pushes share these permits, which the first of them creates.
+        // The permits keep the ended connection counted in the limits on connections while its queued pushes run.
+        // All channels with queued pushes share them, and the first of these channels creates them.
         let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
@@ -378,17 +383,17 @@ impl OpenSocket<'_> {
                     if let TaskActivity::Handling(join, _) = &busy.activity {
                         self.leave_topic(&slot.topic, join, cx);
                     }
-                    self.hide_if_dismissed(&slot.topic, busy.instance, reason);
+                    self.end_presences_if_dismissed(&slot.topic, busy.instance, reason);
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
-                    let mut work = self.claim_for_task(busy.memory_bytes() - busy.passed_bytes(), cx);
+                    let mut work = self.claim_for_task(busy.memory_bytes() - busy.handed_over_bytes(), cx);
                     work.queued = busy.take_work();
                     let is_push = |work: &QueuedWork| matches!(work, QueuedWork::Event(_) | QueuedWork::Forwarded(_));
                     if work.queued.iter().any(is_push) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
                     }
-                    let right = self.right(&slot.topic, busy.instance);
+                    let right = self.access_right(&slot.topic, busy.instance);
                     busy.task.cancel_after(work, right, reason.clone());
                 }
                 SlotStage::Vacant => {}

@@ -32,9 +32,11 @@ impl OpenSocket<'_> {
             Ok(Some(raw)) => {
                 let id = MemberId { connection: self.client.connection.id(), instance };
                 let deliveries = Deliveries::of(cx.turn());
+                // A raw channel neither intercepts broadcasts nor hides any from its client, hence the empty lists.
                 let lane = deliveries.lane(&[], &[], self.client.mounted.routes.slow(&topic));
                 let member = Member { id, serializer: self.client.serializer, lane };
                 let member_index = Some(deliveries.add_member(&topic, member, interest));
+                // The subscription at the broker now lasts until the channel leaves the topic.
                 at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
                 self.pubsub().memory().keep(self.join_bytes(&topic, &join_ref));
@@ -53,8 +55,8 @@ impl OpenSocket<'_> {
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
-        let kept = raw.handle_message(message, &mut |outgoing| self.send(outgoing, cx));
-        self.settle_raw(index, join, raw, kept, cx);
+        let outcome = raw.handle_message(message, &mut |outgoing| self.send(outgoing, cx));
+        self.settle_raw(index, join, raw, outcome, cx);
     }
 
     pub(super) fn inform_raw(
@@ -65,8 +67,8 @@ impl OpenSocket<'_> {
         info: Info,
         cx: &mut transport::Context<'_>,
     ) {
-        let kept = raw.handle_info(info, &mut |outgoing| self.send(outgoing, cx));
-        self.settle_raw(index, join, raw, kept, cx);
+        let outcome = raw.handle_info(info, &mut |outgoing| self.send(outgoing, cx));
+        self.settle_raw(index, join, raw, outcome, cx);
     }
 
     /// Carries out the result of a raw channel's callback: puts the channel back into its slot, or ends it.
@@ -75,17 +77,17 @@ impl OpenSocket<'_> {
         index: usize,
         join: ActiveJoin,
         raw: Box<dyn AnyRawChannel>,
-        kept: Result<ControlFlow<()>, RawChannelPanic>,
+        outcome: Result<ControlFlow<()>, RawChannelPanic>,
         cx: &mut transport::Context<'_>,
     ) {
-        if let Ok(ControlFlow::Continue(())) = kept {
+        if let Ok(ControlFlow::Continue(())) = outcome {
             self.slots[index].stage = SlotStage::Raw(join, raw);
             return;
         }
         self.unsubscribe(index, &join, cx);
         discard(raw);
-        match kept {
-            Err(RawChannelPanic) => self.fail(index, &join.join_ref, Reason::Crashed.error(), cx),
+        match outcome {
+            Err(RawChannelPanic) => self.remove_with_error(index, &join.join_ref, Reason::Crashed.error(), cx),
             Ok(_) => {
                 self.slots.remove(index);
             }

@@ -3,6 +3,8 @@
 //!
 //! A client that joins again names the last *position* that it has seen in the topic's history. The *replay* then
 //! sends it the messages that it has missed, or reports a *gap* if the history no longer has them.
+//!
+//! The `Feed` passes the messages of all histories to the workers. `Deliveries` is this worker's state of delivery.
 
 use serde::Serialize;
 use serde_json::json;
@@ -57,6 +59,7 @@ impl OpenSocket<'_> {
         };
         let histories = self.pubsub().histories().expect("the topic has a history");
         let serializers = &self.client.mounted.serializers;
+        // Switch to the variant of the client's serializer that also sends the position of each broadcast.
         member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
         let feed = histories.feed();
         let deliveries = Deliveries::of(cx.turn());
@@ -82,7 +85,7 @@ impl OpenSocket<'_> {
         if deliveries.catch_up(feed, cx.turn()).is_in_step() {
             return;
         }
-        for channel @ HistoryChannel { topic, member, .. } in self.positioned(&deliveries) {
+        for channel @ HistoryChannel { topic, member, .. } in self.history_channels(&deliveries) {
             deliveries.replay(feed, topic, member).resume(&mut ReplayOutput { socket: self, channel, cx });
         }
     }
@@ -92,7 +95,7 @@ impl OpenSocket<'_> {
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
         let feed = self.feed()?;
         let deliveries = Deliveries::of(cx.turn());
-        let members = self.positioned(&deliveries).map(|channel| (channel.topic.clone(), channel.member.id));
+        let members = self.history_channels(&deliveries).map(|channel| (channel.topic.clone(), channel.member.id));
         let at = deliveries.catch_up(feed, cx.turn()).position(feed, members)?;
         Payload::json(&json!({ "at": at.to_string() })).ok()
     }
@@ -101,7 +104,7 @@ impl OpenSocket<'_> {
     pub(super) fn send_positions(&self, cx: &mut transport::Context<'_>) {
         let Some(payload) = &self.position(cx) else { return };
         let deliveries = Deliveries::of(cx.turn());
-        for channel in self.positioned(&deliveries) {
+        for channel in self.history_channels(&deliveries) {
             self.send_history(channel, payload, cx);
         }
     }

@@ -38,12 +38,15 @@ impl OpenSocket<'_> {
     pub(super) fn rejoin_busy(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let SlotStage::Busy(mut busy) = self.slots.take(index) else { return };
         tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
+        // The leave has not been handled yet: it waits in the mailbox.
         let has_left = busy.has_end();
         if let TaskActivity::Handling(join, message_ref) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
             let work = self.claim_for_task(busy.callback_bytes, cx);
             let reply_to = if has_left { message_ref } else { None };
+            // If the reply is needed, the task must return the callback's result, and `settle_end` runs `terminate`.
+            // Otherwise the task runs `terminate` itself.
             if reply_to.is_some() {
                 busy.task.limit_to_grace(work);
             } else {

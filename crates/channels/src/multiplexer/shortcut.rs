@@ -24,9 +24,9 @@ impl OpenSocket<'_> {
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
         let Some(topic) = message.topic.as_str() else { return false };
         let Some(event) = message.event.as_str() else { return false };
-        let is_of_protocol =
+        let is_protocol_message =
             topic == events::PHOENIX || matches!(event, events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER);
-        if is_of_protocol || !self.admits_every_push() {
+        if is_protocol_message || !self.admits_every_push() {
             return false;
         }
         let Some(index) = self.find_slot(topic) else { return false };

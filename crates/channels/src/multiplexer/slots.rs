@@ -135,8 +135,9 @@ impl Busy {
         self.message_bytes() + self.mailbox.messages() * MESSAGE_OVERHEAD_BYTES
     }
 
-    /// The part of that memory which the task of an ending channel counts itself.
-    pub(super) fn passed_bytes(&self) -> usize {
+    /// The part of `memory_bytes` that was handed over to the task of an ending channel. That task counts these bytes
+    /// in the server's limit on unhandled input, so the socket must not count them again.
+    pub(super) fn handed_over_bytes(&self) -> usize {
         if matches!(self.activity, TaskActivity::Ending(_) | TaskActivity::Replacing { .. }) {
             self.callback_bytes
         } else {
@@ -224,7 +225,7 @@ pub(super) struct Joining {
 pub(super) struct WaitingPushes {
     pub(super) memory_bytes: usize,
     /// The part of `memory_bytes` that the tasks of ending channels count in the input budget themselves.
-    pub(super) passed_bytes: usize,
+    pub(super) handed_over_bytes: usize,
     pub(super) count: usize,
 }
 
@@ -246,7 +247,7 @@ impl TopicSlots {
         let mut waiting = WaitingPushes::default();
         for busy in self.busy() {
             waiting.memory_bytes += busy.memory_bytes();
-            waiting.passed_bytes += busy.passed_bytes();
+            waiting.handed_over_bytes += busy.handed_over_bytes();
             // The waiting callback counts as one message.
             waiting.count += 1 + busy.mailbox.messages();
         }

@@ -3,6 +3,9 @@
 //!
 //! The queues do not know who has sent a message. So a task *flushes* them whenever the share begins to fill: it waits
 //! until the broker and the workers have taken all earlier messages, and then frees the space of the earlier pushes.
+//!
+//! In a cluster, a broadcast that a history keeps is *logged*: it waits in the queue to the cluster's shared log. Any
+//! other broadcast is *plain*, and waits in the queue of the adapter, which is the node's link to the broker.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hash};
@@ -25,7 +28,7 @@ const MAX_ADAPTER_BYTES: usize = 4 << 20;
 const MAX_LOG_BYTES: usize = 2 << 20;
 
 /// A push's size beside its text. This keeps small pushes below the queues' limits for the number of messages.
-const PUSH_BYTES: usize = 512;
+const PUSH_OVERHEAD_BYTES: usize = 512;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -66,7 +69,7 @@ impl PubSub {
         let is_logged = self.cluster().is_some() && self.history_keeping(topic, event).is_some();
         let max_bytes = self.max_relay_bytes(is_logged);
         let mut share = self.relay_share(is_logged).lock();
-        let is_admitted = share.admit(sender, PUSH_BYTES + topic.len() + bytes, max_bytes);
+        let is_admitted = share.admit(sender, PUSH_OVERHEAD_BYTES + topic.len() + bytes, max_bytes);
         let begins_flush = share.begin_flush(max_bytes);
         drop(share);
         if begins_flush {
@@ -98,7 +101,7 @@ impl PubSub {
             } else if let Some(cluster) = self.cluster() {
                 cluster.adapter().flush().await;
             }
-            pass_inboxes(&workers).await;
+            wait_for_inboxes(&workers).await;
             let mut share = self.relay_share(is_logged).lock();
             share.end_flush();
             if !share.begin_flush(self.max_relay_bytes(is_logged)) {
@@ -109,7 +112,8 @@ impl PubSub {
 }
 
 /// Waits until each worker has handled what is in its inbox now, or has ended.
-async fn pass_inboxes(workers: &Workers) {
+async fn wait_for_inboxes(workers: &Workers) {
+    // Nothing is sent on this channel. `recv` returns once each worker has dropped its clone of the sender.
     let (guard, mut all_dropped) = mpsc::channel::<()>(1);
     for worker in workers.ids() {
         let guard = guard.clone();
@@ -120,6 +124,8 @@ async fn pass_inboxes(workers: &Workers) {
 }
 
 impl RelayShare {
+    /// Counts a push of `bytes` if it fits, and returns whether it does.
+    ///
     /// A sender must leave as much of the share free as it holds itself. So heavy senders always leave space for
     /// lighter ones. A nearly empty share takes a push of any size.
     fn admit(&mut self, sender: impl Hash, bytes: usize, max_bytes: usize) -> bool {

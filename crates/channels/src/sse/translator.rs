@@ -66,7 +66,7 @@ enum StreamJoinStage {
     Sent,
     Accepted,
     /// The join is accepted, and the server has sent `phx_history` with the client's position in the topic.
-    Placed,
+    Positioned,
     /// The client was kicked, or has lost its right while it was away. The stream goes on without the topic.
     Removed,
 }
@@ -124,7 +124,7 @@ impl Translator {
                 (LineKind::Start | LineKind::History, Some(topic))
                     if self.topics[topic].stage == StreamJoinStage::Accepted =>
                 {
-                    self.topics[topic].stage = StreamJoinStage::Placed;
+                    self.topics[topic].stage = StreamJoinStage::Positioned;
                     // Put a position into the event id now only if the client is new in the topic. For a returning
                     // client, the id must change only with the `phx_history` event itself, because that event may
                     // report a gap which the client must not miss.
@@ -138,7 +138,7 @@ impl Translator {
         Ok(match self.topics.iter().map(|topic| topic.stage).min() {
             Some(StreamJoinStage::Sent) => AwaitedMessages::Replies,
             Some(StreamJoinStage::Accepted) => AwaitedMessages::Positions,
-            Some(StreamJoinStage::Placed | StreamJoinStage::Removed) | None => AwaitedMessages::Nothing,
+            Some(StreamJoinStage::Positioned | StreamJoinStage::Removed) | None => AwaitedMessages::Nothing,
         })
     }
 
@@ -175,7 +175,7 @@ impl Translator {
         while !unread.is_empty() && self.has_space() {
             match self.current {
                 None => self.read_head(&mut unread),
-                Some(kind) => self.pass_on(kind, &mut unread),
+                Some(kind) => self.copy_body(kind, &mut unread),
             }
         }
         input.len() - unread.len()
@@ -185,9 +185,9 @@ impl Translator {
     /// that the client should reconnect. 1002 is such a code, because the server uses it for a connection that has been
     /// idle too long.
     pub(super) fn handle_close(&mut self, close: &CloseFrame) {
-        let routine =
+        let reconnect_codes =
             [CloseCode::SERVICE_RESTART, CloseCode::TRY_AGAIN_LATER, CloseCode::ABNORMAL, CloseCode::PROTOCOL_ERROR];
-        if !routine.contains(&close.code()) && !self.has_ended && self.current.is_none() {
+        if !reconnect_codes.contains(&close.code()) && !self.has_ended && self.current.is_none() {
             let reason = if close.reason().is_empty() { "disconnected" } else { close.reason() };
             let payload = json!({ "code": u16::from(close.code()), "reason": reason });
             block::write_socket_data(events::CLOSE, &payload, &mut self.output);
@@ -232,7 +232,7 @@ impl Translator {
                 self.id.set(topic, detail);
             }
             (LineKind::Start | LineKind::History, Some(topic)) if !detail.is_empty() => {
-                self.topics[topic].stage = StreamJoinStage::Placed;
+                self.topics[topic].stage = StreamJoinStage::Positioned;
                 self.id.set(topic, detail);
             }
             // The HTTP response began before this join was accepted, so the event id has no position for the topic. Set
@@ -257,7 +257,7 @@ impl Translator {
 
     /// Copies the rest of a message, after its head, as far as the output has space. For a message that the client does
     /// not get, the rest is only a line break, which is skipped.
-    fn pass_on(&mut self, kind: LineKind, input: &mut &[u8]) {
+    fn copy_body(&mut self, kind: LineKind, input: &mut &[u8]) {
         if !kind.is_shown() {
             self.current = None;
             *input = &input[1..];
@@ -278,7 +278,7 @@ impl Translator {
     fn handle_position(&mut self, at: &str) {
         let mut has_moved = false;
         for topic in 0..self.topics.len() {
-            if self.topics[topic].stage == StreamJoinStage::Placed && self.id.position(topic) != Some(UNKNOWN) {
+            if self.topics[topic].stage == StreamJoinStage::Positioned && self.id.position(topic) != Some(UNKNOWN) {
                 has_moved |= self.id.set(topic, at);
             }
         }

@@ -2,6 +2,9 @@
 //!
 //! The methods in this file are reentrant, because sending to a client first runs the events that the current callback
 //! has posted. Each part of the state therefore has its own `RefCell`.
+//!
+//! A *member* is a channel or a socket that gets the broadcasts of a topic. A `Turn` gives code on the worker's thread
+//! access to the worker's connections. The `Feed` queues the broadcasts of topics with a history for each worker.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Hands a broadcast to the tasks and the workers of this node that have its topic.
+//!
+//! A *removal* is a broadcast that logs a user out, or kicks the user from a topic. It takes a path of its own, because
+//! a full inbox must not refuse it. The `Feed` queues the broadcasts of topics with a history.
 
 use std::sync::{Arc, OnceLock};
 

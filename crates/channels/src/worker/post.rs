@@ -7,6 +7,9 @@
 //!
 //! A full inbox refuses work whose sender can handle the error. It accepts work that must not be lost, and whose amount
 //! has another limit. [`rule`] has the table for events. The functions at the end post all other work.
+//!
+//! A *history* keeps the recent broadcasts of a topic. Those broadcasts wait in the queues of the `Feed`, and a
+//! `WorkerEvent::History` only tells a worker up to which message it must deliver its queue.
 
 #![expect(clippy::disallowed_methods, reason = "this file decides how work reaches a worker")]
 
@@ -24,6 +27,9 @@ use super::deliveries::Deliveries;
 use super::event::{LastItem, WorkerEvent};
 use crate::delivery::WorkerSet;
 use crate::history::{Feed, Serial};
+
+/// The number of receivers of an event that goes to a single worker, whose inbox then counts all of its memory.
+const ONE_RECEIVER: usize = 1;
 
 /// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
@@ -77,13 +83,14 @@ fn rule(event: &WorkerEvent) -> (EventOrder, WhenInboxFull) {
 /// Posts `event` by its [`rule`]. Use [`Poster::post`] for an event that later messages of histories must not overtake.
 #[inline]
 pub(super) fn event(workers: &Workers, worker: WorkerId, event: WorkerEvent) -> Result<(), SendError> {
-    shared_event(workers, worker, event, 1)
+    shared_event(workers, worker, event, ONE_RECEIVER)
 }
 
 /// As [`event`], if this many `receivers` get the event. Each inbox counts only its part of the event's memory.
 #[inline]
 fn shared_event(workers: &Workers, worker: WorkerId, event: WorkerEvent, receivers: usize) -> Result<(), SendError> {
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
+    // `planted` lets tests break the rule on purpose. Outside tests it returns `None`.
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
         (EventOrder::BehindInbox, when_full) => {
             let is_refusable = matches!(when_full, WhenInboxFull::Refuse);
@@ -130,6 +137,7 @@ impl Poster {
             return Self { workers, histories: Arc::new([]) };
         }
         let histories: Arc<[_]> = workers.ids().map(|_| HistoryEvents::default()).collect();
+        // Let each worker record the id of its own thread.
         for worker in workers.ids() {
             let histories = histories.clone();
             let _ = job(&workers, worker, move |_| {
@@ -146,7 +154,7 @@ impl Poster {
     /// Posts any event except `WorkerEvent::History`, which [`post_history`](Self::post_history) posts.
     #[inline]
     pub(super) fn post(&self, worker: WorkerId, posted: WorkerEvent) -> Result<(), SendError> {
-        self.post_shared(worker, posted, 1)
+        self.post_shared(worker, posted, ONE_RECEIVER)
     }
 
     #[inline]
@@ -172,12 +180,14 @@ impl Poster {
         self.for_each(to, |worker| self.post_or_merge(worker, feed, last).inspect_err(|_| feed.discard(worker.index())))
     }
 
+    /// Makes `worker` deliver its queue of `feed` up to the message `last`.
     fn post_or_merge(&self, worker: WorkerId, feed: &Arc<Feed>, last: Serial) -> Result<(), SendError> {
         let histories = &self.histories[worker.index()];
         let mut newest = histories.newest.lock();
         let others = histories.others.load(Ordering::Acquire);
         let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
         let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.others == others);
+        // If the newest event still waits in the inbox, extend it to the message `last` instead of posting another.
         if may_merge && newest.last.upgrade().is_some_and(|waiting| waiting.extend(last)) {
             return Ok(());
         }
@@ -191,9 +201,11 @@ impl Poster {
     #[inline]
     fn for_each(&self, to: WorkerSet, post: impl Fn(WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
         if to == WorkerSet::NONE {
+            // Ask for space for 0 bytes, only to learn whether the inbox is closed.
             let has_ended = self.workers.check(first(&self.workers), 0) == Err(SendError::Closed);
             return if has_ended { Err(SendError::Closed) } else { Ok(()) };
         }
+        // `fold` does not stop at an error, so a full inbox does not keep the event from the other workers.
         self.workers.ids().filter(|worker| to.contains(worker.index())).map(post).fold(Ok(()), Result::and)
     }
 }

@@ -4,6 +4,8 @@
 //! Earlier broadcasts do not reach the channel, because it is no member yet. Later broadcasts wait in a backlog until
 //! the join has its reply. From then on the channel is a member like any other, and broadcasts go directly to its
 //! connection.
+//!
+//! A *room* owns the shared state of a topic, and a *snapshot* is a copy of that state for one joining client.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -41,8 +43,11 @@ struct RecipientState {
 
 #[derive(Debug)]
 enum RecipientStage {
-    /// The join has no reply yet. The client gets these broadcasts after the reply; the number is their size in bytes.
-    Joining(Vec<Broadcast>, usize),
+    /// The join has no reply yet. The client gets these broadcasts after the reply; `bytes` is their total size.
+    Joining {
+        backlog: Vec<Broadcast>,
+        bytes: usize,
+    },
     /// The room has ended the channel before the join had its reply. The client gets the reply and these broadcasts,
     /// and then the channel ends.
     Ended(RecipientEnding, Vec<Broadcast>),
@@ -63,7 +68,7 @@ pub(super) enum RecipientEnding {
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
     pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId) -> Self {
-        let stage = Mutex::new(RecipientStage::Joining(Vec::new(), 0));
+        let stage = Mutex::new(RecipientStage::Joining { backlog: Vec::new(), bytes: 0 });
         let ending = Mutex::new(None);
         Self(Arc::new(RecipientState { local, topic, id, stage, ending }))
     }
@@ -146,7 +151,7 @@ impl Recipient {
                 registry.mute_one(topic, *index, *id);
                 turn.info(id.connection, Box::new(SocketCommand::End(id.instance, reason)));
             }
-            (RecipientStage::Joining(backlog, _), RecipientEnding::InOrder(_)) => {
+            (RecipientStage::Joining { backlog, .. }, RecipientEnding::InOrder(_)) => {
                 *stage = RecipientStage::Ended(ending, std::mem::take(backlog));
             }
             // After a failure, discard the waiting broadcasts: some may be missing, and the client gets a new snapshot
@@ -160,7 +165,7 @@ impl Recipient {
     pub(super) fn handle_joined(&self, index: MemberIndex, registry: &Registry, turn: &mut Turn) {
         let stage = std::mem::replace(&mut *self.0.stage.lock(), RecipientStage::Joined(index));
         let (backlog, ending) = match stage {
-            RecipientStage::Joining(backlog, _) => (backlog, None),
+            RecipientStage::Joining { backlog, .. } => (backlog, None),
             RecipientStage::Ended(ending, backlog) => (backlog, Some(ending)),
             RecipientStage::Joined(_) => (Vec::new(), Some(RecipientEnding::Failure)),
         };
@@ -191,8 +196,9 @@ impl Drop for RecipientState {
 }
 
 impl RecipientStage {
+    /// Adds `broadcast` to the backlog if the join has no reply yet. A full backlog ends the channel with a failure.
     fn keep(&mut self, broadcast: &Broadcast) {
-        let Self::Joining(backlog, bytes) = self else { return };
+        let Self::Joining { backlog, bytes } = self else { return };
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG_MESSAGES || *bytes > MAX_BACKLOG_BYTES {
@@ -212,8 +218,8 @@ impl Joiners {
     /// channel until its join has its reply.
     pub(super) fn add(&self, Recipient(recipient): &Recipient) {
         // Discard the waiting broadcasts: an earlier attempt of the join may have had an older snapshot.
-        if let stage @ RecipientStage::Joining(..) = &mut *recipient.stage.lock() {
-            *stage = RecipientStage::Joining(Vec::new(), 0);
+        if let stage @ RecipientStage::Joining { .. } = &mut *recipient.stage.lock() {
+            *stage = RecipientStage::Joining { backlog: Vec::new(), bytes: 0 };
         }
         self.0.borrow_mut().entry(recipient.topic.clone()).or_default().insert(recipient.id, Arc::downgrade(recipient));
     }

@@ -1,4 +1,4 @@
-//! The logouts and kicks that this node has learnt of lately.
+//! The logouts and kicks that this node has learnt of lately. Both are called *removals*.
 //!
 //! A removal reaches an open connection as an event, in order with broadcasts. But the client loses its access earlier,
 //! as soon as this module records the removal. So all code that starts work for a client first calls
@@ -253,7 +253,9 @@ impl Removals {
         if has(RemovalKey::Logout { id }) {
             return Some(&Reason::Closed);
         }
+        // The result if the table has no entry: `if_unknown` applies only if the table may be incomplete.
         let assumed = if recent.unknown_until > since { if_unknown } else { None };
+        // After a kick from any topic, `checked` must not advance: a later call may ask about that topic.
         if has(RemovalKey::AnyKick { id }) {
             let is_kicked = topic.is_some_and(|topic| has(RemovalKey::Kick { id, topic }));
             return if is_kicked { Some(&Reason::Kicked) } else { assumed };
@@ -264,6 +266,7 @@ impl Removals {
         assumed
     }
 
+    /// Calls `change` with the table and a new, unique time, and wakes the tasks that wait. Returns that time.
     fn change(&self, change: impl FnOnce(&mut RecentRemovals, u64)) -> u64 {
         let mut recent = self.recent.write();
         let time = nanos(self.started_at.elapsed()).max(self.changed_at.load(Ordering::Relaxed) + 1);
@@ -288,12 +291,14 @@ impl RecentRemovals {
         self.times.get(&key).is_some_and(|time| *time > since)
     }
 
+    /// Adds a key, after forgetting the entries that are too old or leave no space for it.
     fn add(&mut self, key: u64, now: u64) {
         while let Some(&AddedKey { time, key: oldest }) = self.order.front()
             && (self.order.len() == MAX_KEYS || time + nanos(KEEP_FOR) < now)
         {
             self.order.pop_front();
             self.unknown_until = self.unknown_until.max(time);
+            // Keep the key if a newer removal has added it again.
             if !self.has_after(oldest, time) {
                 self.times.remove(&oldest);
             }
