@@ -12,11 +12,13 @@ use crate::options::ClientSocketOptions;
 pub(crate) struct ConnectCredentials {
     pub(crate) params: Value,
     pub(crate) token: Option<String>,
-    /// Whether a WebSocket that hides the status 403 asks the server for a Close frame instead.
+    /// Whether to ask the server to report a refused login with a Close frame. This is for WebSocket implementations
+    /// that do not show the client the HTTP status 403.
     pub(crate) asks_for_refusal: bool,
 }
 
 impl ConnectCredentials {
+    /// Gets the params and the auth token from the application: its fixed values, or the results of its functions.
     pub(crate) async fn ask(options: &ClientSocketOptions, skip_cache: bool) -> Result<Self, SocketError> {
         let limit = options.function_timeout();
         let params = options.params.resolve_within(limit, skip_cache).await.map_err(SocketError::Params)?;

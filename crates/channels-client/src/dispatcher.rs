@@ -33,11 +33,13 @@ pub(crate) struct Dispatcher {
     pub(crate) session: ProtocolSession<Responder>,
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
+    /// Whether any channel has ever set a hook with `Channel::on_message`. From then on, no event is cached in `recent`.
     pub(crate) has_hooks: bool,
     /// The queues of `Events` streams that the latest message has filled. The socket's task takes this list, and stops
     /// reading until the application has made space in these queues.
     pub(crate) full_queues: Vec<Arc<EventStreamQueue>>,
     pub(crate) handlers: RunningHandlers,
+    /// A reused buffer for decoding messages.
     scratch: Vec<u8>,
 }
 
@@ -232,15 +234,19 @@ impl Dispatcher {
                     self.handlers.cancel(channel);
                 }
             }
-            SessionAction::Joined(channel, answer) => self.with(channel, |listeners| listeners.handle_joined(&answer)),
-            SessionAction::Errored(channel, error) => self.with(channel, |listeners| listeners.handle_error(&error)),
+            SessionAction::Joined(channel, answer) => {
+                self.with_listeners(channel, |listeners| listeners.handle_joined(&answer))
+            }
+            SessionAction::Errored(channel, error) => {
+                self.with_listeners(channel, |listeners| listeners.handle_error(&error))
+            }
             SessionAction::HistoryMoved { channel, at, state } => {
                 if let Some(entry) = self.channels.get_mut(&channel) {
                     entry.listeners.handle_moved(&at, state, &mut self.full_queues);
                 }
             }
             SessionAction::Closed(channel) => {
-                self.with(channel, ChannelListeners::handle_close);
+                self.with_listeners(channel, ChannelListeners::handle_close);
                 self.channels.remove(&channel);
             }
             SessionAction::Report(error) => self.listeners.handle_error(&error),
@@ -255,7 +261,7 @@ impl Dispatcher {
         }
     }
 
-    fn with(&mut self, channel: ChannelId, notify: impl FnOnce(&mut ChannelListeners)) {
+    fn with_listeners(&mut self, channel: ChannelId, notify: impl FnOnce(&mut ChannelListeners)) {
         if let Some(entry) = self.channels.get_mut(&channel) {
             notify(&mut entry.listeners);
         }

@@ -134,8 +134,8 @@ impl Inbox {
                     // Tell the task that a push of this channel has failed: queue an `Overflow`, unless the queue
                     // already ends with one for the channel. The task needs no wake-up, because the waiting commands
                     // have already woken it.
-                    let mut latest = waiting.commands.iter().rev().map_while(DriverCommand::overflowed);
-                    if !latest.any(|other| other == *channel) {
+                    let mut trailing_overflows = waiting.commands.iter().rev().map_while(DriverCommand::overflowed);
+                    if !trailing_overflows.any(|other| other == *channel) {
                         waiting.commands.push(DriverCommand::Overflow(*channel));
                     }
                     return Some((command, PushError::BufferFull));

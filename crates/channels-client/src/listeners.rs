@@ -52,6 +52,7 @@ impl ChannelListeners {
         match listener {
             ChannelListener::Hook(hook) => self.hook = Some(hook),
             ChannelListener::Question(id, event, handler) => {
+                // A question has only one handler, so the new one replaces the old one.
                 self.listeners
                     .retain(|other| !matches!(other, ChannelListener::Question(_, name, _) if *name == event));
                 self.listeners.push(ChannelListener::Question(id, event, handler));
@@ -101,11 +102,12 @@ impl ChannelListeners {
     /// Passes an event to its callbacks and to the event queues. Adds to `full` each queue that is now full, and whose
     /// reader the socket's task should wait for.
     pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<EventStreamQueue>>) {
-        let mut is_abandoned = false;
+        // A queue is abandoned when the application has dropped its `Events` stream.
+        let mut has_abandoned_queue = false;
         for listener in &mut self.listeners {
             match listener {
                 ChannelListener::Event(_, event, callback) if **event == *received.event => call(|| callback(received)),
-                ChannelListener::Queue(queue) if queue.is_abandoned() => is_abandoned = true,
+                ChannelListener::Queue(queue) if queue.is_abandoned() => has_abandoned_queue = true,
                 ChannelListener::Queue(queue) => {
                     let must_wait = queue.push(received);
                     if must_wait {
@@ -115,7 +117,7 @@ impl ChannelListeners {
                 _ => {}
             }
         }
-        if is_abandoned {
+        if has_abandoned_queue {
             let is_wanted =
                 |listener: &ChannelListener| !matches!(listener, ChannelListener::Queue(queue) if queue.is_abandoned());
             self.listeners.retain(is_wanted);

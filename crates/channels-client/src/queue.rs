@@ -97,11 +97,13 @@ struct QueueContents {
     /// The position in the topic's history after the event that was taken last.
     position: Option<Box<str>>,
     bytes: usize,
+    /// The number of dropped events that the reader has not been told about yet.
     lost: u64,
     is_closed: bool,
     /// Whether the application has read too slowly, and has not emptied the queue since. While this is true, the
     /// socket's task does not wait for space, and a full queue drops its oldest events.
     is_lagging: bool,
+    /// Wakes the reader, if it waits for an event.
     waker: Option<Waker>,
     /// Wakes the socket's task, if it waits for space.
     writer: Option<Waker>,
@@ -122,14 +124,14 @@ impl EventStreamQueue {
             Err(error) => Err(EventError::Payload { event, error }),
         };
         let event = BufferedEvent { event, position: received.position.map(Into::into) };
-        self.with(|contents| contents.push(event))
+        self.change_and_wake_reader(|contents| contents.push(event))
     }
 
     /// Records that the channel has reached `position` in the history without an event. After a gap, queues an
     /// `EventError::Gap`. Returns whether the socket's task should wait for space, like [`push`](Self::push).
     pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) -> bool {
         let position = (position != NO_POSITION).then(|| position.into());
-        self.with(|contents| {
+        self.change_and_wake_reader(|contents| {
             if matches!(state, Some(HistoryState::Gap { .. })) {
                 return contents.push(BufferedEvent { event: Err(EventError::Gap), position });
             }
@@ -163,7 +165,7 @@ impl EventStreamQueue {
     }
 
     pub(crate) fn close(&self) {
-        self.with(|contents| contents.is_closed = true);
+        self.change_and_wake_reader(|contents| contents.is_closed = true);
     }
 
     pub(crate) fn abandon(&self) {
@@ -201,7 +203,7 @@ impl EventStreamQueue {
     }
 
     /// Changes the queue, then wakes the reader. The lock is released before the wake.
-    fn with<T>(&self, change: impl FnOnce(&mut QueueContents) -> T) -> T {
+    fn change_and_wake_reader<T>(&self, change: impl FnOnce(&mut QueueContents) -> T) -> T {
         let mut contents = self.lock();
         let changed = change(&mut contents);
         let waker = contents.waker.take();
@@ -227,6 +229,8 @@ fn wake_writer(mut contents: MutexGuard<'_, QueueContents>) {
 }
 
 impl QueueContents {
+    /// Adds `event`, and first drops the oldest events if the queue is full. Returns whether the socket's task should
+    /// wait for space.
     fn push(&mut self, event: BufferedEvent) -> bool {
         while self.is_full() {
             self.lost += 1;
@@ -243,6 +247,7 @@ impl QueueContents {
         self.events.len() >= MAX_EVENTS || self.bytes >= MAX_BYTES
     }
 
+    /// Whether the reader has freed enough for the socket's task to continue; see `FREED_PART`.
     fn has_space(&self) -> bool {
         self.events.len() <= MAX_EVENTS - MAX_EVENTS / FREED_PART && self.bytes <= MAX_BYTES - MAX_BYTES / FREED_PART
     }

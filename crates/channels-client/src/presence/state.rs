@@ -1,6 +1,8 @@
 //! Computes who is present from the server's events: the complete state after each join, then diffs
 //! (`docs/guide/protocol.md`, "Presence"). A diff can arrive before the state of its join. Then it must wait, because
 //! the state replaces the whole list. This file does no IO.
+//!
+//! A key, such as a user's id, has one meta for each of its tabs or devices.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -134,6 +136,7 @@ fn sync_state(presences: &mut Presences, state: Presences) -> Vec<KeyChange> {
     sync_diff(presences, diff)
 }
 
+/// Applies the joins of a diff to `presences`, then its leaves, and returns the changes.
 fn sync_diff(presences: &mut Presences, DiffPayload { joins, leaves }: DiffPayload) -> Vec<KeyChange> {
     let mut changes = Vec::with_capacity(joins.len() + leaves.len());
     for (key, joined) in joins {
@@ -156,11 +159,11 @@ fn sync_diff(presences: &mut Presences, DiffPayload { joins, leaves }: DiffPaylo
     }
     for (key, gone) in leaves {
         let Some(before) = presences.get(&key) else { continue };
-        let left = with_metas(before, metas_only_in(before, &gone));
-        if left.metas.is_empty() {
+        let remaining = with_metas(before, metas_only_in(before, &gone));
+        if remaining.metas.is_empty() {
             presences.remove(&key);
         } else {
-            presences.insert(key.clone(), left.clone());
+            presences.insert(key.clone(), remaining.clone());
         }
         changes.push(KeyChange::Left(key, left, gone));
     }

@@ -232,15 +232,16 @@ impl Exchange {
             if let UploadPiece::Data(data) = &piece {
                 self.framing.add_piece(data.len())?;
             }
-            let is_taken = permit.is_ok();
+            let is_queued = permit.is_ok();
             match permit {
                 Ok(permit) => permit.send((piece, receipt)),
                 // Without its sender, `passed_on` returns at once.
                 Err(_) => drop((piece, receipt)),
             }
             let _ = passed_on.await;
-            Ok(is_taken)
+            Ok(is_queued)
         };
+        // `sent` is `Ok(true)` if the piece was queued, and `Ok(false)` if the queue was closed.
         let sent = self.ticket.run(sending).await.and_then(|sent| sent);
         if is_end {
             self.pieces = None;

@@ -60,7 +60,7 @@ impl PendingHead {
         {
             request.headers_mut().entry(COOKIE).or_insert(cookies);
         }
-        self.address(&mut request, host, &inner.origin, protocol)
+        self.set_target(&mut request, host, &inner.origin, protocol)
             .map_err(|error| RequestError::Invalid(error.to_string()))?;
         if matches!(self.kind, RequestKind::Request) {
             add_framing(&mut request, upload, protocol)?;
@@ -70,7 +70,7 @@ impl PendingHead {
 
     /// Sets the version, the URI and the Host header of `request`. `host` is the host in the application's URI, if that
     /// URI has one.
-    fn address(
+    fn set_target(
         &self,
         request: &mut Request<()>,
         host: Option<String>,
@@ -78,8 +78,10 @@ impl PendingHead {
         protocol: Protocol,
     ) -> Result<(), http::Error> {
         let is_http2 = protocol == Protocol::Http2;
+        // Over HTTP/2 the host is a part of the URI (`:authority`), so a Host header moves there.
         let header = if is_http2 { request.headers_mut().remove(HOST) } else { None };
-        let host = host.or_else(|| Some(header?.to_str().ok()?.to_owned())).unwrap_or_else(|| origin.host_header());
+        let host_in_header = || Some(header?.to_str().ok()?.to_owned());
+        let host = host.or_else(host_in_header).unwrap_or_else(|| origin.host_header());
         if !is_http2 {
             request.headers_mut().entry(HOST).or_insert(HeaderValue::try_from(&host)?);
         }
@@ -100,6 +102,7 @@ impl PendingHead {
     /// The host of the URI, if it has one. User and password become an `Authorization` header: they must not be sent as
     /// part of the URI (RFC 9112 §3.2, RFC 9113 §8.3.1).
     fn authority(&self) -> Option<(String, Option<HeaderValue>)> {
+        // `take_credentials` needs a URL, so add a scheme and remove it afterwards.
         let url = format!("http://{}", self.request.uri().authority()?);
         let (url, authorization) = take_credentials(&url);
         Some((url["http://".len()..].to_owned(), authorization))

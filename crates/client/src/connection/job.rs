@@ -88,6 +88,7 @@ impl RequestJob {
                 return None;
             }
         };
+        // `send` consumes the request, so the observer needs a copy.
         let observed = inner.options.observer.is_some().then(|| request.clone());
         let mut sent = None;
         self.status.send_modify(|status| {
@@ -112,7 +113,8 @@ impl RequestJob {
         sent
     }
 
-    /// Call this when the server has not processed the request. Returns whether it can be sent again.
+    /// Call this when the server has not processed the request. Restarts its body, and returns whether it can be sent
+    /// again.
     pub(super) fn rewind(&mut self) -> bool {
         let is_rewound = self.upload.rewind();
         self.status.send_modify(|status| {
@@ -149,6 +151,7 @@ pub(super) fn cut() -> RequestError {
     RequestError::Lost("it was closed before the request had ended".to_owned())
 }
 
+/// Fails a request that is dropped before it has both a response and the result of its upload.
 impl Drop for RequestJob {
     fn drop(&mut self) {
         if !self.is_answered || self.status.borrow().is_written.is_none() {
@@ -222,6 +225,7 @@ impl RequestTicket {
         };
         let ended = self.run(upload_ended).await;
         let status = self.status.borrow();
+        // A body that was written counts as a success, even if the request has failed since.
         if status.is_written == Some(true) {
             return Ok(());
         }

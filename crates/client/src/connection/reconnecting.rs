@@ -40,6 +40,7 @@ pub struct ReconnectingWebSocket {
     is_closed: bool,
 }
 
+/// The application's function that gets each reopened WebSocket, and how the previous one ended.
 pub(super) type ResumeCallback = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
 /// The future that reopens the WebSocket. It returns the result, and the new values of `attempts` and `failures`.
 type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, ConnectAttempts, u32)> + Send>>;
@@ -158,6 +159,7 @@ async fn reopen(
     mut failures: u32,
 ) -> (Result<WebSocket, ConnectError>, ConnectAttempts, u32) {
     let retry = &inner.options.retry;
+    // The error of the latest attempt to reopen.
     let mut error = None;
     let reopened = loop {
         let mut backoff = retry.backoff;
@@ -167,9 +169,11 @@ async fn reopen(
             backoff.max = backoff.max.min(backoff.first);
         }
         let delay = attempts.handle_end(backoff, error.as_ref());
-        // Cap `failures` at the count of `attempts`. That count starts again after a WebSocket that lasted 5 s, so the
-        // cap makes `failures` start again, too.
-        failures = failures.saturating_add(1).min(attempts.count());
+        failures = failures.saturating_add(1);
+        // `attempts` starts to count again after a WebSocket that lasted 5 s. Make `failures` start again then, too.
+        if failures > attempts.count() {
+            failures = attempts.count();
+        }
         match retry.delay(failures, error.as_ref(), delay) {
             // Stop waiting if the application closes the HTTP connection. The attempt below then fails at once.
             Some(delay) => {

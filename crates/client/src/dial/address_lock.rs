@@ -46,8 +46,10 @@ impl AddressLock {
         loop {
             let answered = queue.answered.load(Relaxed);
             match timeout(limit, &mut locking).await {
+                // The server has answered another task meanwhile, so the queue moves. Keep waiting.
                 Err(TimedOut) if queue.answered.load(Relaxed) != answered => {}
-                guard => return Ok(Self { _guard: guard?, queue }),
+                Err(TimedOut) => return Err(TimedOut),
+                Ok(guard) => return Ok(Self { _guard: guard, queue }),
             }
         }
     }

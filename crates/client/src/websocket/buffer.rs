@@ -30,12 +30,14 @@ pub(crate) struct InputBuffer {
     pub(super) bytes: Vec<u8>,
     /// The number of bytes at the front that the protocol has processed.
     pub(super) processed: usize,
+    /// The index at which the received bytes end.
     pub(super) filled: usize,
     /// Whether the parser needs more bytes before it can return a message or a control frame.
     pub(super) needs_more: bool,
 }
 
 impl InputBuffer {
+    /// `early` holds the bytes that were read together with the response to the handshake.
     pub(super) fn new(early: &[u8]) -> Self {
         let mut bytes = early.to_vec();
         bytes.resize(early.len().max(MIN_READ_BYTES), 0);
@@ -46,6 +48,7 @@ impl InputBuffer {
     /// frame. Returns the number of bytes read, or 0 at the end of the stream.
     pub(super) fn poll_read(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.processed > 0 {
+            // Move the unprocessed bytes towards the front, so that they end at an aligned address. The read starts there.
             let unread = self.filled - self.processed;
             let start = self.bytes.as_ptr().wrapping_add(unread).align_offset(ALIGNMENT).min(ALIGNMENT);
             self.bytes.copy_within(self.processed..self.filled, start);
@@ -71,6 +74,7 @@ impl InputBuffer {
 #[derive(Default)]
 pub(super) struct OutputBuffer {
     pub(super) bytes: Vec<u8>,
+    /// The number of bytes at the front of `bytes` that the stream has accepted.
     written: usize,
     /// The number of bytes that were written or discarded before the first one in `bytes`.
     pub(super) written_before: u64,

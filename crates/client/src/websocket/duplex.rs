@@ -51,7 +51,8 @@ impl Default for SplitWaker {
 }
 
 impl WebSocket {
-    fn waker(&mut self, register: impl FnOnce(&HalfTasks)) -> Waker {
+    /// Lets `register` store the current task as one of the halves, and returns a waker that wakes both halves.
+    fn waker_for_both_halves(&mut self, register: impl FnOnce(&HalfTasks)) -> Waker {
         let split_waker = self.split_waker.get_or_insert_default();
         register(&split_waker.tasks);
         split_waker.waker.clone()
@@ -82,7 +83,7 @@ impl Stream for WebSocket {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
         let this = self.get_mut();
-        let waker = this.waker(|tasks| tasks.receiving.register(cx.waker()));
+        let waker = this.waker_for_both_halves(|tasks| tasks.receiving.register(cx.waker()));
         this.poll_recv(&mut Context::from_waker(&waker))
     }
 }
@@ -137,7 +138,7 @@ impl WebSocket {
         if this.outcome().is_some() && this.state.has_written(until) {
             return Poll::Ready(Ok(()));
         }
-        let waker = this.waker(|tasks| tasks.sending.register(cx.waker()));
+        let waker = this.waker_for_both_halves(|tasks| tasks.sending.register(cx.waker()));
         this.poll_flush(&mut Context::from_waker(&waker), until)
     }
 }

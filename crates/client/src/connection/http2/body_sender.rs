@@ -29,33 +29,47 @@ pub(super) struct BodySender<'a> {
 /// Resolves when a chunk of the body is written to the socket. `None` if there was nothing to write.
 type Receipt = Option<oneshot::Receiver<()>>;
 
+/// How the application has supplied the body.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BodyKind {
+    /// All at once, so its last chunk ends the stream.
+    Whole,
+    /// Piece by piece, with a separate end.
+    Pieces,
+}
+
 impl BodySender<'_> {
     pub(super) async fn send(mut self, upload: &mut Upload) -> Result<(), RequestError> {
         match upload {
             Upload::Whole(body) => {
-                let receipt = self.send_data(body.clone(), true).await?;
-                self.written(receipt, true).await
+                let receipt = self.send_data(body.clone(), BodyKind::Whole).await?;
+                self.written(receipt, BodyKind::Whole).await
             }
             Upload::Pieces(pieces) => self.send_pieces(pieces).await,
         }
     }
 
     async fn send_pieces(&mut self, pieces: &mut UploadPieces) -> Result<(), RequestError> {
-        let mut latest = None;
+        let mut last_receipt = None;
         let trailers = loop {
             let piece = poll_fn(|cx| match poll_reset(self.output, cx) {
                 Poll::Ready(error) => Poll::Ready(Err(error)),
                 Poll::Pending => pieces.poll_next(cx).map(|piece| piece.ok_or(RequestError::Over(None))),
             });
             match piece.await? {
-                UploadPiece::Data(data) => latest = self.send_data(data, false).await?.or(latest),
+                UploadPiece::Data(data) => {
+                    if let Some(receipt) = self.send_data(data, BodyKind::Pieces).await? {
+                        last_receipt = Some(receipt);
+                    }
+                }
                 UploadPiece::End(trailers) => break trailers,
             }
         };
         // h2 does not report when it has written trailers. So first wait until all data is written; the next flush of
         // the socket then includes the trailers.
-        self.written(latest, false).await?;
+        self.written(last_receipt, BodyKind::Pieces).await?;
         let ended = match trailers {
+            // An empty DATA frame with END_STREAM.
             None => self.output.send_data(Bytes::new().into(), true),
             Some(trailers) => self.output.send_trailers(trailers),
         };
@@ -63,24 +77,26 @@ impl BodySender<'_> {
         pieces.handle_passed_on();
         let (receipt, flushed) = oneshot::channel();
         let _ = self.receipts.send(receipt);
-        self.written(Some(flushed), false).await
+        self.written(Some(flushed), BodyKind::Pieces).await
     }
 
-    async fn send_data(&mut self, mut data: Bytes, is_whole: bool) -> Result<Receipt, RequestError> {
+    /// Passes `data` to h2 in chunks that flow control allows. Returns the receipt of the last chunk.
+    async fn send_data(&mut self, mut data: Bytes, kind: BodyKind) -> Result<Receipt, RequestError> {
         let mut receipt = None;
         while !data.is_empty() {
-            let capacity = self.wait(is_whole, |output, cx| poll_capacity(output, cx, data.len())).await?;
+            let capacity = self.wait(kind, |output, cx| poll_capacity(output, cx, data.len())).await?;
             let (chunk, written) = OutputChunk::with_receipt(data.split_to(capacity), self.receipts);
             self.link.lock().uploaded_at = Some(Instant::now());
-            self.output.send_data(chunk, is_whole && data.is_empty()).map_err(|error| failed(&error))?;
+            self.output.send_data(chunk, kind == BodyKind::Whole && data.is_empty()).map_err(|error| failed(&error))?;
             receipt = Some(written);
         }
         Ok(receipt)
     }
 
-    async fn written(&mut self, receipt: Receipt, is_whole: bool) -> Result<(), RequestError> {
+    /// Waits until the chunk of `receipt` is written to the socket.
+    async fn written(&mut self, receipt: Receipt, kind: BodyKind) -> Result<(), RequestError> {
         let Some(mut receipt) = receipt else { return Ok(()) };
-        self.wait(is_whole, |output, cx| {
+        self.wait(kind, |output, cx| {
             let written = ready!(Pin::new(&mut receipt).poll(cx));
             if written.is_ok() {
                 return Poll::Ready(Ok(()));
@@ -95,22 +111,22 @@ impl BodySender<'_> {
     }
 
     /// Waits until `poll` is ready, and fails after the write timeout. For a body that was given in one piece
-    /// (`is_whole`), progress in the upload of any other request restarts the timeout, but only during the first
+    /// (`BodyKind::Whole`), progress in the upload of any other request restarts the timeout, but only during the first
     /// `response_timeout` of the wait.
     async fn wait<T>(
         &mut self,
-        is_whole: bool,
+        kind: BodyKind,
         mut poll: impl FnMut(&mut SendStream<OutputChunk>, &mut Context<'_>) -> Poll<Result<T, RequestError>>,
     ) -> Result<T, RequestError> {
         let begin = Instant::now();
         let limit = self.options.write_timeout;
         let link = self.link;
         let end = deadline_after(begin, self.options.response_timeout);
-        let latest = || match link.lock().uploaded_at {
-            Some(uploaded_at) if is_whole => uploaded_at.clamp(begin, end),
+        let last_progress = || match link.lock().uploaded_at {
+            Some(uploaded_at) if kind == BodyKind::Whole => uploaded_at.clamp(begin, end),
             _ => begin,
         };
-        let waited = idle_timeout(limit, latest, poll_fn(|cx| poll(self.output, cx))).await;
+        let waited = idle_timeout(limit, last_progress, poll_fn(|cx| poll(self.output, cx))).await;
         waited.map_err(|_| RequestError::TimedOut(limit))?
     }
 }

@@ -86,7 +86,8 @@ impl AsyncWrite for Http2Bytes {
             return Poll::Ready(Ok(0));
         }
         let count = ready!(poll_capacity(&mut self.output, cx, bytes.len())).map_err(io_error)?;
-        self.send(Bytes::copy_from_slice(&bytes[..count]), false).map_err(|error| io_error(failed(&error)))?;
+        let is_last = false;
+        self.send(Bytes::copy_from_slice(&bytes[..count]), is_last).map_err(|error| io_error(failed(&error)))?;
         Poll::Ready(Ok(count))
     }
 
@@ -108,7 +109,8 @@ impl AsyncWrite for Http2Bytes {
         ready!(self.as_mut().poll_flush(cx))?;
         // Send END_STREAM and ignore an error, which means that an earlier call or the server has already ended the
         // stream.
-        let _ = self.send(Bytes::new(), true);
+        let is_last = true;
+        let _ = self.send(Bytes::new(), is_last);
         self.poll_flush(cx)
     }
 }
@@ -140,6 +142,7 @@ impl OutputChunk {
         (Self { bytes, receipt: Some((receipt, receipts.clone())) }, written)
     }
 
+    /// Once h2 has taken all bytes, passes the oneshot sender to the socket, which notifies it after the next flush.
     fn hand_in_receipt(&mut self) {
         if self.bytes.is_empty()
             && let Some((receipt, receipts)) = self.receipt.take()

@@ -60,6 +60,7 @@ impl Http2Stream {
                 job.is_answered = true;
                 let _ = replies.try_send(JobReply::Upgraded(Response::from_parts(head, ()), upgraded));
             }
+            // `rewind` restarts the body, so the next two arms can send the request again.
             Err(StreamExit::Unprocessed(error)) if !job.rewind() => job.fail(failed(&error)),
             Err(StreamExit::Unprocessed(error)) if error.is_go_away() => self.inner.queue.put_back(job),
             Err(StreamExit::Unprocessed(_)) => {
@@ -87,7 +88,7 @@ impl Http2Stream {
         }
     }
 
-    /// Sends the body, and passes the head of the response to the caller.
+    /// Sends the body, and passes the head of the response to the caller. `Err` is not always a failure; see `StreamExit`.
     async fn exchange(&mut self, job: &mut RequestJob, mut response: ResponseFuture) -> Result<(), StreamExit> {
         // Calling `report` tells the caller that the body of the request is written. It is called at most once, so
         // `None` means that the body is already written.
@@ -110,6 +111,7 @@ impl Http2Stream {
                     }
                 }));
             }
+            // There is no response yet, so go on sending the body.
             if report.is_some() {
                 ready!(sending.as_mut().poll(cx)).map_err(StreamExit::Failed)?;
             }
@@ -119,6 +121,8 @@ impl Http2Stream {
             Poll::Pending
         });
         let response = response.await?;
+
+        // Cancelling this token signals that the server has answered on this connection.
         link.answered.cancel();
         if !matches!(head.kind, RequestKind::Request) && response.status().is_success() {
             return Err(StreamExit::Upgraded(response));
@@ -165,6 +169,7 @@ pub(super) fn poll_capacity(
     Poll::Ready(Ok(output.capacity().min(wanted)))
 }
 
+/// Converts an error of h2 into the error for the request.
 pub(super) fn failed(error: &h2::Error) -> RequestError {
     match error.reason() {
         Some(reason) if !error.is_go_away() => RequestError::Reset(reason),
@@ -186,10 +191,12 @@ impl Http2Body {
     /// The next piece, or the trailers; `None` at the end. Cancel-safe.
     pub(in crate::connection) async fn recv(&mut self) -> Result<Option<Part>, RequestError> {
         let part = match self.input.data().await {
-            Some(data) => data.map(|data| {
+            Some(Ok(data)) => {
+                // Let the server send as many bytes as the caller now takes.
                 let _ = self.input.flow_control().release_capacity(data.len());
-                Some(Part::Data(data))
-            }),
+                Ok(Some(Part::Data(data)))
+            }
+            Some(Err(error)) => Err(error),
             None => self.input.trailers().await.map(|trailers| trailers.map(Part::Trailers)),
         };
         let part = part.map_err(|error| failed(&error));
