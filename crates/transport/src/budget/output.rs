@@ -1,5 +1,9 @@
 //! Counts the memory of one worker's output. Any thread may free such memory, because a long-poll session keeps its
 //! messages until its client has received them.
+//!
+//! Each worker has one `OutputLedger`, which adds up its `Charge`s. A broadcast that many clients wait for is kept and
+//! charged only once, as a `StoredFrame`. This file only counts. `worker/budget.rs` enforces the limit, by ending
+//! clients that are behind; `Arrears` says how far.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -65,7 +69,8 @@ pub(crate) struct Arrears {
     pub(crate) charged_bytes: usize,
 }
 
-/// A long-poll session, as the budget of its worker sees it.
+/// A long-poll session, as the budget of its worker sees it. The session registers itself in `OutputLedger::sessions`.
+/// A worker that exceeds its budget calls `arrears` to choose among its clients, and `end_for_output` on a chosen one.
 pub(crate) trait KeepsOutput: Send + Sync {
     /// `None` if the session keeps nothing that counts.
     fn arrears(&self, now: Instant) -> Option<Arrears>;
@@ -94,8 +99,8 @@ impl OutputLedger {
         charge
     }
 
-    /// Stores `frame`, unless it is stored already. One very large broadcast at a time is exempt from the budget, because
-    /// only the end of all its receivers would free it.
+    /// Stores `frame`, unless it is stored already. One very large broadcast at a time is exempt from the budget,
+    /// because only the end of all its receivers would free it.
     pub(crate) fn share(self: &Arc<Self>, frame: &Bytes) -> Arc<StoredFrame> {
         let mut frames = self.frames.lock();
         let known = frames.entry(frame.as_ptr().addr()).or_default();
@@ -133,6 +138,7 @@ impl Charge {
 
     pub(crate) fn set(&mut self, bytes: usize) {
         if bytes != self.bytes {
+            // If the charge shrinks, the difference wraps around, and adding it subtracts.
             self.ledger.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
             self.bytes = bytes;
         }

@@ -12,6 +12,9 @@ use crate::connection::{Connection, ConnectionMut};
 use crate::output::Output;
 use crate::send_error::SendError;
 
+/// The number of messages that a Close adds to the output: a control frame does not count as a message.
+const NO_MESSAGES: u32 = 0;
+
 impl Connection {
     /// Frees the output, which can no longer be written.
     fn discard_output(&mut self) {
@@ -53,7 +56,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn fail(&mut self, error: &ProtocolError) -> Closed {
         tracing::debug!(connection = %self.id(), %error, "the peer broke the protocol");
         self.turn.watcher.note_violation(self.index, error);
-        self.write_corked(0, |connection, cork| connection.protocol.fail(error, cork));
+        self.write_corked(NO_MESSAGES, |connection, cork| connection.protocol.fail(error, cork));
         self.change_life(|life| life.handle_violation(error))
     }
 
@@ -107,7 +110,7 @@ impl ConnectionMut<'_> {
     }
 
     pub(super) fn send_close(&mut self, frame: CloseFrame) {
-        self.write_corked(0, |connection, cork| connection.protocol.close(Some(frame), cork));
+        self.write_corked(NO_MESSAGES, |connection, cork| connection.protocol.close(Some(frame), cork));
         self.abort_message();
         // Waiting senders get `Ok`: their messages are queued, and a task that loops over `recv` must return to it, to
         // get the input before the peer's Close.
@@ -119,7 +122,7 @@ impl ConnectionMut<'_> {
     pub(super) fn read_without_output(&mut self) {
         self.discard_output();
         self.abort_message();
-        // Without this, the protocol would go on answering Pings.
+        // Mark the protocol as closed, and throw its Close frame away. Otherwise it would go on answering Pings.
         self.protocol.close(None, &mut Vec::new());
         self.hung_up = true;
         self.readable = true;

@@ -14,8 +14,8 @@ pub(crate) struct PoolId(NonZeroU8);
 pub(crate) struct DeflatePools(Vec<DeflatePool>);
 
 impl DeflatePools {
-    /// Returns the pool for the options `config`. A worker has at most 255 pools. Beyond that, new options get the last
-    /// pool, and so that pool's settings, such as its compression level.
+    /// Returns the pool for the options `config`, and creates it if there is none yet. A worker has at most 255 pools.
+    /// Beyond that, new options get the last pool, and so that pool's settings, such as its compression level.
     pub(crate) fn find(&mut self, config: DeflateConfig) -> PoolId {
         let found = self.0.iter().position(|pool| *pool.config() == config);
         let index = found.unwrap_or_else(|| {

@@ -1,5 +1,9 @@
-//! The rules for a peer that is behind with reading: how much output may wait for it, and whether the server still reads
-//! from it.
+//! The rules for a peer that is behind with reading: how much output may wait for it, and whether the server still
+//! reads from it.
+//!
+//! A *burst* is a time in which the limits of a full output queue are raised, so that a peer that does read can catch
+//! up with many messages at once. A *probe* is a trial write to a full socket, which shows whether the peer has read
+//! anything.
 
 use wingbeat_websocket::CloseCode;
 

@@ -59,6 +59,7 @@ impl ConnectionMut<'_> {
             _ => NEVER,
         };
         let next = self.life.next_timer().min(probe_at).min(arrival_check_at);
+        // Never schedule for the current tick, even if a timer is overdue.
         self.schedule(next.max(self.turn.deadlines.now + 1));
     }
 
@@ -77,19 +78,21 @@ impl ConnectionMut<'_> {
                 return Some(end);
             }
         }
-        // This comes last, because it may wake a sender. The rule for a held Close must see that this sender has waited.
+        // This comes last, because it may wake a sender. The rule for a held Close must see that this sender has
+        // waited.
         if self.life.is_open() {
             self.probe_progress();
         }
         None
     }
 
+    /// Call this after `check`. Plans the next check.
     pub(crate) fn end_check(&mut self) {
         self.connection.scheduled = NEVER;
         self.schedule_timers();
     }
 
-    /// Finds out what the rule of `timer` needs to know about the peer.
+    /// Finds out what the rule of `timer` needs to know about the peer. For some timers, this tries a write.
     fn peer_progress(&mut self, timer: Timer) -> PeerProgress {
         let is_taking_output = match timer {
             Timer::Stall | Timer::Silence | Timer::Close => self.probe_progress() || self.stream.transfer().is_some(),

@@ -22,7 +22,8 @@ pub(crate) struct StatsPublisher {
     #[cfg(feature = "metrics")]
     published_output_bytes: usize,
     publish_at: Tick,
-    count: u32,
+    /// The number of publications so far. It wraps around.
+    publications: u32,
     /// The statistics may have changed since the last publication.
     is_stale: bool,
 }
@@ -46,8 +47,8 @@ impl StatsPublisher {
 
     #[cold]
     pub(crate) fn publish(&mut self, turn: &mut Turn) {
-        let is_time_to_count = self.count.is_multiple_of(PUBLICATIONS_PER_COUNT);
-        self.count = self.count.wrapping_add(1);
+        let is_time_to_count = self.publications.is_multiple_of(PUBLICATIONS_PER_COUNT);
+        self.publications = self.publications.wrapping_add(1);
         let keeps_buffers = is_time_to_count && turn.state.large_buffers.release_unused();
         let has_uncounted_output = !turn.state.stalled.is_empty() && turn.state.stats.output_bytes == 0;
         if is_time_to_count || has_uncounted_output {

@@ -24,7 +24,9 @@ const MAX_HANDSHAKES: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CostlyInput {
     Handshake,
+    /// The connection's `volume` is `InputVolume::Medium`.
     Medium,
+    /// The connection's `volume` is `InputVolume::Bulk`, as in an upload.
     Bulk,
 }
 

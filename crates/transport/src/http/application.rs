@@ -37,6 +37,7 @@ impl ErasedService {
                 if let Some(router) = (&service as &dyn std::any::Any).downcast_ref() {
                     return respond_with_router(router, request, reader);
                 }
+                // Any other service gets hyper's own body, whose waiting input the input budget cannot track.
                 reader.leave_to_h2();
             }
             let mut service = service.clone();

@@ -21,6 +21,7 @@ use crate::http::application::BodyFailure;
 use crate::server::state::ServerState;
 
 thread_local! {
+    /// Set by `note_endless_wait`. `poll_frame` clears it before it polls the inner body, and reads it afterwards.
     static WAS_POLLED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -62,6 +63,7 @@ impl<B> MaybeEndless<B> {
         Self { body, server, closed: None, written: None }
     }
 
+    /// Wraps `data`, so that `written` becomes ready when hyper drops it.
     fn watch(&mut self, data: Bytes) -> Bytes {
         // Empty data cannot signal that everything is written: hyper drops it at once, even before it has written the
         // earlier data.
@@ -94,6 +96,7 @@ impl<B: Body<Data = Bytes, Error = BodyFailure> + Unpin> Body for MaybeEndless<B
         let frame = Pin::new(&mut self.body).poll_frame(cx);
         if WAS_POLLED.get() && self.closed.is_none() {
             let workers = self.server.workers.clone();
+            // `maybe_done` makes it safe to poll this future again after it has finished.
             self.closed = Some(Box::pin(maybe_done(async move {
                 workers.closed().await;
                 // Yield once, so that hyper can write the head of a response that began after the connections were

@@ -1,7 +1,8 @@
 //! Writes a response with a [`BodyFeed`] over HTTP/1.1, after taking its connection out of hyper.
 //!
-//! Such a response lasts for hours and is mostly idle. hyper would keep two buffers of 8 KiB for it, and would wait for
-//! ever for a client that does not read.
+//! A `BodyFeed` supplies a body piece by piece, for example with server-sent events. Such a response lasts for hours
+//! and is mostly idle. hyper would keep two buffers of 8 KiB for it, and would wait for ever for a client that does not
+//! read.
 
 use std::future::poll_fn;
 use std::io::{self, Cursor, ErrorKind, IoSlice, Write as _};
@@ -125,6 +126,7 @@ impl FeedWriter {
     /// Waits for the next piece of the body. Fails if the client disconnects, or sends anything after its request.
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<bytes::Bytes>>> {
         let piece = (self.feed.poll_piece)(cx);
+        // The read of one byte only tests the connection: data, the end of the stream and an error all make it ready.
         if piece.is_pending()
             && !self.half_close
             && Pin::new(&mut self.stream).poll_read(cx, &mut ReadBuf::new(&mut [0])).is_ready()

@@ -1,5 +1,8 @@
 //! HTTP/1.1 on the server's own listeners. Each call of the backend passes through here, so a request copies and
 //! allocates as little as it can.
+//!
+//! The *backend* is the application's own service that calls this server over HTTP. A *mount* is the code that Wingbeat
+//! runs for a path. Requests for all other paths go to the application's HTTP service.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
@@ -109,7 +112,8 @@ impl Http1Connection {
         let version = request.version();
         let answer = match server.find_route(request.uri().path(), self.source.listener) {
             None => {
-                let routed = RoutedUpgrade::begin(&mut request, server, &self.source, false);
+                let is_stopped = false;
+                let routed = RoutedUpgrade::begin(&mut request, server, &self.source, is_stopped);
                 Either::Left((self.context.application.respond(request), routed))
             }
             Some((route, params)) => {
@@ -158,7 +162,8 @@ impl Http1Connection {
         }
     }
 
-    /// Lets a WebSocket take over the permit of the connection.
+    /// Places a new WebSocket on this connection's worker, and lets it take over the connection's permit. `counted_for`
+    /// is the client address towards whose connection limit it counts.
     fn place(&self, counted_for: Option<IpAddr>) -> Result<Placement, QuotaExceeded> {
         let mut served = self.permit.lock();
         let permit = served.as_mut().ok_or(QuotaExceeded::Server)?.take_for(counted_for, &self.context.server.quota)?;

@@ -77,6 +77,9 @@ impl Descriptors {
     }
 
     /// Whether a descriptor is left for another connection. If not, clients must wait in the queue of the listener.
+    ///
+    /// `is_private` says that the listener is the one for the application's backend, which may use more of the reserve.
+    /// This also clears `are_short` once an unreserved descriptor is free again.
     pub(crate) fn may_accept(&self, acceptor: &Acceptor, is_private: bool) -> bool {
         if !self.are_short.load(Ordering::Relaxed) {
             return true;

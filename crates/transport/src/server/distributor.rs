@@ -64,6 +64,7 @@ fn distribute(
     };
     while !must_stop.load(Ordering::Acquire) {
         let timeout = acceptors.retry_at.map(|at| at.saturating_duration_since(clock::now()));
+        // The events are not examined: after any wake-up, the thread simply tries to accept.
         match poll.poll(&mut events, timeout) {
             Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
             _ => acceptors.accept(server, &mut pass_on),

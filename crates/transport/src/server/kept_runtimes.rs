@@ -1,8 +1,9 @@
 //! Keeps the runtimes of a service's workers for the application, after the drain that a signal began. A *service* is a
-//! server from `into_service`, which runs inside another HTTP server.
+//! server from `into_service`, which runs inside a *host server*: the application's own HTTP server in this process. A
+//! *drain* is a graceful shutdown.
 //!
 //! A socket or a task belongs to the runtime on which it was created, and callbacks create both unseen, for example
-//! through a database pool. The other server still needs them, because its own shutdown follows the drain. So the
+//! through a database pool. The host server still needs them, because its own shutdown follows the drain. So the
 //! workers' runtimes end when the application's runtime does, as if the callbacks had run there.
 
 use std::future::pending;
@@ -92,6 +93,7 @@ impl Drop for RuntimeKeeper {
 /// A runtime that ends first drops its tasks, and then waits for its blocking threads. `keeper` is dropped on such a
 /// thread, because the work that it waits for may itself wait until one of those tasks is gone.
 fn drop_at_end_of(runtime: &Handle, keeper: Arc<RuntimeKeeper>) {
+    // Nothing is ever sent. The channel closes when the runtime drops the endless task below, which shows its end.
     let (alive, ended) = mpsc::channel::<()>();
     runtime.spawn(async move {
         let _alive = alive;

@@ -60,6 +60,8 @@ fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
     if let Some(runtimes) = &kept_runtimes
         && runtimes.are_kept()
     {
+        // The application may still use this runtime (see `kept_runtimes.rs`). So end only Wingbeat's own tasks, report
+        // the worker as done, and then keep the runtime running until it is released.
         runtime.block_on(async {
             own_task::cancel_all().await;
             if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
@@ -73,6 +75,7 @@ fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
     } else {
         drop(runtime);
         if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
+            // Dropping the runtime has dropped the worker's tasks, so the last task needs a new runtime.
             match Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime.block_on(last_task),
                 Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),

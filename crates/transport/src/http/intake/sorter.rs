@@ -1,4 +1,8 @@
 //! Splits the input of a connection into frames. DATA goes to its stream, and all other frames go on to `h2`.
+//!
+//! `h2` is hyper's HTTP/2 implementation. The `Intake` calls `sort` in a loop, and performs the `NextStep` that it
+//! returns. A *burst* is the input that is read in one go, until the socket is empty or a size limit is reached. A
+//! reset is *early* if it comes in the same burst that opened its stream. Too many early resets end the connection.
 
 use std::collections::VecDeque;
 

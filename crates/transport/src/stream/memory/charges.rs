@@ -27,6 +27,7 @@ pub(super) struct SessionCharges {
     input_budget: Arc<InputBudget>,
     end: EndSession,
     runtime: Handle,
+    /// The charge for the input that the worker has not read. `None` while that input is small.
     input: Option<Claim>,
     /// The charge for the copies, and the session's key in the worker's ledger. `None` until a worker has the session.
     output: Option<(Charge, usize)>,
@@ -53,11 +54,13 @@ impl SessionCharges {
         }
     }
 
+    /// Registers the session in its worker's ledger, with a charge that is still empty.
     pub(super) fn attach(&mut self, ledger: &Arc<OutputLedger>, session: Weak<Mutex<MemoryState>>) {
         self.output = Some((ledger.charge(0), ledger.sessions.lock().insert(session)));
     }
 
-    /// Counts the input that the worker has not read. It was admitted as the body of a POST.
+    /// Charges the input that the worker has not read to the input budget, which has already admitted it as the body of
+    /// a POST. If the budget later ends this claim, the session ends.
     pub(super) fn count_input(&mut self, bytes: usize) {
         if bytes <= Claim::UNCOUNTED_BYTES {
             self.input = None;
@@ -75,6 +78,7 @@ impl SessionCharges {
         claim.set_admitted(bytes);
     }
 
+    /// Records that the session keeps `message` for its client, and charges the copied part to the output budget.
     pub(super) fn keep(&mut self, message: &SharedMessage) {
         if self.copied_bytes == 0 && self.frames.is_empty() {
             self.behind_since = clock::now();

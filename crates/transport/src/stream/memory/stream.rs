@@ -1,4 +1,8 @@
 //! The worker's end of an in-memory connection.
+//!
+//! Both ends share one `MemoryState`. Three parties can wait for it, each with its own waker: the `worker`, the
+//! client's `receiver`, and the client's `sender`. `change` locks the state for a closure, and afterwards wakes the
+//! wakers that the closure has moved into `woken`.
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
@@ -28,6 +32,7 @@ impl MemoryStream {
         self.0.lock().charges.is_some()
     }
 
+    /// Whether this is a stream of server-sent events.
     pub(crate) fn takes_lines(&self) -> bool {
         self.0.lock().takes_lines
     }
@@ -41,8 +46,8 @@ impl MemoryStream {
         }
     }
 
-    /// Writes `frame` without a copy. Returns how many of its bytes the client has taken; the worker must write the rest
-    /// as usual.
+    /// Writes `frame` without a copy. Returns how many of its bytes the client has taken; the worker must write the
+    /// rest as usual.
     pub(crate) fn share(&self, frame: &Arc<StoredFrame>) -> usize {
         change(&self.0, |state, woken| {
             if state.has_hung_up || state.is_full() {
@@ -80,7 +85,9 @@ impl AsyncWrite for MemoryStream {
             if state.has_hung_up {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
-            // A drain needs the answer to its Close, and half of a large message would count nowhere. So neither waits.
+            // If the client has copied enough output, further output waits in the worker. There are two exceptions.
+            // Control frames pass, because a drain needs the answer to its Close. The rest of a large message passes,
+            // because no budget would count the half that is already here.
             let may_wait = match state.protocol.announced_bytes() {
                 0 => !state.unfinished.is_empty() || !are_control_frames(bytes),
                 announced => announced < Claim::UNCOUNTED_BYTES,
