@@ -33,7 +33,8 @@ pub(crate) struct Dispatcher {
     pub(crate) session: ProtocolSession<Responder>,
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
-    /// Whether any channel has ever set a hook with `Channel::on_message`. From then on, no event is cached in `recent`.
+    /// Whether any channel has ever set a hook with `Channel::on_message`. From then on, no event is cached in
+    /// `recent`.
     pub(crate) has_hooks: bool,
     /// The queues of `Events` streams that the latest message has filled. The socket's task takes this list, and stops
     /// reading until the application has made space in these queues.

@@ -3,8 +3,8 @@
 //! one command or message before it takes the next, so that the application sees everything in order. All futures in
 //! [`SocketDriver::run`] must be cancel-safe, because `select!` drops those that are not ready.
 //!
-//! A renewal sends fresh credentials for the open socket, or for a joined channel, before the old ones expire. A question
-//! is a request from the server that a handler of the application answers.
+//! A renewal sends fresh credentials for the open socket, or for a joined channel, before the old ones expire. A
+//! question is a request from the server that a handler of the application answers.
 
 use std::mem;
 use std::sync::Arc;
@@ -271,7 +271,8 @@ impl SocketDriver {
         self.dispatcher.forget_recent();
     }
 
-    /// Sets `pause`, so that the task reads no more messages until the full queues of events have space. Does not block.
+    /// Sets `pause`, so that the task reads no more messages until the full queues of events have space. Does not
+    /// block.
     fn pause_for_full_queues(&mut self) {
         let queues = mem::take(&mut self.dispatcher.full_queues);
         if matches!(&self.connection, DriverConnection::Open(connection) if connection.can_pause()) {
@@ -473,8 +474,8 @@ impl SocketDriver {
         }));
     }
 
-    /// Gets the payload for the channel's attempt number `join`: at once if it is a value, or else by starting a call of
-    /// the application's function.
+    /// Gets the payload for the channel's attempt number `join`: at once if it is a value, or else by starting a call
+    /// of the application's function.
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
         let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
         let skip_cache = match self.dispatcher.session.rights(channel) {

@@ -165,7 +165,7 @@ fn sync_diff(presences: &mut Presences, DiffPayload { joins, leaves }: DiffPaylo
         } else {
             presences.insert(key.clone(), remaining.clone());
         }
-        changes.push(KeyChange::Left(key, left, gone));
+        changes.push(KeyChange::Left(key, remaining, gone));
     }
     changes
 }

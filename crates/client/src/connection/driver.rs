@@ -211,7 +211,8 @@ impl ConnectionDriver {
         }
     }
 
-    /// Counts and reports a failed attempt to connect. Returns the delay before the next one; `None` if none is allowed.
+    /// Counts and reports a failed attempt to connect. Returns the delay before the next one; `None` if none is
+    /// allowed.
     fn handle_failure(&mut self, error: Arc<ConnectError>) -> Option<Duration> {
         self.inner.phase.send_replace(DriverPhase::Waiting);
         self.inner.notify(&ObserverEvent::Failed(&error));
@@ -221,8 +222,8 @@ impl ConnectionDriver {
         retry_in
     }
 
-    /// Counts a failed attempt or a lost connection, and returns the delay before the next attempt. `None` if no further
-    /// attempt is allowed.
+    /// Counts a failed attempt or a lost connection, and returns the delay before the next attempt. `None` if no
+    /// further attempt is allowed.
     fn count_failure(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
         let retry = &self.inner.options.retry;
         let delay = self.attempts.handle_end(retry.backoff, error);

@@ -48,7 +48,8 @@ impl InputBuffer {
     /// frame. Returns the number of bytes read, or 0 at the end of the stream.
     pub(super) fn poll_read(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.processed > 0 {
-            // Move the unprocessed bytes towards the front, so that they end at an aligned address. The read starts there.
+            // Move the unprocessed bytes towards the front, so that they end at an aligned address. The read starts
+            // there.
             let unread = self.filled - self.processed;
             let start = self.bytes.as_ptr().wrapping_add(unread).align_offset(ALIGNMENT).min(ALIGNMENT);
             self.bytes.copy_within(self.processed..self.filled, start);
@@ -218,8 +219,8 @@ mod tests {
     const LARGE_BYTES: usize = 4 * KEPT_OUTPUT_BYTES;
     const MOMENT: Duration = Duration::from_millis(10);
 
-    /// A WebSocket without Pings, whose server discards all input. Like TLS and HTTP/2, its stream accepts a large message in
-    /// pieces, and has a buffer of its own.
+    /// A WebSocket without Pings, whose server discards all input. Like TLS and HTTP/2, its stream accepts a large
+    /// message in pieces, and has a buffer of its own.
     async fn open() -> WebSocket {
         let (ours, mut theirs) = duplex(2 * KEPT_OUTPUT_BYTES);
         tokio::spawn(async move {

@@ -1,8 +1,8 @@
 //! Moves the bytes of a [`WebSocket`] while its owner awaits one of its methods: writes, reads, and acts on deadlines.
 //!
-//! `poll_progress` is the central loop. `poll_recv` runs it until a message arrives, and `poll_flush` until the output is
-//! written up to a position, `until`. The link is the network path to the server; a link check asks the kernel whether
-//! the server's system still acknowledges TCP segments.
+//! `poll_progress` is the central loop. `poll_recv` runs it until a message arrives, and `poll_flush` until the output
+//! is written up to a position, `until`. The link is the network path to the server; a link check asks the kernel
+//! whether the server's system still acknowledges TCP segments.
 
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -78,8 +78,8 @@ impl WebSocket {
             if !self.state.phase.has_input_ended() && self.read(cx) {
                 continue;
             }
-            // If this WebSocket runs on a `Connection` that is closing, start the closing handshake. A handshake that has
-            // already begun keeps its deadlines; the `Connection` limits it with timeouts of its own.
+            // If this WebSocket runs on a `Connection` that is closing, start the closing handshake. A handshake that
+            // has already begun keeps its deadlines; the `Connection` limits it with timeouts of its own.
             if let Some(shared_connection) = &mut self.shared_connection
                 && self.state.phase.is_open()
                 && shared_connection.poll_closing(cx).is_ready()
@@ -107,7 +107,8 @@ impl WebSocket {
     /// Waits like [`poll_progress`](Self::poll_progress) until the output up to `until` is written. Messages that
     /// arrive meanwhile are stored in `unread` for the application.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
-        // While `unread` is full, the client reads no answers to Pings. The kernel still knows whether the link is lost.
+        // While `unread` is full, the client reads no answers to Pings. The kernel still knows whether the link is
+        // lost.
         if self.unread.is_full()
             && let Some(check) = self.state.deadlines.link_deadline(&self.state.phase)
             && check.at <= Instant::now()

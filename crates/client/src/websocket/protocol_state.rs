@@ -28,8 +28,8 @@ pub(crate) struct ProtocolState {
 }
 
 impl ProtocolState {
-    /// Parses the next received message or control frame, which borrows from the input buffer. Also queues the answer to
-    /// a Ping or a Close frame, and starts to close after a Close frame or a protocol error.
+    /// Parses the next received message or control frame, which borrows from the input buffer. Also queues the answer
+    /// to a Ping or a Close frame, and starts to close after a Close frame or a protocol error.
     #[inline]
     pub(crate) fn take<'a>(&mut self, input: &'a mut InputBuffer) -> Option<Received<'a>> {
         // Borrow the fields separately: the return value keeps borrowing `bytes` while the other fields change.
@@ -58,7 +58,8 @@ impl ProtocolState {
                         let is_clean = !self.output.has_waiting_messages();
                         self.phase.handle_close_frame(frame.clone(), is_clean, Instant::now());
                     }
-                    // Drop a message that arrives too long after the application has closed with a code other than 1000.
+                    // Drop a message that arrives too long after the application has closed with a code other than
+                    // 1000.
                     Some(Received::Text(_) | Received::Binary(_)) if !self.phase.admit_message() => return None,
                     Some(Received::Text(_) | Received::Binary(_) | Received::Ping(_)) => {}
                 }

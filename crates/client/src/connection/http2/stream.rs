@@ -88,7 +88,8 @@ impl Http2Stream {
         }
     }
 
-    /// Sends the body, and passes the head of the response to the caller. `Err` is not always a failure; see `StreamExit`.
+    /// Sends the body, and passes the head of the response to the caller. `Err` is not always a failure; see
+    /// `StreamExit`.
     async fn exchange(&mut self, job: &mut RequestJob, mut response: ResponseFuture) -> Result<(), StreamExit> {
         // Calling `report` tells the caller that the body of the request is written. It is called at most once, so
         // `None` means that the body is already written.
