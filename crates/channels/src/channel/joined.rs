@@ -158,7 +158,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         let Some(steps) = after_reply.into_steps() else { return Err(self) };
         Ok(Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(self.cx.run_steps(steps)))).await;
-            self.done(handled)
+            self.into_callback_end(handled)
         }))
     }
 
@@ -227,7 +227,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
             let handled = catch_or_stop(pin!(Some(watch.within(outcome)))).await;
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -239,7 +239,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         self.cx.cancel_timeout();
         Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(async { self.channel.handle_timeout(&mut self.cx).await }))).await;
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -247,7 +247,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         Box::pin(async move {
             let callback = async { self.channel.handle_socket_renewal(&mut self.cx).await };
             let handled = catch_or_stop(pin!(Some(callback))).await;
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -255,7 +255,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         self.cx.cancel_timeout();
         Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(async { self.channel.handle_info(info, &mut self.cx).await }))).await;
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -272,7 +272,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
                 self.cx.deliver(delivery, &intercepted)
             })))
             .await;
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -306,7 +306,7 @@ impl<C: Channel> JoinedChannel<C> {
                     .await;
             self.cx.request = CurrentMessage::None;
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
@@ -370,12 +370,12 @@ impl<C: Channel> JoinedChannel<C> {
                 }
             });
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
-            self.done(handled)
+            self.into_callback_end(handled)
         })
     }
 
     /// Converts the result of a callback, which is `None` if the callback panicked or was stopped.
-    fn done(mut self: Box<Self>, handled: Option<Outcome>) -> CallbackEnd {
+    fn into_callback_end(mut self: Box<Self>, handled: Option<Outcome>) -> CallbackEnd {
         // A push was lost, so the channel ends. `end_after_loss` has already logged this.
         if *self.cx.has_lost_message.get_mut() {
             self.cx.client.tally().exceptions.increment();

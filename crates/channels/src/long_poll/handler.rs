@@ -70,7 +70,7 @@ impl SessionHandler {
     ) {
         let Some(session) = self.session.upgrade() else { return };
         if part.is_first {
-            self.note_closing(cx);
+            self.end_intake_if_closing(cx);
             self.is_in_message = session.intake.begin_message();
         }
         if !self.is_in_message {
@@ -81,13 +81,13 @@ impl SessionHandler {
             self.is_in_message = false;
             let is_refused = self.socket.as_ref().is_some_and(|socket| (socket.hooks.has_ended)(&*self.handler));
             session.intake.end_message(!is_refused);
-            self.note_closing(cx);
+            self.end_intake_if_closing(cx);
         }
     }
 
     /// If the connection is closing, makes the session refuse further POSTs. This cannot wait until the session reads
     /// the Close frame, which may be queued behind many messages.
-    fn note_closing(&mut self, cx: &Context<'_>) {
+    fn end_intake_if_closing(&mut self, cx: &Context<'_>) {
         if !cx.is_open()
             && let Some(session) = self.session.upgrade()
         {
@@ -133,7 +133,7 @@ impl Handler for SessionHandler {
 
     fn handle_info(&mut self, info: Info, cx: &mut Context<'_>) {
         self.handler.handle_info(info, cx);
-        self.note_closing(cx);
+        self.end_intake_if_closing(cx);
     }
 
     fn handle_drained(&mut self, cx: &mut Context<'_>) {
@@ -141,7 +141,7 @@ impl Handler for SessionHandler {
     }
 
     fn handle_close(&mut self, closed: Closed, cx: &mut Context<'_>) {
-        self.note_closing(cx);
+        self.end_intake_if_closing(cx);
         self.handler.handle_close(closed, cx);
     }
 

@@ -37,7 +37,8 @@ impl<S: Socket> SocketMount<S> {
         Ok(Some(SseMount::new(Box::new(SseOpener { mount: self.clone(), serializer, options }), S::unscope)))
     }
 
-    /// Checks the rate limit, and calls `connect`. The error is `None` if `connect` has panicked.
+    /// Checks the rate limit, and calls `connect`. `other_token` is the auth token to use if the usual header has none.
+    /// The error is `None` if `connect` has panicked.
     async fn accept(
         &self,
         mut request: Request,
@@ -49,6 +50,7 @@ impl<S: Socket> SocketMount<S> {
         mounted.admit(&request)?;
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options).or(other_token);
         let info = mounted.connect_info(request, params, auth_token);
+        // Server-sent events count as `LongPoll`, too. The extension `IsSse` of their request tells them apart.
         match mounted.connect::<S>(Transport::LongPoll, params, serializer, &info).await {
             Some(Ok(multiplexer)) => Ok(Box::new(multiplexer)),
             Some(Err(refusal)) => Err(Some(refusal)),

@@ -13,6 +13,9 @@ use crate::limits::{BucketKey, Limit, Rate, rate};
 use crate::refusal::Refusal;
 use crate::telemetry::{ObservedLimit, logged_id};
 
+/// The number of tokens that one message takes from a token bucket.
+const ONE_TOKEN: usize = 1;
+
 /// Whether a message may be handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
@@ -56,7 +59,7 @@ impl OpenSocket<'_> {
     /// Call this after a message of `bytes` bytes was handled. If it is large, checks whether to pause reading from the
     /// client, because a waiting callback may still hold the message in memory.
     #[inline]
-    pub(super) fn regulate_after(&mut self, bytes: usize, cx: &mut transport::Context<'_>) {
+    pub(super) fn apply_backpressure_if_large(&mut self, bytes: usize, cx: &mut transport::Context<'_>) {
         if bytes > SMALL_BYTES {
             self.apply_backpressure(cx);
         }
@@ -86,11 +89,18 @@ impl OpenSocket<'_> {
         limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
         let connection = Some(client.connection.id());
         client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
+        // In a dry run, exceeded limits are only reported.
         if is_dry {
             return Admission::Admitted;
         }
+
+        // Refusals have a rate limit of their own. A client that exceeds it, too, is disconnected.
         if let Some(refusal_rate) = limits.rates.refusals
-            && self.buckets().refusals.take(refusal_rate.refill(), 1, rate::now(client.mounted.started_at)).is_err()
+            && self
+                .buckets()
+                .refusals
+                .take(refusal_rate.refill(), ONE_TOKEN, rate::now(client.mounted.started_at))
+                .is_err()
         {
             let limit = Limit::Refusals;
             limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
@@ -116,21 +126,21 @@ impl OpenSocket<'_> {
         if event == Some(events::LEAVE) {
             // A leave counts towards the rate limit of messages, but is handled even if it exceeds that limit.
             if let Some(message_rate) = message_rate {
-                let _ = self.buckets().messages.take(message_rate.refill(), 1, now());
+                let _ = self.buckets().messages.take(message_rate.refill(), ONE_TOKEN, now());
             }
             return None;
         }
 
         // Only check the bucket of messages here. A message that another limit refuses must not take a token from it.
         if let Some(message_rate) = message_rate
-            && let Err(retry_after) = self.buckets().messages.check(message_rate.refill(), 1, now())
+            && let Err(retry_after) = self.buckets().messages.check(message_rate.refill(), ONE_TOKEN, now())
         {
             return Some((Limit::Messages, retry_after));
         }
 
         if event == Some(events::JOIN) {
             if let Some(join_rate) = mounted.limits.rates.joins
-                && let Err(retry_after) = self.joins.take(join_rate.refill(), 1, now())
+                && let Err(retry_after) = self.joins.take(join_rate.refill(), ONE_TOKEN, now())
             {
                 return Some((Limit::Joins, retry_after));
             }
@@ -142,7 +152,7 @@ impl OpenSocket<'_> {
         }
 
         if let Some(message_rate) = message_rate {
-            let _ = self.buckets().messages.take(message_rate.refill(), 1, now());
+            let _ = self.buckets().messages.take(message_rate.refill(), ONE_TOKEN, now());
         }
         None
     }
@@ -165,6 +175,7 @@ impl OpenSocket<'_> {
         if of_event.is_none() && of_topic.is_none() {
             return None;
         }
+        // Stop here if the client has not joined the topic.
         self.find_slot(topic)?;
 
         let now = rate::now(mounted.started_at);

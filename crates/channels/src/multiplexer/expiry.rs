@@ -37,7 +37,9 @@ pub(super) struct Expiry {
     pub(super) deadline: Instant,
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
+    /// The parts of the client's first request that `connect` needs again for a renewal.
     request: KeptRequest,
+    /// The token bucket for `RENEWALS`.
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
@@ -109,6 +111,7 @@ impl OpenSocket<'_> {
     /// Sends `phx_channel_expiring`. Its topic is `phoenix`, because a client that does not know the event would pass it
     /// to the listeners of the channel.
     pub(super) fn ask_to_renew(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
+        // The upgrade fails if the alarm was cancelled after it fired.
         let Some(due) = alarm.alive.upgrade() else { return };
         if self.client.is_sse() {
             return;
@@ -144,7 +147,7 @@ impl OpenSocket<'_> {
 
     /// Answers a `reauth` whose credentials have been checked. If they were refused, the socket keeps its old expiry
     /// time.
-    pub(super) fn handle_checked(&mut self, checked: RenewalResult, cx: &mut transport::Context<'_>) {
+    pub(super) fn finish_reauth(&mut self, checked: RenewalResult, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
         expiry.check = None;
         let (status, payload) = match checked.expires_at {

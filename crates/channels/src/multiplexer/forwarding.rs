@@ -63,7 +63,8 @@ impl OpenSocket<'_> {
         outcome: ForwardedOutcome,
         cx: &mut transport::Context<'_>,
     ) {
-        // The push gets no reply, because a refusal would say that it has not run.
+        // If the client has lost its access, the push gets no reply. A refusal would claim that the push has not run,
+        // but the other node may have run it already.
         if self.lost_right(Some(topic)).is_some() {
             return;
         }
@@ -88,9 +89,9 @@ fn forward_next(busy: &mut Busy, topic: &str, forwarder: &dyn PushForwarder) -> 
     }
     let Some(message) = busy.mailbox.next_to_forward() else { return false };
     let message = message.to_message(topic);
-    let is_of_protocol =
+    let is_protocol_message =
         matches!(message.event.as_str(), None | Some(events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER));
-    if is_of_protocol || !join.join_ref.accepts(&message.join_ref) || !forwarder.has_space_for(message.len()) {
+    if is_protocol_message || !join.join_ref.accepts(&message.join_ref) || !forwarder.has_space_for(message.len()) {
         return false;
     }
     // The forwarder runs code of the application, such as its `Deserialize`.

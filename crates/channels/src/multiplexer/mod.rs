@@ -242,7 +242,7 @@ impl OpenSocket<'_> {
             let admission = self.admit(&message, cx);
             if admission == Admission::Admitted {
                 self.handle(&message, check, cx);
-                self.regulate_after(message.len(), cx);
+                self.apply_backpressure_if_large(message.len(), cx);
             }
             Ok::<_, DecodeError>(admission)
         });
@@ -298,7 +298,7 @@ impl OpenSocket<'_> {
             ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
             ChannelCommand::AskToRenew(alarm) => self.ask_to_renew(&alarm, cx),
             ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
-            ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
+            ChannelCommand::Checked(checked) => self.finish_reauth(*checked, cx),
             ChannelCommand::Ask(question) => self.ask(*question, cx),
             ChannelCommand::ForgetQuestions => self.forget_questions(),
             ChannelCommand::AddForwarder(instance, forwarder) => self.add_forwarder(instance, forwarder),

@@ -114,7 +114,7 @@ impl OpenSocket<'_> {
     }
 
     /// The client's channels in which it gets each broadcast with its position in the history.
-    fn positioned<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = HistoryChannel<'a>> {
+    fn history_channels<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = HistoryChannel<'a>> {
         self.slots.iter().filter_map(|slot| {
             let join = slot.join()?;
             let member = deliveries.member(&slot.topic, join.member_index?)?;

@@ -38,7 +38,7 @@ impl OpenSocket<'_> {
                 match actor.handle_unchecked(event, message.payload, &message.message_ref) {
                     Ok(activation) => {
                         self.run(index, join, activation, Some((&message.message_ref, message.len())), cx);
-                        self.regulate_after(message.len(), cx);
+                        self.apply_backpressure_if_large(message.len(), cx);
                         return true;
                     }
                     Err(actor) => SlotStage::Idle(join, actor),

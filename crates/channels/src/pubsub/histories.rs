@@ -46,17 +46,21 @@ impl Histories {
         fit_into_memory(&mut histories, &local.context.memory, cluster.is_some());
         let has_logouts = histories.iter().any(|(_, history)| history.has_revocations);
         let broker_appends = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
+        // Whether the shared log also carries *unkept* messages, which no history keeps: logouts, and messages that the
+        // broker appends itself. The log must hold those long enough for a node to read them after an outage.
         let has_unkept = broker_appends || (has_logouts && cluster.is_some());
         let min_age = if has_unkept { MAX_OUTAGE } else { Duration::ZERO };
-        let of_unkept = LogLimits::new(min_age, if broker_appends { BROKER_BYTES } else { 0 });
+        let unkept_limits = LogLimits::new(min_age, if broker_appends { BROKER_BYTES } else { 0 });
+
         let source = match cluster {
-            Some(_) => FeedSource::Shared(LogShare::new(log_bytes, of_unkept)),
+            Some(_) => FeedSource::Shared(LogShare::new(log_bytes, unkept_limits)),
             // The mark, which identifies the log in each position, is random. Positions from before a restart are
             // therefore invalid.
             None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
         let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
+
         let open = |cluster: &Cluster| {
             SharedLogDriver::open(feed.clone(), cluster, min_age, log_bytes, local.context.telemetry.clone())
         };

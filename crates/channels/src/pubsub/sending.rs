@@ -140,13 +140,13 @@ impl PubSub {
         let payload = sendable(event, payload)?;
         self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
         if let Some((histories, history)) = self.history_keeping(topic, event) {
-            return self.keep(histories, KeptBroadcast { history, topic, event, payload }, except);
+            return self.append_to_history(histories, KeptBroadcast { history, topic, event, payload }, except);
         }
         self.send(topic, event, payload, except).map(|()| None)
     }
 
     /// Gives a broadcast to the history of its topic, which delivers it.
-    fn keep(
+    fn append_to_history(
         &self,
         histories: &Arc<Histories>,
         message: KeptBroadcast<'_>,
@@ -155,6 +155,7 @@ impl PubSub {
         let KeptBroadcast { topic, event, payload, .. } = &message;
         self.telemetry().note_broadcast(topic, event, payload);
         let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
+            // Without a cluster there is no shared log, and so no confirmation to wait for.
             histories.append(message, except)?;
             return Ok(None);
         };
@@ -175,31 +176,32 @@ impl PubSub {
     ) -> Result<(), BroadcastError> {
         let Some(cluster) = self.cluster() else { return self.deliver(topic, event, payload, except) };
         let adapter = cluster.adapter();
+        // If the adapter has a bridge to Phoenix nodes, they get a copy of every broadcast except kicks.
         let is_for_phoenix = adapter.bridge().is_some() && event != events::KICK;
         let copy = is_for_phoenix.then(|| payload.clone());
 
         // Other nodes get the broadcast even if a local worker failed.
-        let (delivered, carried) = if let Some(removal) = Removal::of(topic, event, &payload) {
+        let (delivered, sent_to_nodes) = if let Some(removal) = Removal::of(topic, event, &payload) {
             cluster.check_removal(&removal, payload.borrow())?;
             (self.deliver(topic, event, payload.clone(), except), cluster.send_removal(&removal, payload.borrow()))
         } else {
             let envelope = cluster.envelope(topic, event, payload.borrow())?;
             let delivered = self.deliver(topic, event, payload, except);
-            let carried = if cluster.nodes().need_all(topic, event) {
+            let sent_to_nodes = if cluster.nodes().need_all(topic, event) {
                 adapter.broadcast(topic, envelope)
             } else {
                 adapter.topic_broadcast(topic, envelope)
             };
-            (delivered, carried)
+            (delivered, sent_to_nodes)
         };
-        let forwarded = match copy {
+        let sent_to_phoenix = match copy {
             Some(payload) => cluster.forward(topic, event, payload.borrow()),
             None => Ok(()),
         };
 
         delivered?;
-        carried?;
-        Ok(forwarded?)
+        sent_to_nodes?;
+        Ok(sent_to_phoenix?)
     }
 
     fn deliver(

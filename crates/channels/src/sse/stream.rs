@@ -29,6 +29,9 @@ const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
 /// the response begins without the missing replies.
 const MAX_EARLY_BYTES: usize = 64 << 10;
 
+/// The most messages that may wait in the connection for the stream to take them.
+const MAX_WAITING_MESSAGES: usize = 128;
+
 pub(super) struct SseStream {
     client: MemoryClient,
     /// The bytes of messages that the stream has received, and not translated yet.
@@ -58,7 +61,9 @@ impl SseStream {
         // The messages that the stream sends to its connection need no size limit. There are few: the joins come from
         // the request's URL, whose size is limited, and there is one answer for each of the limited number of open
         // questions.
-        let limits = MemoryLimits::default().with_max_waiting(PIECE_BYTES / 2, 128).with_max_unread_bytes(usize::MAX);
+        let limits = MemoryLimits::default()
+            .with_max_waiting(PIECE_BYTES / 2, MAX_WAITING_MESSAGES)
+            .with_max_unread_bytes(usize::MAX);
         let (connection, client) = memory(limits);
         client.receive_as_lines();
         for join in joins {
@@ -74,8 +79,8 @@ impl SseStream {
     /// # Errors
     /// A join is refused, or the connection has ended.
     pub(super) async fn wait_for_joins(&mut self) -> Result<(), StreamRefusal> {
-        let mut early = JoinsProgress::default();
-        poll_fn(|cx| self.poll_joins(&mut early, cx)).await
+        let mut progress = JoinsProgress::default();
+        poll_fn(|cx| self.poll_joins(&mut progress, cx)).await
     }
 
     pub(super) fn into_body(mut self) -> ResponseBody {
@@ -83,19 +88,21 @@ impl SseStream {
         ResponseBody::fed_by(move |cx| self.poll_piece(cx), closed)
     }
 
-    fn poll_joins(&mut self, early: &mut JoinsProgress, cx: &mut Context<'_>) -> Poll<Result<(), StreamRefusal>> {
-        while early.awaited != AwaitedMessages::Nothing && self.heartbeat.as_mut().poll(cx).is_pending() {
-            let unseen = &self.input[early.seen_bytes..];
+    /// Previews each complete line of the input, and reads more input, until no message is awaited any more. The lines
+    /// stay in `input`, to be translated later. The timer of the first heartbeat serves as the time limit.
+    fn poll_joins(&mut self, progress: &mut JoinsProgress, cx: &mut Context<'_>) -> Poll<Result<(), StreamRefusal>> {
+        while progress.awaited != AwaitedMessages::Nothing && self.heartbeat.as_mut().poll(cx).is_pending() {
+            let unseen = &self.input[progress.seen_bytes..];
             if let Some(end) = unseen.iter().position(|byte| *byte == b'\n') {
-                early.awaited = self.translator.preview(&unseen[..end])?;
-                early.seen_bytes += end + 1;
+                progress.awaited = self.translator.preview(&unseen[..end])?;
+                progress.seen_bytes += end + 1;
             } else if self.input.len() >= MAX_EARLY_BYTES {
                 break;
             } else {
                 let Poll::Ready(lines) = self.poll_lines(cx) else {
                     // A raw channel sends no position. The reply to a heartbeat ends the wait in that case.
-                    if early.awaited == AwaitedMessages::Positions && !early.has_sent_heartbeat {
-                        early.has_sent_heartbeat = true;
+                    if progress.awaited == AwaitedMessages::Positions && !progress.has_sent_heartbeat {
+                        progress.has_sent_heartbeat = true;
                         self.send(HEARTBEAT);
                     }
                     return Poll::Pending;

@@ -1,5 +1,8 @@
 //! Sends the messages and gaps of histories to the members of one worker, when its
 //! [`WorkerProgress`](crate::history::WorkerProgress) asks for that.
+//!
+//! A *gap* tells a client that it has missed messages which the history no longer has. A member is *congested* if its
+//! client reads too slowly. A *replay* later sends such a member the messages that it has skipped, from the history.
 
 use std::collections::HashMap;
 
@@ -59,6 +62,7 @@ impl HistoryMembers<'_> {
             fastlane::send_to_all(broadcast, members, self.turn);
             return Vec::new();
         }
+
         let usual_path = |member: &Member| {
             if excluded.is_some_and(|excluded| excluded.contains(member.id)) {
                 DeliveryPath::Nowhere
@@ -73,11 +77,15 @@ impl HistoryMembers<'_> {
                 && usual_path(member) == DeliveryPath::Droppable
                 && Some(member.id) != broadcast.except()
         };
+
+        // Find the slow members that must not lose this message. They skip it now, and get it from a replay.
         let mut congested = HashMap::<MemberId, Member>::new();
         if members.any_special() {
             let slow = members.iter().filter(may_wait).filter(|member| self.turn.is_congested(member.id.connection));
             congested.extend(slow.map(|member| (member.id, *member)));
         }
+
+        // All other members that get positions must get the message for certain, so it is not droppable for them.
         let path = |member: &Member| match usual_path(member) {
             DeliveryPath::Droppable if congested.contains_key(&member.id) => DeliveryPath::Nowhere,
             DeliveryPath::Droppable if gets_position(member) => DeliveryPath::Direct,
