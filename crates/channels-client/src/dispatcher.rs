@@ -236,10 +236,10 @@ impl Dispatcher {
                 }
             }
             SessionAction::Joined(channel, answer) => {
-                self.with_listeners(channel, |listeners| listeners.handle_joined(&answer))
+                self.with_listeners(channel, |listeners| listeners.handle_joined(&answer));
             }
             SessionAction::Errored(channel, error) => {
-                self.with_listeners(channel, |listeners| listeners.handle_error(&error))
+                self.with_listeners(channel, |listeners| listeners.handle_error(&error));
             }
             SessionAction::HistoryMoved { channel, at, state } => {
                 if let Some(entry) = self.channels.get_mut(&channel) {
