@@ -80,7 +80,7 @@ fn names_of_the_transport_are_still_at_its_root() {
     use wingbeat::transport::*;
 
     let _: fn(Listener) -> listen::Listener = |listener| listener;
-    let _: fn(MemoryLimits) -> (MemoryStream, memory::MemoryClient) = memory;
+    let _: fn(MemoryLimits) -> (MemoryStream, in_memory::MemoryClient) = memory;
     let _: fn(Request) -> mount::Request = |request| request;
     let _: fn(Stats) -> observer::Stats = |stats| stats;
     let _: fn(WhenFull) -> options::WhenFull = |when_full| when_full;

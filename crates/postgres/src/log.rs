@@ -66,7 +66,7 @@ pub(crate) struct LogSession {
     /// consecutive to save memory: nodes derive from each id a number with which they check a client's position, and
     /// they store consecutive numbers compactly.
     move_id: AtomicU64,
-    /// The number of running nodes, as `move_outbox` has last returned it.
+    /// The number of running nodes. It is 1 until the count that `move_outbox` returns can be trusted.
     nodes: AtomicU64,
 }
 
@@ -241,8 +241,8 @@ impl LogSession {
         }
     }
 
-    /// Calls the SQL function `move_outbox` once. If a report is due, the call also says that this node has read the
-    /// log up to `after`.
+    /// Calls the SQL function `move_outbox` once. If a report is due, the call also says how far this node has read
+    /// the log.
     async fn move_outbox(
         &self,
         after: u64,
@@ -284,7 +284,7 @@ impl LogSession {
         if limits.keep_from.is_some() && self.connection.run.has_batches {
             limits.max_bytes = usize::MAX;
         }
-        // The limits are the first two arguments of each of these functions.
+        // Each of these functions takes the limits before the arguments of the caller.
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {
