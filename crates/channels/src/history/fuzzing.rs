@@ -6,6 +6,7 @@ use std::time::Duration;
 use wingbeat_phoenix::{Topic, TopicPattern};
 
 use super::entry::EntryContent;
+use super::feed::EntryTiming;
 use super::note::Note;
 use super::{Feed, FeedSource, History, LogShare, Patterns, Revocation, now};
 
@@ -22,7 +23,7 @@ pub fn read_notes(payloads: &[&[u8]]) -> usize {
     feed.restart(100);
     for (mark, payload) in (1..).zip(payloads) {
         let messages = vec![Note::to_message(payload, 0, now().wall)];
-        feed.add_entry(Ok(EntryContent { mark, messages }), mark, false, true, now(), |_| {});
+        feed.add_entry(Ok(EntryContent { mark, messages }), mark, EntryTiming::Live, now(), |_| {});
         feed.handle_time(now().instant);
         let max_bytes = feed.log_limits(0, now()).max_bytes;
         feed.trim_offset(&[], now());

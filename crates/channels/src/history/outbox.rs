@@ -145,6 +145,12 @@ struct EntryDraft<C> {
     last: Instant,
 }
 
+impl<C> EntryDraft<C> {
+    fn new(id: Option<u64>, since: Instant) -> Self {
+        Self { id, messages: Vec::new(), confirms: Vec::new(), first: since, last: since }
+    }
+}
+
 /// The entries that are being appended together.
 #[derive(Debug)]
 struct PendingCall<C> {
@@ -413,15 +419,13 @@ impl<C> Outbox<C> {
                 self.unread.lock().add(witness.mark, ENTRY_OVERHEAD);
                 self.broadcasts.entries.push_back(witness);
             }
-        } else if self.notice.is_some() || self.waiting.is_empty() {
-            let messages = if self.notice.is_some() {
-                vec![LogMessage::notice()]
-            } else {
-                self.owes_empty_entry = false;
-                Vec::new()
-            };
-            let entry = self.new_entry(self.notice, messages, now, random());
-            self.broadcasts.entries.push_back(entry);
+        } else if let Some(id) = self.notice {
+            let notice = self.new_entry(Some(id), vec![LogMessage::notice()], now, random());
+            self.broadcasts.entries.push_back(notice);
+        } else if self.waiting.is_empty() {
+            self.owes_empty_entry = false;
+            let empty = self.new_entry(None, Vec::new(), now, random());
+            self.broadcasts.entries.push_back(empty);
         } else {
             for EntryDraft { id, messages, confirms, last, .. } in self.take_drafts() {
                 let entry = self.new_entry(id, messages, last, random());
@@ -441,26 +445,28 @@ impl<C> Outbox<C> {
         while let Some(&OutboxMessage { since, group_bytes, id, .. }) = self.waiting.front() {
             if let Some(group_bytes) = group_bytes {
                 // A new group begins. It joins the shared entry if it can, and otherwise gets an entry of its own.
-                let joined = shared.filter(|index| id.is_none() && since <= drafts[*index].first + MAX_ENTRY_SPAN);
+                let joined = match shared {
+                    Some(index) if id.is_none() && since <= drafts[index].first + MAX_ENTRY_SPAN => Some(index),
+                    _ => None,
+                };
                 bytes += group_bytes;
-                if joined.is_none() && !drafts.is_empty() {
-                    bytes += HEAD_BYTES + ENTRY_OVERHEAD;
-                }
-                let is_call_full = bytes > self.batch_bytes || drafts.len() == MAX_CALL_ENTRIES;
-                if is_call_full && !drafts.is_empty() {
-                    break;
+                // The first group is taken whatever its size. Each later one must fit into the call.
+                if !drafts.is_empty() {
+                    if joined.is_none() {
+                        bytes += HEAD_BYTES + ENTRY_OVERHEAD;
+                    }
+                    if bytes > self.batch_bytes || drafts.len() == MAX_CALL_ENTRIES {
+                        break;
+                    }
                 }
 
-                current = joined.unwrap_or(drafts.len());
-                if joined.is_none() {
-                    drafts.push(EntryDraft {
-                        id,
-                        messages: Vec::new(),
-                        confirms: Vec::new(),
-                        first: since,
-                        last: since,
-                    });
-                }
+                current = match joined {
+                    Some(index) => index,
+                    None => {
+                        drafts.push(EntryDraft::new(id, since));
+                        drafts.len() - 1
+                    }
+                };
                 if id.is_none() {
                     shared = Some(current);
                 }

@@ -40,7 +40,8 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 
 use super::cursor::{EntryMatch, LogCursor};
-use super::feed::{Feed, Unreadable};
+use super::entry::{EntryContent, EntryError};
+use super::feed::{EntryTiming, Feed, Unreadable};
 use super::log::{LogBounds, LogEntry};
 use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
@@ -279,41 +280,71 @@ impl SharedLogReader {
                 feed.restart(cursor.after());
                 self.unread.lock().clear();
             }
-            match cursor.take(entry) {
-                EntryMatch::Next(entry, mark) => {
-                    let mut messages = entry.iter().flat_map(|entry| &entry.messages);
-                    let sent_at = messages.find(|message| !message.is_notice()).map(|message| message.sent_at);
-                    if let Some(started_at) = self.started_at.take()
-                        && has_missed_since_start(feed, offset, sent_at, started_at, now.instant)
-                    {
-                        self.losses.push(Loss::Behind);
-                    }
-
-                    // A log that has begun after the loss accepts no position from before it, and needs no notice.
-                    let is_new = sent_at > self.newest_sent_at || (self.was_empty && sent_at.is_none());
-                    if offset == 1 && is_new && self.former_position.is_some() {
-                        self.former_position = None;
-                        self.has_loss_without_notice = true;
-                    }
-
-                    self.newest_sent_at = self.newest_sent_at.max(sent_at);
-                    self.needs_after = self.needs_after.max(Some(offset));
-                    self.unread.lock().handle_read(mark);
-                    let is_first = std::mem::take(&mut self.was_empty);
-                    self.is_live |= is_first;
-                    if let Some(unreadable) = feed.add_entry(entry, mark, is_first, self.is_live, now, &publish) {
-                        self.losses.push(Loss::Unreadable(unreadable));
-                    }
-                }
+            let matched = cursor.take(entry);
+            let has_read_old_entries = cursor.is_ready();
+            match matched {
+                EntryMatch::Next(content, mark) => self.add_next(offset, content, mark, feed, now, &publish),
                 EntryMatch::Known => {}
                 EntryMatch::Lost => return self.forget_log(feed, is_behind, now.instant),
             }
-            if !self.is_live && cursor.is_ready() {
+            if !self.is_live && has_read_old_entries {
                 self.is_live = true;
                 feed.resume();
             }
         }
         self.read_at = self.entries_asked_at;
+    }
+
+    /// Records that the node has read the next entry of the log, and adds that entry to `feed`.
+    fn add_next(
+        &mut self,
+        offset: u64,
+        content: Result<EntryContent, EntryError>,
+        mark: u32,
+        feed: &Feed,
+        now: Moment,
+        publish: &impl Fn(&Broadcast),
+    ) {
+        let sent_at = content.as_ref().ok().and_then(first_sent_at);
+        // Only the first entry that the node ever reads finds `started_at` set.
+        if let Some(started_at) = self.started_at.take()
+            && has_missed_since_start(feed, offset, sent_at, started_at, now.instant)
+        {
+            self.losses.push(Loss::Behind);
+        }
+        // A log that has begun after the loss accepts no position from before it, and needs no notice.
+        if self.former_position.is_some() && self.begins_new_log(offset, sent_at) {
+            self.former_position = None;
+            self.has_loss_without_notice = true;
+        }
+
+        self.newest_sent_at = self.newest_sent_at.max(sent_at);
+        self.needs_after = self.needs_after.max(Some(offset));
+        self.unread.lock().handle_read(mark);
+
+        let timing = if self.was_empty {
+            // There are no old entries to read, so the node is live at once.
+            self.was_empty = false;
+            self.is_live = true;
+            EntryTiming::First
+        } else if self.is_live {
+            EntryTiming::Live
+        } else {
+            EntryTiming::Old
+        };
+        if let Some(unreadable) = feed.add_entry(content, mark, timing, now, publish) {
+            self.losses.push(Loss::Unreadable(unreadable));
+        }
+    }
+
+    /// Whether this entry is the first of a log that has begun after all that the node has read before.
+    fn begins_new_log(&self, offset: u64, sent_at: Option<SystemTime>) -> bool {
+        let is_newer = match sent_at {
+            Some(sent_at) => self.newest_sent_at.is_none_or(|newest| sent_at > newest),
+            // The entry has no time, so it counts as new only if the node has seen the log empty.
+            None => self.was_empty,
+        };
+        offset == 1 && is_newer
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
@@ -390,6 +421,11 @@ impl SharedLogReader {
     }
 }
 
+/// When the first message of an entry was sent. Notices do not count.
+fn first_sent_at(content: &EntryContent) -> Option<SystemTime> {
+    content.messages.iter().find(|message| !message.is_notice()).map(|message| message.sent_at)
+}
+
 /// Whether the log may have dropped broadcasts or logouts for the clients that a node has served before it first
 /// reached the broker. `offset` and `sent_at` describe the first entry that the node reads.
 fn has_missed_since_start(
@@ -419,7 +455,6 @@ mod tests {
     use wingbeat_transport::hooks::QueueAccount;
 
     use super::super::checkpoints::LogShare;
-    use super::super::entry::EntryContent;
     use super::super::feed::FeedSource;
     use super::super::note::Note;
     use super::super::state::Patterns;

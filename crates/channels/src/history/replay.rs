@@ -97,35 +97,50 @@ impl Replay<'_> {
     /// Sends missed messages until the member has all that its worker has delivered, or its connection is congested.
     pub(crate) fn resume(&self, client: &mut impl ReplayClient) {
         let Self { feed, progress, topic, member, .. } = *self;
-        let Some(Standing::Behind { mut heard, author }) = progress.standing(topic, member.id) else { return };
+        let Some(Standing::Behind { heard, author }) = progress.standing(topic, member.id) else { return };
         let Some(history) = feed.patterns().find(topic) else { return };
-        let standing = 'replay: loop {
-            let Some(delivered) = progress.delivered(feed) else { break Some(Standing::Paused) };
+        let standing = self.send_missed(history, heard, author, client);
+        progress.set(topic, member, standing);
+    }
+
+    /// Sends the messages after `heard`, a few at a time. Returns the member's new standing, which is `None` if it gets
+    /// the next messages from its worker.
+    fn send_missed(
+        &self,
+        history: HistoryId,
+        mut heard: Position,
+        author: Option<Author>,
+        client: &mut impl ReplayClient,
+    ) -> Option<Standing> {
+        let Self { feed, progress, topic, .. } = *self;
+        loop {
+            let Some(delivered) = progress.delivered(feed) else { return Some(Standing::Paused) };
             let may_get = |record: &KeptRecord| self.may_get(record, author);
             let missed = feed.state().next_missed(history, topic, heard.place, delivered, may_get);
-            match missed {
-                Some(missed) if missed.is_empty() => break None,
-                _ if client.is_congested() => break Some(Standing::Behind { heard, author }),
-                Some(missed) => {
-                    for broadcast in &missed {
-                        // Check before each message, because a few large messages are enough to fill the output.
-                        if client.is_congested() {
-                            break 'replay Some(Standing::Behind { heard, author });
-                        }
-                        heard = broadcast.stamp().map_or(delivered, |stamp| stamp.position);
-                        if !client.send(broadcast) {
-                            break 'replay Some(Standing::Paused);
-                        }
-                    }
+            let has_caught_up = missed.as_ref().is_some_and(Vec::is_empty);
+            if has_caught_up {
+                return None;
+            }
+            if client.is_congested() {
+                return Some(Standing::Behind { heard, author });
+            }
+            let Some(missed) = missed else {
+                // The client reads so slowly that the next messages are no longer kept.
+                client.send_gap(delivered);
+                return None;
+            };
+
+            for broadcast in &missed {
+                // Check before each message, because a few large messages are enough to fill the output.
+                if client.is_congested() {
+                    return Some(Standing::Behind { heard, author });
                 }
-                None => {
-                    // The client reads so slowly that the next messages are no longer kept.
-                    client.send_gap(delivered);
-                    break None;
+                heard = broadcast.stamp().map_or(delivered, |stamp| stamp.position);
+                if !client.send(broadcast) {
+                    return Some(Standing::Paused);
                 }
             }
-        };
-        progress.set(topic, member, standing);
+        }
     }
 
     /// Whether the client gets this message: it did not send it, and its channel does not exclude the event.

@@ -88,23 +88,14 @@ impl Posts {
     /// `post` repeats a POST that is no longer the newest. Its frames would be out of order, so none is sent.
     /// The error is the status for the response.
     pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, PollStatus> {
-        // The index in `recent` of the POST that this one repeats.
-        let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
-        match post.id {
-            PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
+        let original = self.find_original(post);
+        if let PostId::Number(number) = post.id {
+            if original.is_none() && number.get() <= self.highest_number {
                 // This repeats a POST that is too old to be remembered. Report success: the client has since sent a
                 // POST with a higher number, which it does only after the earlier one has succeeded.
                 return Err(PollStatus::Ok);
             }
-            PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
-            PostId::BodyHash(_) => {
-                if let Some(index) = original {
-                    let is_recent = post.begun_at <= self.recent[index].read_at + MAX_AGE;
-                    if !is_recent || !self.is_never_sent_twice(post.frames) {
-                        original = None;
-                    }
-                }
-            }
+            self.highest_number = self.highest_number.max(number.get());
         }
 
         match original {
@@ -125,6 +116,20 @@ impl Posts {
             }
         }
         Ok(&mut self.recent.back_mut().expect("the POST is the newest").unsent)
+    }
+
+    /// The index in `recent` of the POST that `post` repeats.
+    fn find_original(&self, post: &Post<'_>) -> Option<usize> {
+        let index = self.recent.iter().rposition(|seen| seen.id == post.id)?;
+        let is_repeat = match post.id {
+            PostId::Number(_) => true,
+            // A client may also send the same body again on purpose.
+            PostId::BodyHash(_) => {
+                let is_recent = post.begun_at <= self.recent[index].read_at + MAX_AGE;
+                is_recent && self.is_never_sent_twice(post.frames)
+            }
+        };
+        is_repeat.then_some(index)
     }
 
     /// Whether a second POST with these `frames` must be a repeat. That is so if each frame has a ref, because a client

@@ -44,6 +44,14 @@ pub(super) struct Backpressure {
     awaits_heartbeat: bool,
 }
 
+impl Backpressure {
+    /// Whether the waiting pushes take more than the client's share of the input budget.
+    #[inline]
+    fn is_above_share(&self) -> bool {
+        self.claim.as_ref().is_some_and(Claim::is_above_share)
+    }
+}
+
 /// A period in which the server does not read from the client.
 struct Pause {
     /// The server reads again when the memory of the waiting pushes has fallen to this many bytes.
@@ -91,64 +99,80 @@ impl OpenSocket<'_> {
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
     /// grown, and also when it has shrunk while the client has a `Backpressure`.
     pub(super) fn apply_backpressure(&mut self, cx: &mut transport::Context<'_>) {
-        let WaitingPushes { memory_bytes, handed_over_bytes, count } = self.slots.waiting_pushes();
-        let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
-        if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
+        let waiting = self.slots.waiting_pushes();
+        let is_counted = waiting.memory_bytes > Claim::UNCOUNTED_BYTES;
+        let has_work = is_counted || self.has_backpressure();
+        if !has_work || self.ignores_messages(cx) {
             return;
         }
 
         let mut state = self.rare().backpressure.take().unwrap_or_default();
         if is_counted {
-            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes - handed_over_bytes);
+            let claim = state.claim.get_or_insert_with(|| cx.claim_input());
+            claim.set(waiting.memory_bytes - waiting.handed_over_bytes);
         } else {
             state.claim = None;
         }
 
-        // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. The memory
-        // can exceed that limit, because the limit does not count the overhead of each push. A single waiting push
-        // never causes a pause: its callback may take any time, but a pause has a time limit.
-        let allowed_bytes = match self.client.mounted.options.max_waiting_bytes {
-            usize::MAX => 0,
-            max_waiting_bytes => max_waiting_bytes,
-        };
-        let excess_bytes = if count > 1 { memory_bytes.saturating_sub(allowed_bytes) } else { 0 };
-        let is_above_share = || excess_bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
-        match &state.pause {
-            None if excess_bytes > MAX_CLIENT_BYTES || is_above_share() => {
-                self.client.note_limit("waiting_pushes", None);
-                cx.pause();
-                let max_pause = self.max_pause(&mut state);
-                let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
-                // Resume reading only when the memory of the waiting pushes has fallen by an eighth. Pausing and
-                // resuming for each push would cost more than handling the push.
-                state.pause = Some(Pause { resume_bytes: excess_bytes / 8 * 7, _end: end });
-            }
-            Some(pause) if excess_bytes <= pause.resume_bytes => {
+        let excess_bytes = self.excess_bytes(&waiting);
+        if let Some(pause) = &state.pause {
+            if excess_bytes <= pause.resume_bytes {
                 cx.resume();
                 state.pause = None;
             }
-            _ => {}
+        } else if excess_bytes > MAX_CLIENT_BYTES || (excess_bytes > 0 && state.is_above_share()) {
+            self.begin_pause(&mut state, excess_bytes, cx);
         }
 
-        // Free the state if it holds nothing of use. Keep it while an expected heartbeat is overdue: `max_pause` would
-        // otherwise conclude that this client sends no heartbeats.
+        // Free the state if it holds nothing of use. Keep it while an expected heartbeat is overdue: `begin_pause`
+        // would otherwise conclude that this client sends no heartbeats.
         let is_needed = state.pause.is_some() || is_counted || (state.awaits_heartbeat && self.is_overdue());
         self.rare().backpressure = is_needed.then_some(state);
     }
 
+    /// The part of the waiting pushes' memory that can cause a pause.
+    #[inline]
+    fn excess_bytes(&self, waiting: &WaitingPushes) -> usize {
+        // A single waiting push never causes a pause: its callback may take any time, but a pause has a time limit.
+        if waiting.count <= 1 {
+            return 0;
+        }
+        match self.client.mounted.options.max_waiting_bytes {
+            // The application has set no limit.
+            usize::MAX => waiting.memory_bytes,
+            // Only memory beyond the application's limit counts. The memory can exceed that limit, because the limit
+            // does not count the overhead of each push.
+            max_waiting_bytes => waiting.memory_bytes.saturating_sub(max_waiting_bytes),
+        }
+    }
+
+    /// Stops reading from the client, and sets the alarm for the time limit of the pause.
+    #[inline]
+    fn begin_pause(&self, state: &mut Backpressure, excess_bytes: usize, cx: &mut transport::Context<'_>) {
+        self.client.note_limit("waiting_pushes", None);
+        cx.pause();
+
+        // An overdue heartbeat is still expected only if it was before, because an earlier pause may have held it up.
+        // Otherwise, and after the whole timeout, assume that this client sends no heartbeats.
+        let since_heartbeat = self.client.since_heartbeat();
+        state.awaits_heartbeat =
+            if self.is_overdue() { state.awaits_heartbeat && since_heartbeat < self.idle_timeout() } else { true };
+
+        let max_pause = self.max_pause(state, since_heartbeat);
+        let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
+        // Resume reading only when the memory of the waiting pushes has fallen by an eighth. Pausing and resuming for
+        // each push would cost more than handling the push.
+        state.pause = Some(Pause { resume_bytes: excess_bytes / 8 * 7, _end: end });
+    }
+
     /// How long the server may stop reading from now on, without the client giving up the connection. A client sends a
     /// heartbeat after half of the mount's timeout, and gives up if it has no reply when the next heartbeat is due.
-    fn max_pause(&self, state: &mut Backpressure) -> Duration {
-        let timeout = self.idle_timeout();
-        let since = self.client.since_heartbeat();
-        // If the heartbeat is overdue although the server has been reading, assume that this client sends no
-        // heartbeats.
-        state.awaits_heartbeat = !self.is_overdue() || (state.awaits_heartbeat && since < timeout);
+    fn max_pause(&self, state: &Backpressure, since_heartbeat: Duration) -> Duration {
         if self.client.transport == Transport::LongPoll || !state.awaits_heartbeat {
             return PAUSE_WITHOUT_HEARTBEATS;
         }
         // The heartbeat is sent at half of the timeout, and needs its reply by the end. Resume halfway between the two.
-        (timeout / 4 * 3).saturating_sub(since)
+        (self.idle_timeout() / 4 * 3).saturating_sub(since_heartbeat)
     }
 
     /// Whether the client's next heartbeat should have come by now. It is due after half of the timeout, and counts as
@@ -164,10 +188,7 @@ impl OpenSocket<'_> {
     /// Ends a pause in reading that has lasted too long, by ending the channel whose waiting pushes take the most
     /// memory. Returns a close code if that channel cannot be ended, because its join has no reply yet.
     pub(super) fn end_pause(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) -> Result<(), CloseCode> {
-        // The pairs are `(bytes, index)`, so the largest pair belongs to the slot that holds the most memory.
-        let fullest =
-            self.slots.iter().enumerate().filter_map(|(index, slot)| Some((freeable_bytes(slot)?, index))).max();
-        let Some((_, index)) = fullest else { return Ok(()) };
+        let Some(index) = self.fullest_slot() else { return Ok(()) };
         if !alarm.is_current() || !cx.can_pause() {
             return Ok(());
         }
@@ -175,18 +196,26 @@ impl OpenSocket<'_> {
         self.client.note_limit("pause_timeout", Some(&self.slots[index].topic));
         let SlotStage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();
-        if matches!(busy.activity, TaskActivity::Handling(..) | TaskActivity::Ending(_)) {
-            self.interrupt(index, busy, Reason::Other("too many pushes".into()), cx);
-        } else {
+        let is_join_answered = matches!(busy.activity, TaskActivity::Handling(..) | TaskActivity::Ending(_));
+        if !is_join_answered {
             self.slots[index].stage = SlotStage::Busy(busy);
             return Err(CloseCode::TRY_AGAIN_LATER);
         }
+        self.interrupt(index, busy, Reason::Other("too many pushes".into()), cx);
+
         if let Some(state) = &mut self.rare().backpressure {
             state.pause = None;
         }
         cx.resume();
         self.apply_backpressure(cx);
         Ok(())
+    }
+
+    /// The index of the slot whose channel would free the most memory by ending.
+    #[inline]
+    fn fullest_slot(&self) -> Option<usize> {
+        let candidates = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((index, freeable_bytes(slot)?)));
+        candidates.max_by_key(|&(_, bytes)| bytes).map(|(index, _)| index)
     }
 }
 

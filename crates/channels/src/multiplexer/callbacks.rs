@@ -105,14 +105,29 @@ impl OpenSocket<'_> {
             return;
         }
         let is_end = matches!(notification, Notification::End(_));
-        let is_lost = !busy.mailbox.push_notification(busy.instance, notification);
-        if is_lost || !busy.mailbox.may_wait_for_output() {
+        let is_queued = busy.mailbox.push_notification(busy.instance, notification);
+        if !is_queued {
+            return self.handle_overflow(index, busy, cx);
+        }
+        if !busy.mailbox.may_wait_for_output() {
             // If the channel only waits for space in the client's output, this ends the wait.
             busy.task.output_wait = None;
         }
-        // A lost notification ends the channel, unless its end, such as a leave, is already queued. The channel would
-        // then never have handled the notification, and the pushes before the leave must still run.
-        if is_lost && !busy.has_end() {
+        self.slots[index].stage = SlotStage::Busy(busy);
+        if is_end {
+            self.end_questions_early(index);
+        }
+    }
+
+    /// Ends a channel whose mailbox had no space for a notification.
+    #[inline]
+    fn handle_overflow(&mut self, index: usize, mut busy: Box<Busy>, cx: &mut transport::Context<'_>) {
+        // The channel stops waiting for space in the client's output, if it does.
+        busy.task.output_wait = None;
+
+        // The loss does no harm if the channel's end, such as a leave, is already queued. The channel would then never
+        // have handled the notification, and the pushes before the leave must still run.
+        if !busy.has_end() {
             if let Some(suppressed) = transport::hooks::count_limit("mailbox_infos") {
                 let _client = self.client.name_in_log();
                 let topic = self.slots[index].topic.as_str();
@@ -122,14 +137,11 @@ impl OpenSocket<'_> {
                 return self.interrupt(index, busy, Reason::Crashed, cx);
             }
         }
+
         // The callback was not interrupted, so queue the end. A channel that is still in `join` ends after its reply.
-        if is_lost {
-            busy.mailbox.push_notification(busy.instance, Notification::End(&Reason::Crashed));
-        }
+        busy.mailbox.push_notification(busy.instance, Notification::End(&Reason::Crashed));
         self.slots[index].stage = SlotStage::Busy(busy);
-        if is_end || is_lost {
-            self.end_questions_early(index);
-        }
+        self.end_questions_early(index);
     }
 
     /// Polls a callback once, and continues it as a task if it has to wait. If the callback handles a message of the

@@ -106,27 +106,28 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         let topic = self.slots[index].topic.clone();
-        self.block_replies_if_dismissed(busy.instance, &reason, cx);
-        self.end_presences_if_dismissed(&topic, busy.instance, &reason);
-        if reason.is_dismissal() {
-            busy.task.dismiss();
-        }
-        busy.mailbox.drop_forwarded();
+        self.withdraw_work(&topic, &mut busy, &reason, cx);
         // Take the queued joins of a kicked client out of the mailbox, to refuse them below. They would undo the kick.
         let queued_joins = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let held_bytes = busy.callback_bytes - busy.handed_over_bytes();
 
-        // `error_to` is the join that gets `phx_error` once the channel has terminated.
+        // Tell the client. `error_to` is the join that gets `phx_error` later, once the channel has terminated.
         let error_to = match busy.activity {
+            // The channel is ending already, so its task needs no change.
+            TaskActivity::Ending(_) => {
+                self.slots[index].stage = SlotStage::Busy(busy);
+                return self.refuse_joins(&topic, &queued_joins, cx);
+            }
+            TaskActivity::Handling(join, _) if reason.is_graceful() => {
+                self.unsubscribe(index, &join, cx);
+                self.send_close(&join.join_ref, &topic, &reason, cx);
+                None
+            }
             TaskActivity::Handling(join, _) => {
                 self.unsubscribe(index, &join, cx);
-                if reason.is_graceful() {
-                    self.send_close(&join.join_ref, &topic, &reason, cx);
-                    None
-                } else {
-                    Some(join.join_ref)
-                }
+                Some(join.join_ref)
             }
+            // In the other cases, the client still waits for the reply to a join, which is refused.
             TaskActivity::Joining(joining) => {
                 self.refuse_joining(&topic, joining, &reason, cx);
                 None
@@ -139,17 +140,25 @@ impl OpenSocket<'_> {
                 self.refuse_for_good(&topic, &join, Some(old), &reason, cx);
                 None
             }
-            // The channel is ending already.
-            TaskActivity::Ending(ending) => {
-                busy.activity = TaskActivity::Ending(ending);
-                self.slots[index].stage = SlotStage::Busy(busy);
-                return self.refuse_joins(&topic, &queued_joins, cx);
-            }
         };
         self.refuse_joins(&topic, &queued_joins, cx);
+
+        // The task keeps the callback's message in memory, so it takes over counting those bytes.
         busy.task.cancel(reason.clone(), self.claim_for_task(held_bytes, cx));
         busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
         self.slots[index].stage = SlotStage::Busy(busy);
+    }
+
+    /// The first step of `interrupt`: drops the pushes that were forwarded to another node. For a dismissed channel, it
+    /// also blocks later replies, ends the presences, and marks the task as dismissed.
+    #[inline]
+    fn withdraw_work(&self, topic: &Topic, busy: &mut Busy, reason: &Reason, cx: &mut transport::Context<'_>) {
+        self.block_replies_if_dismissed(busy.instance, reason, cx);
+        self.end_presences_if_dismissed(topic, busy.instance, reason);
+        if reason.is_dismissal() {
+            busy.task.dismiss();
+        }
+        busy.mailbox.drop_forwarded();
     }
 
     /// Call this for a channel that ends. If its client was kicked or has expired, makes the worker drop all replies

@@ -102,7 +102,8 @@ impl Differences {
     ) -> Vec<PresenceKey> {
         let mut first = Vec::new();
         let mut left_out = 0;
-        let mut queue = |id: &PresenceKey, is_online| {
+        // Returns whether the report was queued.
+        let mut try_queue = |id: &PresenceKey, is_online| {
             let ledger = copies.ledger();
             if ledger.is_online(id) == is_online || !ledger.has_space_for(id, account) {
                 left_out += 1;
@@ -114,8 +115,13 @@ impl Differences {
             copies.write(LedgerEntry::Queued(change(id, is_online)));
             true
         };
-        self.arrivals.retain(|id, _| !queue(id, true));
-        self.departures.retain(|id, from| *from > due || !queue(id, false));
+
+        // Each user stays in the lists until the report is queued.
+        self.arrivals.retain(|id, _| !try_queue(id, true));
+        self.departures.retain(|id, offline_from| {
+            let is_queued = *offline_from <= due && try_queue(id, false);
+            !is_queued
+        });
         if left_out > 0 {
             output.notices.push(OnlineNotice::QueueFull(left_out));
         }

@@ -114,6 +114,15 @@ pub(super) struct CheckpointKeeper {
 }
 
 /// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may claim the next.
+///
+/// | event                                                  | from        | to          |
+/// |--------------------------------------------------------|-------------|-------------|
+/// | this node finds a checkpoint due                       | `Idle`      | `Claiming`  |
+/// | this node's claim loses                                | `Claiming`  | `Idle`      |
+/// | a claim of any node wins                               | any         | `Following` |
+/// | a part comes while the node follows no checkpoint      | the others  | `Missed`    |
+/// | a part is missing or repeated                          | `Following` | `Idle`      |
+/// | the last part comes, or `stalls_at` has passed         | any         | `Idle`      |
 #[derive(Debug)]
 enum CheckpointPhase {
     /// The last checkpoint is whole, or was given up.
@@ -147,7 +156,11 @@ struct CheckpointedHistory {
 
 /// The quality of a checkpoint. Higher limits of the history are better, up to this node's own limits. With equal
 /// limits, the checkpoint that lacks fewer old messages is better.
-type Rank = ([u64; 3], Reverse<u64>);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    limits: [u64; 3],
+    lacks: Reverse<u64>,
+}
 
 #[derive(Debug)]
 struct CheckpointClaim {
@@ -173,10 +186,24 @@ struct Checkpoint {
     began_at: Instant,
     /// The number of parts that the node has read.
     parts: u32,
-    /// The index and the loader of each history of this node that this checkpoint would improve.
-    loaders: Vec<(usize, CheckpointLoader)>,
-    /// The index of the history and its writer; set only on the node that writes the checkpoint.
-    writer: Option<(usize, CheckpointWriter)>,
+    /// A loader for each history of this node that this checkpoint would improve.
+    loaders: Vec<HistoryLoader>,
+    /// Set only on the node that writes the checkpoint.
+    writer: Option<HistoryWriter>,
+}
+
+/// Loads a checkpoint into the history with this index.
+#[derive(Debug)]
+struct HistoryLoader {
+    index: usize,
+    loader: CheckpointLoader,
+}
+
+/// Writes the checkpoint of the history with this index.
+#[derive(Debug)]
+struct HistoryWriter {
+    index: usize,
+    writer: CheckpointWriter,
 }
 
 /// Where in the log, and when, the node reads a message.
@@ -261,8 +288,13 @@ impl CheckpointKeeper {
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
         let time_left = ANSWER_TIMEOUT.saturating_sub(self.waited);
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
-        let may_come = now < self.busy_until().unwrap_or(self.heard_at).max(since) + time_left;
-        self.histories.iter().any(CheckpointedHistory::is_lacking) && may_come && now < since + MAX_WAIT
+        let idle_from = self.busy_until().unwrap_or(self.heard_at).max(since);
+        self.lacks_messages() && now < idle_from + time_left && now < since + MAX_WAIT
+    }
+
+    /// Whether a checkpoint could add old messages to any history of this node.
+    fn lacks_messages(&self) -> bool {
+        self.histories.iter().any(CheckpointedHistory::is_lacking)
     }
 
     /// Whether any node is writing a checkpoint, or this node has asked to write one.
@@ -288,12 +320,18 @@ impl CheckpointKeeper {
     /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
-        let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
-        self.asked_at.get_or_insert(now);
-        let is_announced = |history: &CheckpointedHistory| history.announce_at.is_some_and(|until| now < until);
-        if !asks && self.histories.iter().all(is_announced) {
+        // The announcement also asks the other nodes for lacking messages, but only the first call may ask.
+        let mut asks = false;
+        if self.asked_at.is_none() {
+            self.asked_at = Some(now);
+            asks = self.lacks_messages();
+        }
+        let is_due = |history: &CheckpointedHistory| history.announce_at.is_none_or(|at| at <= now);
+        let must_announce = asks || self.histories.iter().any(is_due);
+        if !must_announce {
             return None;
         }
+
         for history in &mut self.histories {
             history.handle_announced(Duration::ZERO, now);
         }
@@ -312,7 +350,7 @@ impl CheckpointKeeper {
     ) -> Option<Note> {
         let Following { checkpoint, .. } = &mut self.phase else { return None };
         let Checkpoint { claim, began_at, writer, .. } = &mut **checkpoint;
-        let (index, writer) = writer.as_mut()?;
+        let HistoryWriter { index, writer } = writer.as_mut()?;
 
         let rate = BYTES_PER_SECOND.max(claim.of.history.max_bytes / MAX_SPREAD.as_secs());
         let allowed_by_rate = match now {
@@ -386,23 +424,16 @@ impl CheckpointKeeper {
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
             history.attempts.handle_claim(history.is_lost, reading.age, now);
         }
-        let max_bytes = of.history.max_bytes.min(self.window());
+
         let writer = match self.phase {
             Claiming { id, index, .. } if id == claim.id => {
-                Some((index, CheckpointWriter::new(id, reading.place, max_bytes)))
+                let max_bytes = of.history.max_bytes.min(self.window());
+                Some(HistoryWriter { index, writer: CheckpointWriter::new(id, reading.place, max_bytes) })
             }
             _ => None,
         };
-
-        // Load a checkpoint even if its messages have expired: it validates positions from before the log's start.
-        let would_improve = |index: &usize| {
-            let CheckpointedHistory { own, loaded, .. } = &self.histories[*index];
-            let start = memories[*index].start().offset;
-            let is_better = Some(rank(of, &own.history)) > *loaded;
-            is_better && of.history.includes(&own.history) && of.lacks < start
-        };
-        let loaders = (0..memories.len()).filter(|index| writer.is_none() && would_improve(index));
-        let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
+        // A node does not load its own checkpoint.
+        let loaders = if writer.is_some() { Vec::new() } else { self.loaders_for(of, memories) };
         let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
         let checkpoint = Box::new(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
 
@@ -413,6 +444,22 @@ impl CheckpointKeeper {
         self.phase = Following { checkpoint, stalls_at };
     }
 
+    /// Creates a loader for each history that a checkpoint of `of` would improve. That includes a checkpoint whose
+    /// messages have expired, because it validates positions from before the log's start.
+    fn loaders_for(&self, of: &HeldHistory, memories: &[HistoryMemory]) -> Vec<HistoryLoader> {
+        let mut loaders = Vec::new();
+        for (index, memory) in memories.iter().enumerate() {
+            let CheckpointedHistory { own, loaded, .. } = &self.histories[index];
+            let is_better = loaded.is_none_or(|loaded| rank(of, &own.history) > loaded);
+            let has_older_messages = of.history.includes(&own.history) && of.lacks < memory.start().offset;
+            if is_better && has_older_messages {
+                loaders.push(HistoryLoader { index, loader: CheckpointLoader::new(memory) });
+            }
+        }
+        loaders
+    }
+
+    /// Handles a part of any node's checkpoint, and moves to the next phase.
     pub(super) fn handle_part(
         &mut self,
         part: &CheckpointPart,
@@ -427,44 +474,57 @@ impl CheckpointKeeper {
             let claim = self.doubtful.swap_remove(index);
             self.begin(claim, memories, reading);
         }
-        let Following { mut checkpoint, .. } = std::mem::replace(&mut self.phase, Idle) else {
-            self.phase = if part.is_last { Idle } else { Missed { stalls_at } };
-            return;
-        };
-        if part.id != checkpoint.claim.id {
-            // The writer of this part has stalled, and another node has taken over.
-            self.phase = Following { checkpoint, stalls_at };
-            return;
-        }
-        self.doubtful.clear();
-        // A part is missing or repeated. Give the checkpoint up: the phase stays `Idle`.
-        if part.number != checkpoint.parts {
-            return;
-        }
-        checkpoint.parts += 1;
 
+        self.phase = match std::mem::replace(&mut self.phase, Idle) {
+            // The writer of this part has stalled, and another node has taken over.
+            Following { checkpoint, .. } if part.id != checkpoint.claim.id => Following { checkpoint, stalls_at },
+            // A part is missing or repeated, so give the checkpoint up.
+            Following { checkpoint, .. } if part.number != checkpoint.parts => {
+                self.doubtful.clear();
+                Idle
+            }
+            Following { mut checkpoint, .. } => {
+                self.doubtful.clear();
+                self.load_part(&mut checkpoint, part, revocations, reading.now);
+                if part.is_last {
+                    self.complete(*checkpoint, memories, runs, reading.now.instant);
+                    Idle
+                } else {
+                    Following { checkpoint, stalls_at }
+                }
+            }
+            // This node has not read the claim of this checkpoint.
+            Idle | Claiming { .. } | Missed { .. } if part.is_last => Idle,
+            Idle | Claiming { .. } | Missed { .. } => Missed { stalls_at },
+        };
+    }
+
+    /// Passes the next part to the loaders of `checkpoint`. Drops each loader of a history that finds it malformed.
+    fn load_part(
+        &self,
+        checkpoint: &mut Checkpoint,
+        part: &CheckpointPart,
+        revocations: Option<&mut Revocations>,
+        now: Moment,
+    ) {
+        checkpoint.parts += 1;
         if let Some(loader) = &mut checkpoint.revocations
             && let Some(revocations) = revocations
         {
-            loader.handle_part(&part.bytes, checkpoint.claim.at.offset, revocations, reading.now);
+            loader.handle_part(&part.bytes, checkpoint.claim.at.offset, revocations, now);
         }
-        checkpoint.loaders.retain_mut(|(index, loader)| {
-            let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, reading.now);
+        checkpoint.loaders.retain_mut(|HistoryLoader { index, loader }| {
+            let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, now);
             if loaded.is_err() {
                 warn_malformed();
             }
             loaded.is_ok()
         });
-
-        if part.is_last {
-            self.complete(*checkpoint, memories, runs, reading.now.instant);
-        } else {
-            self.phase = Following { checkpoint, stalls_at };
-        }
     }
 
     /// Records a part or a winning claim. Returns when its writer counts as stalled.
     fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) -> Instant {
+        // The time in which no checkpoint was under way counts towards `ANSWER_TIMEOUT`.
         if let Some(asked_at) = self.asked_at {
             let idle_since = self.busy_until().unwrap_or(asked_at).max(self.heard_at).max(asked_at);
             self.waited += now.instant.saturating_duration_since(idle_since);
@@ -478,7 +538,7 @@ impl CheckpointKeeper {
     /// checkpoint covers.
     fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
         let Checkpoint { claim: CheckpointClaim { of, at, .. }, loaders, .. } = checkpoint;
-        for (index, loader) in loaders {
+        for HistoryLoader { index, loader } in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
             match loader.finish(&mut memories[index], runs, now) {
                 Ok(()) => {
@@ -510,7 +570,7 @@ impl CheckpointedHistory {
 
     /// Whether the node may lack old messages, and has loaded no checkpoint whose limits are as high as its own.
     fn is_lacking(&self) -> bool {
-        self.own.lacks > 0 && self.loaded.is_none_or(|(limits, _)| limits != self.own.history.limits())
+        self.own.lacks > 0 && self.loaded.is_none_or(|loaded| loaded.limits != self.own.history.limits())
     }
 
     /// Records that the log has an announcement of this history, which has the age `age`.
@@ -521,7 +581,7 @@ impl CheckpointedHistory {
 }
 
 fn rank(checkpoint: &HeldHistory, own: &HistorySummary) -> Rank {
-    (checkpoint.history.common_limits(own), Reverse(checkpoint.lacks))
+    Rank { limits: checkpoint.history.common_limits(own), lacks: Reverse(checkpoint.lacks) }
 }
 
 /// Whether `history` keeps every message that `other` keeps.

@@ -24,6 +24,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use wingbeat_phoenix::{Payload, Topic};
 
+pub(super) use self::reading::EntryTiming;
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
 use super::checkpoints::LogShare;

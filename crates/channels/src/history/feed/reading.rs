@@ -27,6 +27,31 @@ pub(crate) enum Unreadable {
     Message(EnvelopeError),
 }
 
+/// When the node reads an entry, which decides whether the workers deliver it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::history) enum EntryTiming {
+    /// The entry was in the log when the node began to read. It only fills the histories.
+    Old,
+    /// The log was empty before this entry. The entry is live, and the workers begin to deliver with it.
+    First,
+    /// The node reads the entry as it arrives.
+    Live,
+}
+
+impl EntryTiming {
+    fn is_live(self) -> bool {
+        self != Self::Old
+    }
+
+    /// The age of a message of the entry. The clocks of nodes differ, so only old entries rely on the sender's clock.
+    fn age(self, sent_at: SystemTime, now: Moment) -> Duration {
+        match self {
+            Self::Old => now.wall.duration_since(sent_at).unwrap_or_default(),
+            Self::First | Self::Live => Duration::ZERO,
+        }
+    }
+}
+
 impl Feed {
     /// Forgets all but the revocations and the broker's capacity. The next entry is the one after the offset `after`.
     pub(in crate::history) fn restart(&self, after: u64) {
@@ -50,80 +75,101 @@ impl Feed {
         self.queue_for_workers(&FeedItem::Resume(state.last()));
     }
 
-    /// Adds the next entry of the shared log. If `is_live` is `false`, the entry is an old one, which workers do not
-    /// deliver. `is_first` means that the log was empty before this entry, so workers begin to deliver with it.
-    /// Returns the error if the entry, or a message in it, cannot be decoded.
+    /// Adds the next entry of the shared log. Returns the error if the entry, or a message in it, cannot be decoded.
     pub(in crate::history) fn add_entry(
         &self,
         entry: Result<EntryContent, EntryError>,
         mark: u32,
-        is_first: bool,
-        is_live: bool,
+        timing: EntryTiming,
         now: Moment,
         publish: impl Fn(&Broadcast),
     ) -> Option<Unreadable> {
-        let queue_if_live = |item: FeedItem| {
-            if is_live {
-                self.queue_for_workers(&item);
-            }
-        };
         let mut state = self.state();
         let mut position = state.begin_entry(mark);
-        // The clocks of nodes differ, so compute the age from the sender's clock only for old entries. A new message
-        // has the age zero.
-        let age_of =
-            |sent_at| if is_live { Duration::ZERO } else { now.wall.duration_since(sent_at).unwrap_or_default() };
-        if is_first {
-            queue_if_live(FeedItem::Resume(position));
+        if timing == EntryTiming::First {
+            self.queue_for_workers(&FeedItem::Resume(position));
         }
+
         let mut unreadable = None;
-        match &entry {
-            Ok(entry) if entry.messages.is_empty() => queue_if_live(FeedItem::Passed(position)),
-            Ok(_) => {}
+        let messages = match entry {
+            Ok(EntryContent { messages, .. }) => {
+                if messages.is_empty() {
+                    self.queue_if_live(&FeedItem::Passed(position), timing);
+                }
+                messages
+            }
             Err(error) => {
                 position.place = LogPlace::end_of(position.place.offset);
-                state.skip(position.place);
-                queue_if_live(FeedItem::Gap(position));
-                unreadable = Some(Unreadable::Entry(*error));
+                self.skip_with_gap(&mut state, position, timing);
+                unreadable = Some(Unreadable::Entry(error));
+                Vec::new()
             }
-        }
-        let messages = entry.map(|entry| entry.messages).unwrap_or_default();
+        };
         for message in &messages {
             position.place.index += 1;
-            let envelope = match Envelope::decode(&message.envelope, usize::MAX) {
-                Ok(envelope) => envelope,
-                Err(error) => {
-                    state.skip(position.place);
-                    queue_if_live(FeedItem::Gap(position));
-                    // A notice is undecodable on purpose: it says that the log has lost messages.
-                    if message.is_notice() {
-                        state.revocations.handle_notice(now.instant);
-                    } else {
-                        unreadable = Some(Unreadable::Message(error));
-                    }
-                    continue;
-                }
-            };
-            let age = age_of(message.sent_at);
-            state.checkpoints.handle_age(age);
-            let reading = ReadContext { place: position.place, age, now };
-            if let Some(payload) = Note::payload_of(&envelope) {
-                let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), reading);
-                queue_if_live(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
-                continue;
-            }
-            if let Some(broadcast) = self.add_message(&mut state, message, &envelope, position, reading, is_live) {
-                if broadcast.event() == events::DISCONNECT {
-                    state.revocations.handle_logout(broadcast.topic());
-                }
-                publish(&broadcast);
-                self.queue_for_workers(&FeedItem::Message(broadcast));
+            if let Err(error) = self.read_message(&mut state, message, position, timing, now, &publish) {
+                unreadable = Some(Unreadable::Message(error));
             }
         }
+
+        let bytes = messages.iter().map(LogMessage::len).sum();
         let sent_at = messages.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);
-        state.checkpoints.handle_entry(messages.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
+        state.checkpoints.handle_entry(bytes, timing.age(sent_at, now), now.instant);
         self.fit_share(&mut state);
         unreadable
+    }
+
+    /// Decodes and handles one message of an entry: a notice of loss, a note, or a broadcast.
+    fn read_message(
+        &self,
+        state: &mut LogState,
+        message: &LogMessage,
+        position: Position,
+        timing: EntryTiming,
+        now: Moment,
+        publish: &impl Fn(&Broadcast),
+    ) -> Result<(), EnvelopeError> {
+        let envelope = match Envelope::decode(&message.envelope, usize::MAX) {
+            Ok(envelope) => envelope,
+            // A notice is undecodable on purpose: it says that the log has lost messages.
+            Err(_) if message.is_notice() => {
+                self.skip_with_gap(state, position, timing);
+                state.revocations.handle_notice(now.instant);
+                return Ok(());
+            }
+            Err(error) => {
+                self.skip_with_gap(state, position, timing);
+                return Err(error);
+            }
+        };
+        let age = timing.age(message.sent_at, now);
+        state.checkpoints.handle_age(age);
+        let reading = ReadContext { place: position.place, age, now };
+
+        if let Some(payload) = Note::payload_of(&envelope) {
+            let is_gap = self.add_note(state, Note::decode(payload.clone()), reading);
+            let item = if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) };
+            self.queue_if_live(&item, timing);
+        } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
+            if broadcast.event() == events::DISCONNECT {
+                state.revocations.handle_logout(broadcast.topic());
+            }
+            publish(&broadcast);
+            self.queue_for_workers(&FeedItem::Message(broadcast));
+        }
+        Ok(())
+    }
+
+    /// Moves past messages that cannot be read, up to `position`. They may belong to any topic, so clients get a gap.
+    fn skip_with_gap(&self, state: &mut LogState, position: Position, timing: EntryTiming) {
+        state.skip(position.place);
+        self.queue_if_live(&FeedItem::Gap(position), timing);
+    }
+
+    fn queue_if_live(&self, item: &FeedItem, timing: EntryTiming) {
+        if timing.is_live() {
+            self.queue_for_workers(item);
+        }
     }
 
     /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
@@ -147,7 +193,7 @@ impl Feed {
         envelope: &Envelope,
         position: Position,
         ReadContext { place, age, now }: ReadContext,
-        is_live: bool,
+        timing: EntryTiming,
     ) -> Option<Broadcast> {
         let except = author.and_then(|author| self.senders.lock().get(author));
         let topic = Topic::from(envelope.topic());
@@ -162,7 +208,7 @@ impl Feed {
             Some(unkept) if history.is_none() => unkept.lock().handle_message(sent_at),
             _ => false,
         };
-        if is_live {
+        if timing.is_live() {
             Some(broadcast)
         } else if is_new_unkept {
             // The node still reads old entries, and will send its clients a gap afterwards. Deliver the message without

@@ -257,21 +257,14 @@ impl Revocations {
         if self.next_due.is_none_or(|at| now.instant < at) {
             return messages;
         }
-        let is_due = |known: &KnownRevocation| known.due_at.is_some_and(|at| at <= now.instant);
-        // Skip the ids that are no longer due, for example because another node has written them back.
-        while self.backlog.front().is_some_and(|id| !self.by_id.get(id).is_some_and(is_due)) {
-            self.backlog.pop_front();
-        }
-        if self.backlog.is_empty() {
-            self.backlog = self.by_id.iter().filter(|(_, known)| is_due(known)).map(|(id, _)| id.clone()).collect();
-        }
+        self.refresh_backlog(now.instant);
         self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
 
         let mut bytes = 0;
         while self.backlog.front().is_some_and(|id| messages.is_empty() || bytes + size(id) <= max_bytes)
             && let Some(id) = self.backlog.pop_front()
         {
-            if let Some(known) = self.by_id.get_mut(&id).filter(|known| is_due(known)) {
+            if let Some(known) = self.by_id.get_mut(&id).filter(|known| known.is_due(now.instant)) {
                 bytes += size(&id);
                 known.due_at = Some(now.instant + RETRY_AFTER);
                 if let Some(message) = known.revocation.to_message(&id, now.wall) {
@@ -284,6 +277,25 @@ impl Revocations {
             self.next_due = self.by_id.values().filter_map(|known| known.due_at).min();
         }
         messages
+    }
+
+    /// Makes the backlog begin with an id that is due. If it has none, fills it with all ids that are due.
+    fn refresh_backlog(&mut self, now: Instant) {
+        while let Some(id) = self.backlog.front() {
+            if self.by_id.get(id).is_some_and(|known| known.is_due(now)) {
+                return;
+            }
+            // The id is no longer due, for example because another node has written it back.
+            self.backlog.pop_front();
+        }
+        self.backlog = self.by_id.iter().filter(|(_, known)| known.is_due(now)).map(|(id, _)| id.clone()).collect();
+    }
+}
+
+impl KnownRevocation {
+    /// Whether the node must write the revocation back now.
+    fn is_due(&self, now: Instant) -> bool {
+        self.due_at.is_some_and(|at| at <= now)
     }
 }
 
