@@ -48,10 +48,23 @@ pub(crate) struct BrokerLog {
     limits: watch::Sender<Option<LogLimits>>,
     /// Decides how many bytes the next read asks for.
     read_size: Arc<ReadSize>,
-    /// The offset and the time of the last entry that was read.
-    newest: Mutex<Option<(u64, SystemTime)>>,
+    /// The last entry that was read.
+    last_read: Mutex<Option<EntryStamp>>,
     /// Decides when the node reports how far it has read.
     reporter: Arc<Mutex<ReportSchedule>>,
+}
+
+/// Identifies an entry: in a log that has replaced this one, the same offset has another time.
+#[derive(Clone, Copy)]
+struct EntryStamp {
+    offset: u64,
+    added_at: SystemTime,
+}
+
+/// A row that `read_log` has returned.
+struct LogRow {
+    entry: LogEntry,
+    added_at: SystemTime,
 }
 
 /// The connection for the log, and what the node has learned since it connected.
@@ -80,9 +93,9 @@ struct LogActivity {
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
-        let newest = Mutex::default();
+        let last_read = Mutex::default();
         let reporter = Arc::new(ReportSchedule::new().into());
-        Self { calls, limits: watch::Sender::new(Some(limits)), read_size: Arc::default(), newest, reporter }
+        Self { calls, limits: watch::Sender::new(Some(limits)), read_size: Arc::default(), last_read, reporter }
     }
 }
 
@@ -138,31 +151,35 @@ impl SharedLog for BrokerLog {
             let limits = self.limits.subscribe();
             // If this read continues the last one, pass the time of the last entry, so that `read_log` can check that
             // the log still has that entry.
-            let known = self.newest.lock().filter(|(offset, _)| *offset == after);
+            let continued = self.last_read.lock().filter(|stamp| stamp.offset == after);
             let read_size = self.read_size.clone();
             let reporter = self.reporter.clone();
             let read = self.calls.call(async move |open| {
                 open.log.wait_for_entry(after, limits, &reporter).await?;
-                let last = open.log.news.borrow().last_entry.cast_unsigned();
+                let log_end = open.log.news.borrow().last_entry.cast_unsigned();
 
                 let bytes = read_size.begin() as u64;
                 let sent_at = Instant::now();
-                let arguments = vec![after.into(), known.map(|(_, time)| time).into(), bytes.into()];
+                let arguments = vec![after.into(), continued.map(|stamp| stamp.added_at).into(), bytes.into()];
                 let SqlRows(rows) = open.log.connection.call("read_log", arguments).await?;
-                let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+                let rows = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
 
                 // The amount that was read decides the time of the next report, and the size of the next read.
-                let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
-                let sizes = entries.iter().map(|(entry, _)| entry.entry.len());
+                let is_behind = rows.last().is_some_and(|row| row.entry.offset < log_end);
+                let sizes = rows.iter().map(|row| row.entry.entry.len());
                 reporter.lock().handle_read(sizes.clone().sum(), is_behind);
                 read_size.handle_answer(sizes.map(|bytes| bytes.max(MIN_ENTRY_BYTES)).sum(), sent_at);
-                Ok(entries)
+                Ok(rows)
             });
-            // After an error, forget the last entry that was read, so that the next read does not check that the log
-            // still has it. The code that calls `read` makes that check itself after an error.
-            let entries = read.await.inspect_err(|_| *self.newest.lock() = None)?;
-            *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
-            Ok(entries.into_iter().map(|(entry, _)| entry).collect())
+
+            let result = read.await;
+            *self.last_read.lock() = match result.as_deref() {
+                Ok([.., row]) => Some(EntryStamp { offset: row.entry.offset, added_at: row.added_at }),
+                Ok([]) => continued,
+                // After an error, the code that calls `read` checks itself that the log still has the last entry.
+                Err(_) => None,
+            };
+            Ok(result?.into_iter().map(|row| row.entry).collect())
         })
     }
 
@@ -213,17 +230,9 @@ impl LogSession {
     ) -> Result<(), Fault> {
         let mut news = self.news.subscribe();
         let end = Instant::now() + READ_TIMEOUT;
-        let next_move = |may_move: bool| {
-            let for_messages = self.mover.lock().next_move(after, self.news.borrow().finds);
-            let for_report = reporter.lock().due();
-            match for_messages {
-                Some(due) if may_move => due.min(for_report),
-                _ => for_report,
-            }
-        };
         loop {
             let current = *limits.borrow_and_update();
-            if next_move(current.is_some()) <= Instant::now() {
+            if self.next_move(after, current, reporter) <= Instant::now() {
                 for _ in 0..MAX_MOVES_PER_READ {
                     self.move_outbox(after, current, reporter).await?;
                     if current.is_none() || !self.mover.lock().is_hurrying() {
@@ -235,9 +244,19 @@ impl LogSession {
                 return Ok(());
             }
             tokio::select! {
-                _ = timeout_at(next_move(current.is_some()).min(end), news.changed()) => {}
+                _ = timeout_at(self.next_move(after, current, reporter).min(end), news.changed()) => {}
                 Ok(()) = limits.changed() => {}
             }
+        }
+    }
+
+    /// When the next call of `move_outbox` is due, to move messages or to report. Without `limits`, only reports count.
+    fn next_move(&self, after: u64, limits: Option<LogLimits>, reporter: &Mutex<ReportSchedule>) -> Instant {
+        let for_messages = self.mover.lock().next_move(after, self.news.borrow().finds);
+        let for_report = reporter.lock().due();
+        match for_messages {
+            Some(for_messages) if limits.is_some() => for_messages.min(for_report),
+            _ => for_report,
         }
     }
 
@@ -251,8 +270,10 @@ impl LogSession {
     ) -> Result<(), Fault> {
         let id = self.move_id.fetch_add(1, Ordering::Relaxed);
         let finds = self.news.borrow().finds;
-        let (reader, read) = reporter.lock().report(after, Instant::now()).unzip();
-        let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.flatten().into()]).await?;
+        let report = reporter.lock().report(after, Instant::now());
+        let reader = report.map(|report| report.reader);
+        let read = report.and_then(|report| report.read);
+        let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.into()]).await?;
         if reader.is_some() {
             reporter.lock().handle_reported(Instant::now());
         }
@@ -299,8 +320,7 @@ impl LogSession {
     }
 }
 
-/// Returns the entry of a row, and its time.
-fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
+fn decode(row: &Row) -> Result<LogRow, Fault> {
     let added_at: SystemTime = row.try_get("added_at")?;
     let body: &[u8] = row.try_get("body")?;
     let entry = match row.try_get("kind")? {
@@ -314,5 +334,6 @@ fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
             log_entry(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)
         }
     };
-    Ok((LogEntry { offset: row.try_get::<_, i64>("number")?.try_into()?, entry }, added_at))
+    let offset = row.try_get::<_, i64>("number")?.try_into()?;
+    Ok(LogRow { entry: LogEntry { offset, entry }, added_at })
 }

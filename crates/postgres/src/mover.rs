@@ -58,6 +58,15 @@ pub(crate) struct ReportSchedule {
     bytes: usize,
 }
 
+/// A node's report of how far it has read the shared log: the arguments `_reader` and `_read` of `move_outbox`.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadReport {
+    pub(crate) reader: i64,
+    /// `None` in the first report, which counts as the end of the log: a new node still has to read the old entries,
+    /// but its clients need only the new ones.
+    pub(crate) read: Option<i64>,
+}
+
 impl MoveSchedule {
     pub(crate) fn new(now: Instant) -> Self {
         Self { connected_at: now, moved_at: now, entry: 0, has_more: false, finds: 0 }
@@ -109,11 +118,12 @@ impl ReportSchedule {
         }
     }
 
-    /// If it is time to report how far this node has read the shared log, returns the arguments `_reader` and `_read`
-    /// of `move_outbox`. The first report has no `_read`, which counts as the end of the log: a new node still has to
-    /// read the old entries, but its clients need only the new ones.
-    pub(crate) fn report(&self, read: u64, now: Instant) -> Option<(i64, Option<i64>)> {
-        (self.due <= now).then(|| (self.reader, self.has_reported.then_some(read.cast_signed())))
+    /// Returns the report that this node has read up to the offset `read`, if a report is due.
+    pub(crate) fn report(&self, read: u64, now: Instant) -> Option<ReadReport> {
+        if now < self.due {
+            return None;
+        }
+        Some(ReadReport { reader: self.reader, read: self.has_reported.then_some(read.cast_signed()) })
     }
 
     pub(crate) fn handle_reported(&mut self, now: Instant) {

@@ -144,44 +144,60 @@ struct ShardSupervisor {
 }
 
 impl ShardSupervisor {
+    /// Alternates between serving and reconnecting, until no group needs the server or its failure ends the session.
     async fn run(self) {
         let mut opened = self.open().await;
-        let shard = self.server.address.addr();
         loop {
             let served = match opened {
                 Ok(connections) => self.serve(connections).await,
                 Err(error) => Err(error),
             };
             let Err(error) = served else { return };
+
+            // The shard is down.
             self.state.send_replace(Some(Err(error.clone())));
             if self.owners.is_fatal(&self.server, &error) {
                 return self.owners.session.end(error);
             }
-            // Groups that have moved to another server may still have had subscriptions here, which are now lost. Clear
-            // all flags of this server, and subscribe to those groups again on their new servers.
-            let groups = self.groups();
-            let take_lost_subscription =
-                |group: usize| self.server.subscribed[group].swap(false, Ordering::Relaxed) && !groups[group];
-            self.owners.subscribe_again(array::from_fn(take_lost_subscription));
-            if !groups.contains(&true) {
+            let own_groups = self.groups();
+            self.resubscribe_moved_groups(own_groups);
+            if !own_groups.contains(&true) {
                 return;
             }
-            let mut causes = OutageCauses::default();
-            self.log_outage(&error, &mut causes);
-            let since = Instant::now();
-            let connections = tokio::select! {
-                connections = self.reopen(&mut causes) => Some(connections),
-                // The last `ShardHandle` was dropped, so no group needs this server any more.
-                () = self.state.closed() => None,
-                never = self.relocate() => match never {},
-            };
-            tracing::warn!(%shard, away = ?since.elapsed(), "the topics of a shard of Redis can be reached again");
-            let Some(connections) = connections else { return };
+            let Some(connections) = self.wait_for_recovery(&error).await else { return };
+
             // This call only requests the subscriptions. They are sent after `serve` has marked the shard as up again,
             // because both run on this thread, and this task does not yield before that.
             self.owners.subscribe_again(self.groups());
             opened = Ok(connections);
         }
+    }
+
+    /// Forgets all subscriptions on this server, which has failed. Some may belong to groups that have already moved to
+    /// another server, so this subscribes to those groups again there.
+    fn resubscribe_moved_groups(&self, own_groups: [bool; GROUPS]) {
+        let must_resubscribe = array::from_fn(|group| {
+            let was_subscribed = self.server.subscribed[group].swap(false, Ordering::Relaxed);
+            was_subscribed && !own_groups[group]
+        });
+        self.owners.subscribe_again(must_resubscribe);
+    }
+
+    /// Logs the outage that began with `error`, and waits for its end. Returns the new connections, or `None` if all
+    /// groups have moved to other servers instead.
+    async fn wait_for_recovery(&self, error: &RedisError) -> Option<ShardConnections> {
+        let mut causes = OutageCauses::default();
+        self.log_outage(error, &mut causes);
+        let since = Instant::now();
+        let connections = tokio::select! {
+            connections = self.reopen(&mut causes) => Some(connections),
+            // The last `ShardHandle` was dropped, so no group needs this server any more.
+            () = self.state.closed() => None,
+            never = self.relocate() => match never {},
+        };
+        let shard = self.server.address.addr();
+        tracing::warn!(%shard, away = ?since.elapsed(), "the topics of a shard of Redis can be reached again");
+        connections
     }
 
     async fn open(&self) -> RedisResult<ShardConnections> {

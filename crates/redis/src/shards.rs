@@ -19,8 +19,17 @@ use crate::owners::{ShardHandle, ShardMap, redirect};
 /// the command back and forth.
 const MAX_REDIRECTS: usize = 5;
 
-/// A command for the channel of a topic: `SPUBLISH` if it has a payload, otherwise `SSUBSCRIBE`.
-type ShardCommand<'a> = (TopicKey, Option<&'a [u8]>);
+/// A command for the channel of a topic.
+#[derive(Clone, Copy)]
+struct ShardCommand<'a> {
+    key: TopicKey,
+    /// The payload of `SPUBLISH`. `None` for a command that subscribes or unsubscribes.
+    payload: Option<&'a [u8]>,
+}
+
+fn without_payloads<'a>(keys: &[TopicKey]) -> Vec<ShardCommand<'a>> {
+    keys.iter().map(|&key| ShardCommand { key, payload: None }).collect()
+}
 
 /// Publishes and subscribes to topics on the shards of a Redis Cluster, for one session.
 impl ShardMap {
@@ -29,11 +38,11 @@ impl ShardMap {
     }
 
     pub(crate) async fn publish(self: &Arc<Self>, packets: impl Iterator<Item = (TopicKey, &[u8])>) -> RedisResult<()> {
-        self.run(packets.map(|(key, payload)| (key, Some(payload))).collect()).await
+        self.run(packets.map(|(key, payload)| ShardCommand { key, payload: Some(payload) }).collect()).await
     }
 
     pub(crate) async fn subscribe(self: &Arc<Self>, keys: &[TopicKey]) -> RedisResult<()> {
-        self.run(keys.iter().map(|key| (*key, None)).collect()).await
+        self.run(without_payloads(keys)).await
     }
 
     /// Unsubscribes from topics, and ignores the errors that a shard answers. After `MOVED` the subscription is gone
@@ -41,7 +50,7 @@ impl ShardMap {
     pub(crate) async fn unsubscribe(&self, keys: &[TopicKey]) -> RedisResult<()> {
         let unsubscribe = async |(shard, commands): (ShardHandle, Vec<ShardCommand<'_>>)| {
             let mut pipeline = Pipeline::with_capacity(3 * commands.len());
-            for (key, _) in commands {
+            for ShardCommand { key, .. } in commands {
                 // The Redis library counts an error of `SUNSUBSCRIBE` as an answer, but not its confirmation, so the
                 // number of answers would be unknown. Between `MULTI` and `EXEC`, each command has exactly one answer.
                 pipeline.cmd("MULTI").cmd("SUNSUBSCRIBE").arg(self.names.sharded_topic(key)).cmd("EXEC");
@@ -51,7 +60,7 @@ impl ShardMap {
             })
             .await
         };
-        try_join_all(self.by_shard(keys.iter().map(|key| (*key, None)).collect()).map(unsubscribe)).await.map(drop)
+        try_join_all(self.by_shard(without_payloads(keys)).map(unsubscribe)).await.map(drop)
     }
 
     /// Runs each command on the shard of its topic. The commands of one topic keep their order.
@@ -106,19 +115,23 @@ impl ShardMap {
         commands: Vec<ShardCommand<'a>>,
     ) -> RedisResult<Vec<ShardCommand<'a>>> {
         let names = &self.names;
-        let mut connection = if matches!(commands[..], [(_, Some(_)), ..]) { publisher } else { subscriber };
+        let is_publishing = commands.first().is_some_and(|command| command.payload.is_some());
+        let mut connection = if is_publishing { publisher } else { subscriber };
         let mut pipeline = Pipeline::with_capacity(commands.len());
-        for (key, payload) in &commands {
-            if payload.is_none() {
-                shard.note_subscription(*key);
+        for &ShardCommand { key, payload } in &commands {
+            if let Some(payload) = payload {
+                pipeline.cmd("SPUBLISH").arg(names.sharded_topic(key)).arg(payload);
+            } else {
+                shard.note_subscription(key);
+                pipeline.cmd("SSUBSCRIBE").arg(names.sharded_topic(key));
             }
-            let name = if payload.is_some() { "SPUBLISH" } else { "SSUBSCRIBE" };
-            pipeline.cmd(name).arg(names.sharded_topic(*key)).arg(payload);
         }
+
         let answers = connection.send_packed_commands(&pipeline, 0, commands.len()).await?;
         let mut moved = Vec::new();
         let mut has_moved = [false; GROUPS];
-        for (command @ (key, _), answer) in commands.into_iter().zip(answers) {
+        for (command, answer) in commands.into_iter().zip(answers) {
+            let key = command.key;
             match answer.extract_error() {
                 // An earlier command of the same group got `MOVED`, but this command has run. Repeating the earlier
                 // command would now reverse their order, so the batch fails.
@@ -142,8 +155,8 @@ impl ShardMap {
     ) -> impl Iterator<Item = (ShardHandle, Vec<ShardCommand<'a>>)> + use<'a> {
         let of_group = self.lock();
         let mut parts = Vec::<(ShardHandle, Vec<_>)>::new();
-        for command @ (key, _) in commands {
-            let shard = &of_group[group(key)];
+        for command in commands {
+            let shard = &of_group[group(command.key)];
             match parts.iter_mut().find(|(other, _)| other.is(&shard.server)) {
                 Some((_, commands)) => commands.push(command),
                 None => parts.push((shard.clone(), vec![command])),

@@ -68,8 +68,16 @@ struct EnvelopeHandler<'a> {
     members: Map<SessionId, Map<u64, HostedMember>>,
     /// The calls that have their member's turn. The key is the session and the call's id; the value is the member's id.
     turns: Map<(SessionId, u64), u64>,
-    /// The requests of other nodes that may still be in the queue of a room, each with its deadline.
-    queued: Vec<(Instant, Arc<RoomSlot>, QueueTicket)>,
+    /// The requests of other nodes that may still be in the queue of a room.
+    queued: Vec<QueuedRequest>,
+}
+
+/// A request of another node that was put into the queue of a room.
+struct QueuedRequest {
+    /// When its caller gives up.
+    deadline: Instant,
+    slot: Arc<RoomSlot>,
+    ticket: QueueTicket,
 }
 
 /// A member on another node, of a room on this one.
@@ -195,21 +203,23 @@ impl EnvelopeHandler<'_> {
     /// If the request was queued, remembers its deadline for `drop_late_requests`.
     fn note_offer(&mut self, offered: OfferResult, slot: Arc<RoomSlot>) {
         if let OfferResult::Queued(ticket) = offered {
-            self.queued.push((Instant::now() + slot.kind.options.timeout, slot, ticket));
+            let deadline = Instant::now() + slot.kind.options.timeout;
+            self.queued.push(QueuedRequest { deadline, slot, ticket });
         }
     }
 
     /// Drops the queued requests whose deadline has passed, because their callers have given up.
     fn drop_late_requests(&mut self) {
         let now = Instant::now();
-        self.queued.retain(|(deadline, slot, ticket)| {
-            if *deadline <= now
-                && let Some(request) = slot.withdraw(*ticket)
-            {
+        self.queued.retain(|QueuedRequest { deadline, slot, ticket }| {
+            if now < *deadline {
+                return slot.is_queued(*ticket);
+            }
+            if let Some(request) = slot.withdraw(*ticket) {
                 warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
                 request.miss(None);
             }
-            now < *deadline && slot.is_queued(*ticket)
+            false
         });
         self.queued.shrink_to(2 * self.queued.len());
     }
@@ -317,8 +327,9 @@ impl EnvelopeHandler<'_> {
             }
             held.begin_turn(id, deadline);
             match slot.post(request) {
-                OfferResult::Queued(ticket) => self.queued.push((deadline, slot, ticket)),
+                OfferResult::Queued(ticket) => self.queued.push(QueuedRequest { deadline, slot, ticket }),
                 OfferResult::Refused if planted!(RunsCallsAfterRefusal) => {}
+                // No later call may run after a skipped one, unless the application has set its own limit for calls.
                 OfferResult::Refused if !slot.kind.options.has_own_call_limit => held.stop(),
                 OfferResult::Started | OfferResult::Refused => {}
             }

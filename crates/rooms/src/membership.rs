@@ -10,6 +10,7 @@ use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, Payload
 use wingbeat_transport::timeout;
 
 use crate::access::CallFilter;
+use crate::cluster::wire::SessionId;
 use crate::instance::RoomKind;
 use crate::member::Member;
 use crate::refused::{ServerRefusal, warn_of_dropped_request};
@@ -71,29 +72,14 @@ async fn join(
         member.id = id;
         // `stay` is the guard that makes the member leave. `search.guest()` is `Some` if the room is on another node.
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
-            let remote = RemoteMember {
-                node: search.node.clone(),
-                session,
-                topic: search.topic.clone(),
-                kind: search.kind.clone(),
-                id,
-                recipient: recipient.clone(),
-                line: CallLine::default(),
-            };
-            let remote = RemoteRoom { member: Arc::new(remote), forwarder: None };
-            let stay = MembershipGuard { id, room: RoomLocation::Elsewhere(Box::new(remote)) };
+            let stay = MembershipGuard::elsewhere(&search, session, id, recipient);
             (Some(stay), as_task(cluster.guest.join(session, &search.topic, &member, recipient.clone())).await)
         } else {
             let (sender, mut answer) = oneshot::channel();
             let attendee = LocatedMember::new(member.clone(), ChannelLocation::Here(recipient.clone()));
             let request = RoomRequest::Join(attendee, WaitingCaller::Here(sender));
             let (offered, slot) = search.node.offer(&search.topic, &search.kind, request, Runner::start_here);
-            let stay = match offered {
-                OfferResult::Refused => None,
-                OfferResult::Started | OfferResult::Queued(_) => {
-                    Some(MembershipGuard { id, room: RoomLocation::Here(slot.clone()) })
-                }
-            };
+            let stay = MembershipGuard::here(&slot, offered, id);
             match answered_here(offered, &mut answer) {
                 Some(answer) => (stay, answer),
                 None => {
@@ -172,6 +158,32 @@ pub struct Membership<R> {
 struct MembershipGuard {
     id: u64,
     room: RoomLocation,
+}
+
+impl MembershipGuard {
+    /// The guard for a join that was offered to a room on this node. `None` if the room has not accepted the request,
+    /// so that no member has to leave.
+    fn here(slot: &Arc<RoomSlot>, offered: OfferResult, id: u64) -> Option<Self> {
+        match offered {
+            OfferResult::Refused => None,
+            OfferResult::Started | OfferResult::Queued(_) => Some(Self { id, room: RoomLocation::Here(slot.clone()) }),
+        }
+    }
+
+    /// The guard for a join that is sent to another node in `session`.
+    fn elsewhere(search: &Search, session: SessionId, id: u64, recipient: &Recipient) -> Self {
+        let member = RemoteMember {
+            node: search.node.clone(),
+            session,
+            topic: search.topic.clone(),
+            kind: search.kind.clone(),
+            id,
+            recipient: recipient.clone(),
+            line: CallLine::default(),
+        };
+        let room = RemoteRoom { member: Arc::new(member), forwarder: None };
+        Self { id, room: RoomLocation::Elsewhere(Box::new(room)) }
+    }
 }
 
 enum RoomLocation {

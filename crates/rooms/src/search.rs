@@ -107,7 +107,7 @@ pub(crate) struct Search {
     owner: Option<Arc<str>>,
     /// The name of an owner that does not answer. It is set while this search asks the broker about that owner, on
     /// behalf of all searches that wait for it.
-    absent: Option<Arc<str>>,
+    asking_about: Option<Arc<str>>,
     delay: Duration,
 }
 
@@ -115,7 +115,7 @@ impl Search {
     pub(crate) fn new<R: Room>(endpoint: &EndpointHandle, topic: Topic) -> Result<Self, Refusal> {
         let (node, kind) = NodeRooms::of::<R>(endpoint, &topic)?;
         let owner = node.cluster.get().and_then(|cluster| cluster.guest.owner(&topic));
-        Ok(Self { node, kind, topic, owner, absent: None, delay: FIRST_DELAY })
+        Ok(Self { node, kind, topic, owner, asking_about: None, delay: FIRST_DELAY })
     }
 
     /// The session with the node that is believed to own the room. `None` if that is this node, or a node that does not
@@ -131,30 +131,39 @@ impl Search {
         // The broker names this node as the owner if the room still belongs to an earlier lease of this node, or to an
         // earlier process with the same name.
         self.owner = owner.filter(|owner| **owner != *self.node.endpoint.node_name());
-        let is_reachable = self.guest().is_some();
-        // If the named owner does not answer, the next attempt goes to this node, which asks the broker again.
-        let absent = if is_reachable { None } else { self.owner.take() };
-        if self.absent != absent {
-            self.forget_absent();
+        if self.guest().is_some() {
+            // The named owner answers, so the next attempt goes there at once.
+            self.release_other_searches();
+            return;
         }
-        self.absent = None;
-        if let Some(absent) = absent
+
+        // No owner is named, or it does not answer. The next attempt goes to this node, which asks the broker again.
+        let silent_owner = self.owner.take();
+        if self.asking_about == silent_owner {
+            // The broker's answer has not changed, so the other searches keep waiting.
+            self.asking_about = None;
+        } else {
+            self.release_other_searches();
+        }
+
+        if let Some(silent_owner) = silent_owner
             && let Some(cluster) = self.node.cluster.get()
         {
-            cluster.absent.wait(&absent).await;
-            self.absent = Some(absent);
-        } else if !is_reachable {
+            // Wait until it is this search's turn to ask the broker about that owner.
+            cluster.absent.wait(&silent_owner).await;
+            self.asking_about = Some(silent_owner);
+        } else {
             tokio::time::sleep(self.delay).await;
             self.delay = MAX_DELAY.min(2 * self.delay);
         }
     }
 
-    /// Lets the other searches continue that wait for the owner in `absent`.
-    fn forget_absent(&self) {
-        if let Some(absent) = &self.absent
+    /// Stops asking about a silent owner, and lets the other searches continue that wait for it.
+    fn release_other_searches(&mut self) {
+        if let Some(silent_owner) = self.asking_about.take()
             && let Some(cluster) = self.node.cluster.get()
         {
-            cluster.absent.forget(absent);
+            cluster.absent.forget(&silent_owner);
         }
     }
 
@@ -205,6 +214,6 @@ impl Search {
 /// broker, that owner's lease has usually ended.
 impl Drop for Search {
     fn drop(&mut self) {
-        self.forget_absent();
+        self.release_other_searches();
     }
 }

@@ -50,6 +50,13 @@ enum AwaitedToken {
     OfJoin,
 }
 
+/// What a new token means for a member.
+#[derive(Clone, Copy, PartialEq)]
+enum Renewal {
+    Stays,
+    MustRejoin,
+}
+
 /// The payload of a join, and of a channel's `reauth`.
 #[derive(Deserialize)]
 struct JoinCredentials {
@@ -133,7 +140,7 @@ impl Channel for Member {
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
         self.accept(&token_in(&payload)?.ok_or(TokenError::Missing)?, cx).await?;
         self.watch_tokens(cx);
-        if !self.follow_claims(cx) {
+        if self.follow_claims(cx) == Renewal::MustRejoin {
             cx.expire_in(Duration::ZERO);
         }
         Ok(())
@@ -144,7 +151,10 @@ impl Channel for Member {
             self.awaited = None;
             cx.expire_in(Duration::MAX);
         }
-        if self.follow_claims(cx) { Outcome::NoReply } else { Outcome::stop(Reason::Expired) }
+        match self.follow_claims(cx) {
+            Renewal::Stays => Outcome::NoReply,
+            Renewal::MustRejoin => Outcome::stop(Reason::Expired),
+        }
     }
 }
 
@@ -205,23 +215,24 @@ impl Member {
         })
     }
 
-    /// Applies a new token. Returns `false` if the client has to join again: it has lost the right `join`, or has
-    /// gained or lost the right `presence`. That right needs a new join, because only a join can choose the broadcasts
-    /// that a member gets.
-    fn follow_claims(&mut self, cx: &mut Context<Self>) -> bool {
+    /// Applies a new token to the member's rights and presence.
+    fn follow_claims(&mut self, cx: &mut Context<Self>) -> Renewal {
         self.rights = self.current_rights(cx);
         match (&self.meta, self.current_meta(cx)) {
-            (None, None) => self.rights.join,
-            (Some(old), Some(new)) if old.get() == new.get() => true,
+            (None, None) if self.rights.join => Renewal::Stays,
+            (None, None) => Renewal::MustRejoin,
+            // The member has gained or lost the right `presence`. Only a join can choose the broadcasts that it gets.
+            (None, Some(_)) | (Some(_), None) => Renewal::MustRejoin,
+            (Some(old), Some(new)) if old.get() == new.get() => Renewal::Stays,
             (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
                 Ok(_) => {
                     self.meta = Some(Box::new(new));
-                    true
+                    Renewal::Stays
                 }
                 // A full server would refuse a new join, too. So the member keeps its old meta until the next token.
-                Err(error) => matches!(error, TrackError::NoMemory),
+                Err(TrackError::NoMemory) => Renewal::Stays,
+                Err(_) => Renewal::MustRejoin,
             },
-            _ => false,
         }
     }
 }

@@ -107,19 +107,35 @@ fn hosts(parameters: &ConnectionParameters, default_host: &str) -> Result<Vec<Da
         return Err(expected("one number, or as many as hosts,", "port"));
     }
     let host = |index: usize| {
-        let [name, address, port] = [names.get(index), addresses.get(index), ports.get(index).or(ports.first())]
-            .map(|item| item.map(|text| text.trim()).filter(|text| !text.is_empty()));
-        if name.is_some_and(|name| !is_host(name)) {
-            return Err(expected("a name or an IP address without a port, or the folder of a Unix socket,", "host"));
-        }
-        let port = port.map(str::parse).transpose().map_err(|_| expected("a number from 1 to 65535", "port"))?;
-        Ok(DatabaseHost {
-            name: name.or(address).unwrap_or(default_host).to_owned(),
-            address: address.map(str::parse).transpose().map_err(|_| expected("an IP address", "hostaddr"))?,
-            port: port.map_or(DEFAULT_PORT, NonZeroU16::get),
-        })
+        // A single port applies to all hosts.
+        let port_index = if ports.len() == 1 { 0 } else { index };
+        parse_host(item(&names, index), item(&addresses, index), item(&ports, port_index), default_host)
     };
     (0..count).map(host).collect()
+}
+
+/// The trimmed item at `index` of a parameter's list. `None` if it is missing or empty.
+fn item<'a>(list: &[&'a str], index: usize) -> Option<&'a str> {
+    let text = list.get(index)?.trim();
+    if text.is_empty() { None } else { Some(text) }
+}
+
+/// Builds one host from its items of `host`, `hostaddr` and `port`. Without a name, the address serves as its name.
+fn parse_host(
+    name: Option<&str>,
+    address: Option<&str>,
+    port: Option<&str>,
+    default_host: &str,
+) -> Result<DatabaseHost, String> {
+    if name.is_some_and(|name| !is_host(name)) {
+        return Err(expected("a name or an IP address without a port, or the folder of a Unix socket,", "host"));
+    }
+    let port = port.map(str::parse).transpose().map_err(|_| expected("a number from 1 to 65535", "port"))?;
+    Ok(DatabaseHost {
+        name: name.or(address).unwrap_or(default_host).to_owned(),
+        address: address.map(str::parse).transpose().map_err(|_| expected("an IP address", "hostaddr"))?,
+        port: port.map_or(DEFAULT_PORT, NonZeroU16::get),
+    })
 }
 
 fn is_host(text: &str) -> bool {
@@ -198,6 +214,7 @@ fn tls(parameters: &ConnectionParameters) -> Result<TlsSettings, String> {
     if roots == Roots::System && mode != TlsMode::VerifyFull {
         return Err("sslrootcert=system needs sslmode=verify-full".to_owned());
     }
+    // For each version as a limit: whether that minimum allows TLS 1.2, and whether that maximum allows TLS 1.3.
     let oldest = [("TLSv1", true), ("TLSv1.1", true), ("TLSv1.2", true), ("TLSv1.3", false)];
     let newest = [("TLSv1.2", false), ("TLSv1.3", true)];
     Ok(TlsSettings {

@@ -65,22 +65,34 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
         if !is_name(name) {
             return Err(NO_FORM);
         }
-        let quoted = after.strip_prefix('\'');
-        let mut chars = quoted.unwrap_or(after).chars();
-        let mut value = String::new();
-        loop {
-            match (chars.next(), quoted) {
-                (None, Some(_)) => return Err("expected a closing quote in the connection string"),
-                (None, None) | (Some('\''), Some(_)) => break,
-                (Some(space), None) if space.is_ascii_whitespace() => break,
-                (Some('\\'), _) => value.extend(chars.next()),
-                (Some(other), _) => value.push(other),
-            }
-        }
+        let (value, after_value) = split_value(after)?;
         pairs.push((name.to_owned(), value));
-        rest = chars.as_str().trim_ascii_start();
+        rest = after_value.trim_ascii_start();
     }
     Ok(pairs)
+}
+
+/// Reads the value at the start of `text`, and returns it with the text after it. A value ends at its closing quote, or
+/// without quotes at white space. A backslash escapes the next character.
+fn split_value(text: &str) -> Result<(String, &str), &'static str> {
+    let is_quoted = text.starts_with('\'');
+    let mut chars = text.strip_prefix('\'').unwrap_or(text).chars();
+    let mut value = String::new();
+    loop {
+        match chars.next() {
+            None if is_quoted => return Err("expected a closing quote in the connection string"),
+            None => break,
+            Some('\'') if is_quoted => break,
+            Some(space) if !is_quoted && space.is_ascii_whitespace() => break,
+            Some('\\') => {
+                if let Some(escaped) = chars.next() {
+                    value.push(escaped);
+                }
+            }
+            Some(other) => value.push(other),
+        }
+    }
+    Ok((value, chars.as_str()))
 }
 
 /// Reads the part of a URL that follows `SCHEME://`.
@@ -138,13 +150,8 @@ fn split_query(dialect: UrlDialect, query: &str) -> Result<Pairs, &'static str> 
 /// Turns SQLAlchemy's `host=a:1&host=b:2` into libpq's `host=a,b&port=1,2`. For libpq, `host=a&host=b` means only `b`.
 /// So in a URL for libpq, repeated `host` parameters become a list only if at least one of them has a port.
 fn join_hosts(dialect: UrlDialect, query: &mut Pairs) -> Result<(), &'static str> {
-    let is_port = |(_, port): &(&str, &str)| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let values = query.iter().filter(|(name, _)| name == "host").map(|(_, value)| value.as_str());
-    // A colon does not always begin a port: the folder of a Unix socket and an IPv6 address can contain colons, too.
-    let addresses = values.map(|value| {
-        split_address(value).ok().filter(|address| is_port(address) && !value.starts_with('/')).unwrap_or((value, ""))
-    });
-    let (hosts, ports): (Vec<_>, Vec<_>) = addresses.unzip();
+    let (hosts, ports): (Vec<_>, Vec<_>) = values.map(split_host_parameter).unzip();
     let has_ports = ports.iter().any(|port| !port.is_empty());
     if has_ports && has(query, "port") {
         return Err("expected either host=a:1&host=b:2 or host=a,b&port=1,2, but found a port in both forms");
@@ -159,6 +166,17 @@ fn join_hosts(dialect: UrlDialect, query: &mut Pairs) -> Result<(), &'static str
         }
     }
     Ok(())
+}
+
+/// Returns the host and the port in the value of a `host` parameter. The port may be empty. A colon does not always
+/// begin a port: the folder of a Unix socket and an IPv6 address can contain colons, too.
+fn split_host_parameter(value: &str) -> (&str, &str) {
+    let is_folder = value.starts_with('/');
+    let is_number = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    match split_address(value) {
+        Ok((host, port)) if !is_folder && is_number(port) => (host, port),
+        _ => (value, ""),
+    }
 }
 
 fn has(pairs: &Pairs, name: &str) -> bool {

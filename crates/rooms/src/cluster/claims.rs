@@ -103,11 +103,15 @@ impl RoomClaims {
     /// Asks the broker to release `topic`, and retries until that succeeds. Stops if `lease` is no longer valid,
     /// because the end of a lease releases all its topics.
     pub(crate) async fn release(self: Arc<Self>, topic: Topic, generation: u64, lease: Arc<Lease>) {
-        while let permit = self.request_permits.acquire_many(RELEASE_WEIGHT).await
-            && lease.serves()
-            && let Err(error) = self.keeper.release(&topic, generation).await
-            && !planted!(GivesUpRelease)
-        {
+        loop {
+            let permit = self.request_permits.acquire_many(RELEASE_WEIGHT).await;
+            if !lease.serves() {
+                return;
+            }
+            let Err(error) = self.keeper.release(&topic, generation).await else { return };
+            if planted!(GivesUpRelease) {
+                return;
+            }
             drop(permit);
             self.log_failure("release", &topic, &error);
             sleep(RETRY_DELAY).await;

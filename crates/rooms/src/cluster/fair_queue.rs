@@ -109,14 +109,18 @@ impl FairQueue {
     pub(super) fn push(&mut self, lane: SendLane, piece: MessagePiece) -> bool {
         let bytes = piece.bytes();
         let is_short = piece.body.len() <= self.part_bytes;
-        // `kind` is `None` for a message without a body. The receiver adds up `Taken` messages, so each one counts.
-        let is_idempotent = piece.kind.is_none() && !matches!(piece.message, WireMessage::Taken { .. });
+        let has_body = piece.kind.is_some();
+        let is_idempotent = match piece.message {
+            // The receiver adds up these messages, so each one counts.
+            WireMessage::Taken { .. } => false,
+            _ => !has_body,
+        };
         let fits = match self.lanes.get(&lane) {
             Some(queue) if is_idempotent && queue.pieces.back() == Some(&piece) => return true,
             Some(queue) => self.has_space_in(queue, bytes),
             None => is_short || !self.account.is_full(),
         };
-        if !fits && piece.kind.is_some() {
+        if has_body && !fits {
             return false;
         }
         let queue = self.lanes.entry(lane).or_default();

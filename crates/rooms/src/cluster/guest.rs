@@ -291,10 +291,7 @@ impl Guest {
                 }
             }
             (WireMessage::Entered { id, generation, bytes, binary }, Some(session), snapshot) => {
-                let kind = if binary { BodyKind::Binary } else { BodyKind::Json };
-                // The message holds either the snapshot, or the size of a snapshot that the join has to fetch.
-                let to_fetch = bytes.map(|bytes| RoomAnswer::Entered(kind, bytes));
-                let answer = snapshot.map(|snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
+                let answer = join_answer(snapshot, bytes, binary);
                 // If one of these conditions fails, `sender` is dropped. The join then gets `RoomAnswer::Miss`, and is
                 // tried again.
                 if let Some(SentRequest { sender, joiner: Some((topic, recipient)), .. }) = state.requests.remove(&id)
@@ -304,12 +301,7 @@ impl Guest {
                     && recipient.begin()
                 {
                     let _ = sender.send(OwnerAnswer { answer, bytes: 0 });
-                    let mirror = state.mirrors.entry(topic).or_insert(GuestMembers {
-                        session,
-                        generation,
-                        members: Map::default(),
-                    });
-                    mirror.members.insert(id, recipient);
+                    state.add_member(topic, session, generation, id, recipient);
                 }
             }
             (WireMessage::Answer { id, status, stop, sent_bytes }, Some(_), body) => {
@@ -324,9 +316,10 @@ impl Guest {
                     recipient.push(&event, payload);
                 }
             }
-            (WireMessage::Ended { topic, generation, member, stop }, Some(_), _) => {
-                state.end_members(&topic, generation, member, stop);
-            }
+            (WireMessage::Ended { topic, generation, member, stop }, Some(_), _) => match member {
+                Some(id) => state.end_member(&topic, id, stop),
+                None => state.end_all_members(&topic, generation, stop),
+            },
             _ => {}
         }
     }
@@ -349,9 +342,24 @@ impl Guest {
     }
 }
 
+/// The answer to a join that the owner has admitted. `Entered` holds either the snapshot, or the size and the kind of
+/// a snapshot that the join has to fetch. Returns `None` if it holds neither.
+fn join_answer(snapshot: Option<Payload>, bytes_to_fetch: Option<usize>, is_binary: bool) -> Option<RoomAnswer> {
+    if let Some(snapshot) = snapshot {
+        return Some(RoomAnswer::Outcome(Outcome::ok(snapshot)));
+    }
+    let kind = if is_binary { BodyKind::Binary } else { BodyKind::Json };
+    Some(RoomAnswer::Entered(kind, bytes_to_fetch?))
+}
+
 impl GuestState {
     fn member(&self, topic: &str, id: u64) -> Option<&Recipient> {
         self.mirrors.get(topic)?.members.get(&id)
+    }
+
+    fn add_member(&mut self, topic: Topic, session: SessionId, generation: u64, id: u64, recipient: Recipient) {
+        let mirror = self.mirrors.entry(topic).or_insert(GuestMembers { session, generation, members: Map::default() });
+        mirror.members.insert(id, recipient);
     }
 
     fn remove_member(&mut self, topic: &str, id: u64) -> Option<Recipient> {
@@ -387,15 +395,16 @@ impl GuestState {
         }
     }
 
-    /// Ends the channel of `member`. If that is `None`, ends the channels of all local members of this generation.
-    fn end_members(&mut self, topic: &str, generation: u64, member: Option<u64>, stop: Option<Dismissal>) {
-        if let Some(id) = member {
-            let recipient = self.remove_member(topic, id).or_else(|| self.failed.take(id));
-            if let Some(recipient) = &recipient {
-                Dismissal::apply(stop, recipient);
-            }
-            return;
+    /// Ends the channel of one member. If the channel has already failed, `stop` still reaches its client.
+    fn end_member(&mut self, topic: &str, id: u64, stop: Option<Dismissal>) {
+        let recipient = self.remove_member(topic, id).or_else(|| self.failed.take(id));
+        if let Some(recipient) = &recipient {
+            Dismissal::apply(stop, recipient);
         }
+    }
+
+    /// Ends the channels of all local members of this generation. Without `stop`, their clients join again.
+    fn end_all_members(&mut self, topic: &str, generation: u64, stop: Option<Dismissal>) {
         let Some(mirror) = self.mirrors.get_mut(topic).filter(|mirror| mirror.generation == generation) else { return };
         if stop.is_some() {
             for (_, recipient) in mirror.members.drain() {

@@ -11,6 +11,7 @@
 //! acknowledged, and further messages wait in a send queue, which has a *lane* for each room. `remote.rs` explains
 //! calls that are sent *in line* and *ahead*.
 
+use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -233,17 +234,20 @@ impl Wire {
         let mut missed = Vec::new();
         for id in ids {
             let Some(session) = sessions.get_mut(&id) else { continue };
-            let must_wait =
-                |pacing: &Pacing| !pacing.queue.is_empty() && pacing.queue.has(*lane) && !planted!(BroadcastOvertakes);
-            let needs_own_message =
-                session.pacing.as_ref().is_some_and(|pacing| is_routed || is_large || must_wait(pacing));
-            if !needs_own_message {
+            let needs_own_message = match &session.pacing {
+                None => false,
+                Some(_) if is_routed || is_large => true,
+                // The shared envelope would overtake the room's messages in the send queue.
+                Some(Pacing { queue, .. }) => !queue.is_empty() && queue.has(*lane) && !planted!(BroadcastOvertakes),
+            };
+            if needs_own_message {
+                apart.push(id);
+                let is_sent = self.send_in(id, session, *lane, message, Some(body));
+                if !is_sent {
+                    missed.push(id);
+                }
+            } else {
                 together.push(id);
-                continue;
-            }
-            apart.push(id);
-            if !self.send_in(id, session, *lane, message, Some(body)) {
-                missed.push(id);
             }
         }
 
@@ -252,15 +256,10 @@ impl Wire {
         if is_large && together.is_empty() {
             return missed;
         }
-        let to = if is_routed && together.is_empty() { EnvelopeTarget::Topic(topic) } else { EnvelopeTarget::All };
-        self.split(message, Some(body), |head, body| {
-            let mut number = |id: &SessionId| {
-                let session = sessions.get_mut(id)?;
-                session.sent += 1;
-                Some((*id, session.sent))
-            };
-            let numbers = together.iter().filter_map(&mut number).collect();
-            self.transmit(to, &WireHead { to: numbers, all: true, apart: apart.clone(), ..head }, body)
+        let target = if is_routed && together.is_empty() { EnvelopeTarget::Topic(topic) } else { EnvelopeTarget::All };
+        self.split(message, Some(body), |head, part| {
+            let to = take_next_numbers(&mut sessions, &together);
+            self.transmit(target, &WireHead { to, all: true, apart: apart.clone(), ..head }, part)
         });
         missed
     }
@@ -467,74 +466,36 @@ impl Wire {
     }
 }
 
+/// Uses up the next sequence number of each of the sessions `ids`. Returns each id with its number, for `WireHead::to`.
+fn take_next_numbers(sessions: &mut WireSessions, ids: &[SessionId]) -> Vec<(SessionId, u64)> {
+    let mut numbers = Vec::new();
+    for &id in ids {
+        if let Some(session) = sessions.get_mut(&id) {
+            session.sent += 1;
+            numbers.push((id, session.sent));
+        }
+    }
+    numbers
+}
+
 /// The methods that receive messages from other nodes.
 impl Wire {
     /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
     pub(crate) fn receive(&self, envelope: &Envelope) -> DecodedEnvelope {
         let node = envelope.origin();
         let mut received = DecodedEnvelope::default();
-        let (mut head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
-            Ok(decoded) => decoded,
-            Err(error) => {
-                tracing::warn!(
-                    node,
-                    error = error.to_string(),
-                    "ignoring a malformed message about rooms from another node"
-                );
-                return received;
-            }
-        };
+        let Some((mut head, body)) = decode_or_warn(envelope) else { return received };
         received.kicked = std::mem::take(&mut head.kicked);
         let mut sessions = self.sessions.lock();
         // This node gets the broadcast in a message of its own, so ignore this shared copy.
         if head.apart.iter().any(|id| sessions.contains_key(id)) {
             return received;
         }
-        for &(id, number) in &head.to {
-            if head.message == WireMessage::Open {
-                if let Some(earlier) = self.end_earlier_session(&mut sessions, node, id) {
-                    received.ended.push(earlier);
-                }
-                // The node that opens a session is its guest, so this node is the owner.
-                let is_guest = false;
-                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), is_guest));
-                self.handle_acks(id, session, &head);
-                continue;
-            }
-            let Some(session) = sessions.get_mut(&id).filter(|session| *session.node == *node) else {
-                // The session is unknown here. Tell the sender, unless the message went to all nodes, and so may name
-                // the sessions of others. Never answer a `Reset` with another one.
-                if !head.all && head.message != WireMessage::Reset {
-                    self.reset(node, id);
-                }
-                continue;
-            };
-            let check = session.accept(&head, number, body);
-            if check == SequenceCheck::MustEnd {
-                sessions.remove(&id);
-                received.ended.push(id);
-                self.report_end(node, id, &head.message);
-            } else {
-                received.session = (check == SequenceCheck::Next).then_some(id);
-                self.handle_acks(id, session, &head);
-            }
-        }
-
-        // The session has stored this part of a split body. The message itself comes with the last part.
-        if head.message == WireMessage::Part {
-            return received;
-        }
-        let parts = match received.session.and_then(|id| sessions.get_mut(&id)) {
-            Some(session) if head.split => session.take_body(head.stream),
-            Some(_) => Vec::new(),
-            // A broadcast to all nodes needs no session, unless its body is split.
-            None if head.all && !head.split && head.message != WireMessage::Heartbeat => Vec::new(),
-            None => return received,
-        };
+        self.update_sessions(&mut sessions, node, &head, body, &mut received);
+        let Some(body) = whole_body(&mut sessions, received.session, &head, body) else { return received };
         drop(sessions);
 
-        let body = if head.split { &parts } else { body };
-        match head.body.map(|kind| message::payload(kind, body)).transpose() {
+        match head.body.map(|kind| message::payload(kind, &body)).transpose() {
             Ok(body) => received.message = Some((head.message, body)),
             Err(error) => {
                 tracing::warn!(
@@ -549,6 +510,58 @@ impl Wire {
             }
         }
         received
+    }
+
+    /// Applies a message from `node` to each session that it names. Records in `received` which sessions have ended,
+    /// and in which session the message is the next one.
+    fn update_sessions(
+        &self,
+        sessions: &mut WireSessions,
+        node: &str,
+        head: &WireHead<WireMessage<'_>>,
+        body: &[u8],
+        received: &mut DecodedEnvelope,
+    ) {
+        for &(id, number) in &head.to {
+            if head.message == WireMessage::Open {
+                if let Some(earlier) = self.end_earlier_session(sessions, node, id) {
+                    received.ended.push(earlier);
+                }
+                // The node that opens a session is its guest, so this node is the owner.
+                let is_guest = false;
+                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), is_guest));
+                self.handle_acks(id, session, head);
+                continue;
+            }
+            let Some(session) = sessions.get_mut(&id).filter(|session| *session.node == *node) else {
+                self.handle_unknown_session(node, id, head);
+                continue;
+            };
+            match session.accept(head, number, body) {
+                SequenceCheck::Next => {
+                    received.session = Some(id);
+                    self.handle_acks(id, session, head);
+                }
+                SequenceCheck::Seen => {
+                    received.session = None;
+                    self.handle_acks(id, session, head);
+                }
+                SequenceCheck::MustEnd => {
+                    sessions.remove(&id);
+                    received.ended.push(id);
+                    self.report_end(node, id, &head.message);
+                }
+            }
+        }
+    }
+
+    /// Tells `node` that this node does not know the session `id`, which its message has named.
+    fn handle_unknown_session(&self, node: &str, id: SessionId, head: &WireHead<WireMessage<'_>>) {
+        // A message to all nodes may name the sessions of others. And a `Reset` is never answered with another one.
+        if head.all || head.message == WireMessage::Reset {
+            return;
+        }
+        self.reset(node, id);
     }
 
     /// Logs that `message` has ended the session `id`. Tells the other node, unless that node has ended it itself.
@@ -602,5 +615,44 @@ impl Wire {
             pacing.window.handle_ack(number, Instant::now().into_std());
             self.send_queued(id, session);
         }
+    }
+}
+
+/// Returns the head and the body of an envelope. Logs a warning if it is malformed.
+fn decode_or_warn(envelope: &Envelope) -> Option<(WireHead<WireMessage<'static>>, &[u8])> {
+    match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
+        Ok(decoded) => Some(decoded),
+        Err(error) => {
+            let node = envelope.origin();
+            tracing::warn!(
+                node,
+                error = error.to_string(),
+                "ignoring a malformed message about rooms from another node"
+            );
+            None
+        }
+    }
+}
+
+/// Returns the whole body of a received message, or `None` if there is no message to pass on. `accepted_in` is the
+/// session in which the message is the next one.
+fn whole_body<'a>(
+    sessions: &mut WireSessions,
+    accepted_in: Option<SessionId>,
+    head: &WireHead<WireMessage<'_>>,
+    body: &'a [u8],
+) -> Option<Cow<'a, [u8]>> {
+    // The session has stored this part of a split body. The message itself comes with the last part.
+    if head.message == WireMessage::Part {
+        return None;
+    }
+    match accepted_in.and_then(|id| sessions.get_mut(&id)) {
+        Some(session) if head.split => Some(Cow::Owned(session.take_body(head.stream))),
+        Some(_) => Some(Cow::Borrowed(body)),
+        // Only a session has the earlier parts of a split body, and a heartbeat is only about sessions.
+        None if head.split || head.message == WireMessage::Heartbeat => None,
+        // A broadcast to all nodes needs no session.
+        None if head.all => Some(Cow::Borrowed(body)),
+        None => None,
     }
 }

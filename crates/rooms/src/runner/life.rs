@@ -14,7 +14,7 @@ use wingbeat_base::Sentence;
 use wingbeat_channels::{Refusal, hooks};
 
 use super::{RoomEnd, Runner, RunnerPhase, callback, now};
-use crate::cluster::claims::NotGranted;
+use crate::cluster::claims::{NotGranted, RoomOwnership};
 use crate::cluster::message::Dismissal;
 use crate::metrics;
 use crate::refused::{NOT_LOADED, ServerRefusal};
@@ -38,6 +38,39 @@ enum NotOpened {
 impl From<ServerRefusal> for NotOpened {
     fn from(refused: ServerRefusal) -> Self {
         Self::Refused(refused.into())
+    }
+}
+
+/// The result of one attempt to save a room.
+pub(super) enum SaveOutcome {
+    Saved,
+    Failed { retry_after: Duration },
+}
+
+/// Watches the lease of a room that retries its last save. Without a cluster, there is no lease.
+struct LeaseWatch {
+    lease: Option<Arc<hooks::Lease>>,
+    /// The number of successful saves of all rooms under the lease, at the latest look.
+    saves: u64,
+}
+
+impl LeaseWatch {
+    fn new(tenure: Option<&RoomOwnership>) -> Self {
+        let lease = tenure.map(|tenure| tenure.lease.clone());
+        let saves = lease.as_ref().map_or(0, |lease| lease.saves.load(Ordering::Relaxed));
+        Self { lease, saves }
+    }
+
+    fn is_over(&self) -> bool {
+        self.lease.as_ref().is_some_and(|lease| lease.is_over())
+    }
+
+    /// Whether any room of the lease was saved since the previous call.
+    fn has_new_saves(&mut self) -> bool {
+        let Some(lease) = &self.lease else { return false };
+        let saves_before = self.saves;
+        self.saves = lease.saves.load(Ordering::Relaxed);
+        self.saves != saves_before
     }
 }
 
@@ -128,9 +161,8 @@ impl Runner {
         Ok(())
     }
 
-    /// Saves the room, and sends the replies that wait for the save. If the save fails, returns the delay until the
-    /// next attempt.
-    pub(super) async fn save(&mut self) -> Result<Option<Duration>, RoomEnd> {
+    /// Saves the room, and sends the replies that wait for the save.
+    pub(super) async fn save(&mut self) -> Result<SaveOutcome, RoomEnd> {
         if self.slot.is_superseded() || (planted!(NoSaveInDrain) && self.node.is_draining()) {
             return Err(RoomEnd::Lost);
         }
@@ -149,13 +181,13 @@ impl Runner {
             if let Some(tenure) = &self.tenure {
                 tenure.lease.saves.fetch_add(1, Ordering::Relaxed);
             }
-            return Ok(None);
+            return Ok(SaveOutcome::Saved);
         };
-        let delay = self.schedule.note_failed_save(now());
+        let retry_after = self.schedule.note_failed_save(now());
         let error = Sentence(&*error).to_string();
         let text = "a room cannot be saved; it stays in memory, trying again";
         report!(self.node.summary, NotSaved, error, room, topic, error, "{text}");
-        Ok(Some(delay))
+        Ok(SaveOutcome::Failed { retry_after })
     }
 
     /// Saves the unsaved changes if possible, and ends the room.
@@ -166,10 +198,42 @@ impl Runner {
     ///
     /// `next` is work that the room has taken from its queue, but has not begun.
     pub(super) async fn finish(mut self: Box<Self>, mut end: RoomEnd, next: Option<Work>) {
+        self.stop_serving(end, next);
+
+        let mut lease = LeaseWatch::new(self.tenure.as_ref());
+        while self.schedule.is_changed() && end != RoomEnd::Panic {
+            let attempt = self.save().await;
+            let is_store_working = lease.has_new_saves();
+            match attempt {
+                Ok(SaveOutcome::Saved) => {}
+                Ok(SaveOutcome::Failed { .. }) if lease.is_over() && !is_store_working => {
+                    end = RoomEnd::Lost;
+                    break;
+                }
+                Ok(SaveOutcome::Failed { retry_after }) => {
+                    // The retries may take long, so end the channels now. Their clients would otherwise wait for a room
+                    // that no longer answers.
+                    self.instance.audience().dismiss();
+                    tokio::time::sleep(retry_after.min(MAX_LAST_RETRY)).await;
+                }
+                Err(lost) => {
+                    end = lost;
+                    break;
+                }
+            }
+        }
+        // The runner is dropped here, and its `Drop` reports this cause and releases the room.
+        self.phase = RunnerPhase::Loaded(end);
+    }
+
+    /// The first step of `finish`: cancels the room's tasks, and misses `next` and all waiting requests.
+    fn stop_serving(&mut self, end: RoomEnd, next: Option<Work>) {
         // A callback that was cancelled may have changed the room.
         if !planted!(ForgetsCancelledCallback) {
             self.note_change();
         }
+
+        // Dropping the agenda cancels the room's tasks.
         let audience = self.instance.audience();
         if end == RoomEnd::Drain && audience.has_tasks() {
             let room = self.slot.kind.type_name;
@@ -178,6 +242,7 @@ impl Runner {
             report!(self.node.summary, TasksCancelled, warn, room, topic, "{text}");
         }
         audience.agenda = None;
+
         // The members must get `phx_close` before their waiting calls are refused. A refused call would end the channel
         // with `phx_error`, and the client would join again.
         if end == RoomEnd::Finished {
@@ -186,6 +251,7 @@ impl Runner {
         for request in next.and_then(Work::into_request).into_iter().chain(self.slot.end()) {
             request.miss(None);
         }
+
         if end == RoomEnd::Hung {
             let room = self.slot.kind.type_name;
             let topic = self.slot.topic.as_str();
@@ -196,34 +262,6 @@ impl Runner {
         if end == RoomEnd::Lost {
             self.instance.audience().dismiss();
         }
-
-        let lease = self.tenure.as_ref().map(|tenure| tenure.lease.clone());
-        let count_saves = || lease.as_ref().map(|lease| lease.saves.load(Ordering::Relaxed));
-        let mut saves = count_saves();
-        while self.schedule.is_changed() && end != RoomEnd::Panic {
-            let attempt = self.save().await;
-            // Whether the lease's count of successful saves has changed since the previous attempt.
-            let have_others_saved = std::mem::replace(&mut saves, count_saves()) != saves;
-            match attempt {
-                Ok(None) => {}
-                Ok(Some(_)) if lease.as_ref().is_some_and(|lease| lease.is_over()) && !have_others_saved => {
-                    end = RoomEnd::Lost;
-                    break;
-                }
-                Ok(Some(delay)) => {
-                    // The retries may take long, so end the channels now. Their clients would otherwise wait for a room
-                    // that no longer answers.
-                    self.instance.audience().dismiss();
-                    tokio::time::sleep(delay.min(MAX_LAST_RETRY)).await;
-                }
-                Err(lost) => {
-                    end = lost;
-                    break;
-                }
-            }
-        }
-        // The runner is dropped here, and its `Drop` reports this cause and releases the room.
-        self.phase = RunnerPhase::Loaded(end);
     }
 
     fn report(&self, end: RoomEnd) {

@@ -47,19 +47,29 @@ pub(super) struct TrackerMachine {
     own: OwnReplica,
     peers: Vec<RemoteReplica>,
     pub(super) listing: RemotePresences,
-    delta_at: Duration,
-    heartbeat_at: Duration,
+    /// The earliest time for the next delta.
+    next_delta_at: Duration,
+    /// When the next heartbeat is due.
+    next_heartbeat_at: Duration,
     last_heartbeat_at: Duration,
     connected_at: Option<Duration>,
-    /// The answer with all of this node's presences that waits to be sent: its receivers, and the reference term of the
-    /// latest request, which the answer repeats.
-    answer: Option<(TrackerDestination, Term)>,
-    answer_at: Duration,
+    answer: Option<QueuedAnswer>,
+    /// The earliest time at which `answer` may be sent.
+    next_answer_at: Duration,
     loneliness: NoTrackerTimer,
     is_off: bool,
     output: TrackerOutput,
 }
 
+/// An answer with all of this node's presences that waits to be sent.
+#[derive(Debug)]
+struct QueuedAnswer {
+    to: TrackerDestination,
+    /// The reference term of the latest request, which the answer repeats.
+    reference: Term,
+}
+
+/// The timer for the warning that no Tracker has sent anything. It is `Over` after the first message or the warning.
 #[derive(Debug, PartialEq)]
 enum NoTrackerTimer {
     NotConnected,
@@ -107,12 +117,12 @@ impl TrackerMachine {
             own: OwnReplica::new(replica, atom_keys, random),
             peers: Vec::new(),
             listing: RemotePresences::new(structs),
-            delta_at: Duration::ZERO,
-            heartbeat_at: Duration::ZERO,
+            next_delta_at: Duration::ZERO,
+            next_heartbeat_at: Duration::ZERO,
             last_heartbeat_at: Duration::ZERO,
             connected_at: None,
             answer: None,
-            answer_at: Duration::ZERO,
+            next_answer_at: Duration::ZERO,
             loneliness: NoTrackerTimer::NotConnected,
             is_off: false,
             output: TrackerOutput::default(),
@@ -142,7 +152,7 @@ impl TrackerMachine {
             for peer in &mut machine.peers {
                 peer.handle_outage();
             }
-            machine.heartbeat_at = now;
+            machine.next_heartbeat_at = now;
             machine.connected_at = Some(now);
             for to in [TrackerDestination::All, TrackerDestination::SecondShard] {
                 machine.output.messages.push((to, machine.own.probe()));
@@ -227,7 +237,8 @@ impl TrackerMachine {
                 // node sends heartbeats at least as often as that Tracker does. It does not adapt to Wingbeat nodes,
                 // because they would only speed each other up.
                 if !from.node().starts_with(WINGBEAT) {
-                    self.heartbeat_at = self.heartbeat_at.min(self.last_heartbeat_at + peer.handle_heartbeat(now));
+                    let peer_period = peer.handle_heartbeat(now);
+                    self.next_heartbeat_at = self.next_heartbeat_at.min(self.last_heartbeat_at + peer_period);
                 }
             }
             TrackerBody::Answer(changes) => {
@@ -268,7 +279,7 @@ impl TrackerMachine {
         self.peers.push(RemoteReplica::new(from.clone(), now));
         // The new replica gets a heartbeat at once, and then this node's state. A Tracker ignores the entries of a
         // replica until it has got a heartbeat from that replica, and would ask for them only three seconds later.
-        self.heartbeat_at = now;
+        self.next_heartbeat_at = now;
         if self.own.has_changed() {
             self.queue_answer(from.name.clone(), Term::Integer(0));
         }
@@ -278,13 +289,16 @@ impl TrackerMachine {
     /// Queues an answer with this node's state for `node`. If another node is waiting too, one answer goes to all
     /// nodes, which receive every packet of the Redis channel anyway.
     fn queue_answer(&mut self, node: Term, reference: Term) {
-        let to = TrackerDestination::Node(node);
-        let is_shared = self.answer.as_ref().is_some_and(|(queued, _)| *queued != to);
-        self.answer = Some((if is_shared { TrackerDestination::All } else { to }, reference));
+        let requester = TrackerDestination::Node(node);
+        let to = match &self.answer {
+            Some(queued) if queued.to != requester => TrackerDestination::All,
+            _ => requester,
+        };
+        self.answer = Some(QueuedAnswer { to, reference });
     }
 
     fn send_delta(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) {
-        if now < self.delta_at {
+        if now < self.next_delta_at {
             return;
         }
         let mut left_out = Vec::new();
@@ -292,8 +306,8 @@ impl TrackerMachine {
             self.output.messages.push((TrackerDestination::All, heartbeat));
             // The next Tracker heartbeat follows after one `PERIOD`. It carries this node's counter of changes, so the
             // other Trackers soon notice if the message with these changes is lost.
-            self.delta_at = now + PERIOD;
-            self.heartbeat_at = now + PERIOD;
+            self.next_delta_at = now + PERIOD;
+            self.next_heartbeat_at = now + PERIOD;
             self.last_heartbeat_at = now;
         }
         self.output.warnings.extend(left_out.into_iter().map(TrackerWarning::NotSent));
@@ -301,16 +315,16 @@ impl TrackerMachine {
 
     fn send_due(&mut self, now: Duration) {
         let TrackerOutput { messages, warnings, .. } = &mut self.output;
-        if now >= self.heartbeat_at {
+        if now >= self.next_heartbeat_at {
             messages.push((TrackerDestination::All, self.own.heartbeat()));
             self.last_heartbeat_at = now;
-            self.heartbeat_at = now + IDLE_PERIOD;
+            self.next_heartbeat_at = now + IDLE_PERIOD;
         }
-        if now >= self.answer_at
-            && let Some((to, reference)) = self.answer.take()
+        if now >= self.next_answer_at
+            && let Some(QueuedAnswer { to, reference }) = self.answer.take()
         {
             messages.push((to, self.own.answer(reference)));
-            self.answer_at = now + PERIOD;
+            self.next_answer_at = now + PERIOD;
         }
         for peer in &mut self.peers {
             if peer.poll_probe(now) {
