@@ -52,12 +52,31 @@ pub(super) struct TopicRoster<M> {
     members: u32,
 }
 
+/// Where a search has found a key.
+struct FoundKey {
+    /// The index of the key's slot.
+    slot: usize,
+    /// The position of the slot's entry in the hash table; 0 if there is no table.
+    place: usize,
+}
+
 /// The 32 bits of a key's hash that the table uses.
 pub(super) fn hash(hasher: &RandomState, key: &str) -> u32 {
     hasher.hash_one(key) as u32
 }
 
 impl<M> KeyPresences<M> {
+    fn push(&mut self, member: StoredPresence<M>) {
+        // The empty vector, which does not allocate, only fills the place while the presences are moved out.
+        *self = match std::mem::replace(self, Self::Many(Vec::new())) {
+            Self::One(first) => Self::Many(vec![first, member]),
+            Self::Many(mut members) => {
+                members.push(member);
+                Self::Many(members)
+            }
+        };
+    }
+
     fn has(&self, dot: Dot) -> bool {
         self.as_slice().iter().any(|member| member.dot == dot)
     }
@@ -94,31 +113,29 @@ impl<M> TopicRoster<M> {
 
     /// The presences of a key, the oldest first.
     pub(super) fn members(&self, hash: u32, key: &str) -> &[StoredPresence<M>] {
-        self.find(hash, |slot| *slot.key == *key).map_or(&[], |(slot, _)| self.slots[slot].members.as_slice())
+        match self.find(hash, |slot| *slot.key == *key) {
+            Some(found) => self.slots[found.slot].members.as_slice(),
+            None => &[],
+        }
     }
 
     /// Finds the presence that `dot` identifies. `hash` is the hash of its key.
     pub(super) fn by_dot(&self, hash: u32, dot: Dot) -> Option<(&PresenceKey, &StoredPresence<M>)> {
-        let (slot, _) = self.find(hash, |slot| slot.members.has(dot))?;
+        let FoundKey { slot, .. } = self.find(hash, |slot| slot.members.has(dot))?;
         let slot = &self.slots[slot];
         slot.members.as_slice().iter().find(|member| member.dot == dot).map(|member| (&slot.key, member))
     }
 
     pub(super) fn insert(&mut self, hasher: &RandomState, hash: u32, key: &PresenceKey, member: StoredPresence<M>) {
         self.members += 1;
-        if let Some((slot, _)) = self.find(hash, |slot| slot.key == *key) {
-            let members = &mut self.slots[slot].members;
-            match members {
-                KeyPresences::Many(members) => members.push(member),
-                KeyPresences::One(_) => {
-                    let many = KeyPresences::Many(Vec::with_capacity(2));
-                    let KeyPresences::One(first) = std::mem::replace(members, many) else { unreachable!("it is one") };
-                    let KeyPresences::Many(members) = members else { unreachable!("it is many now") };
-                    members.extend([first, member]);
-                }
-            }
-            return;
+        match self.find(hash, |slot| slot.key == *key) {
+            Some(found) => self.slots[found.slot].members.push(member),
+            None => self.add_slot(hasher, hash, key, member),
         }
+    }
+
+    /// Adds a new key with its first presence.
+    fn add_slot(&mut self, hasher: &RandomState, hash: u32, key: &PresenceKey, member: StoredPresence<M>) {
         if self.slots.len() == self.slots.capacity() {
             // Grow by a quarter instead of doubling, to save memory: there are many presences, and they stay long.
             self.slots.reserve_exact(self.slots.len() / 4 + 1);
@@ -143,7 +160,7 @@ impl<M> TopicRoster<M> {
         hash: u32,
         dot: Dot,
     ) -> Option<(PresenceKey, StoredPresence<M>)> {
-        let (slot, place) = self.find(hash, |slot| slot.members.has(dot))?;
+        let FoundKey { slot, place } = self.find(hash, |slot| slot.members.has(dot))?;
         self.members -= 1;
         if let KeyPresences::Many(members) = &mut self.slots[slot].members {
             let position = members.iter().position(|member| member.dot == dot).expect("it was found");
@@ -163,7 +180,7 @@ impl<M> TopicRoster<M> {
     /// Replaces the presence that `dot` identifies, and returns the old one; `None` if there is none. `hash` is the
     /// hash of its key.
     pub(super) fn replace(&mut self, hash: u32, dot: Dot, member: StoredPresence<M>) -> Option<StoredPresence<M>> {
-        let (slot, _) = self.find(hash, |slot| slot.members.has(dot))?;
+        let FoundKey { slot, .. } = self.find(hash, |slot| slot.members.has(dot))?;
         let members = match &mut self.slots[slot].members {
             KeyPresences::One(member) => slice::from_mut(member),
             KeyPresences::Many(members) => members,
@@ -197,18 +214,17 @@ impl<M> TopicRoster<M> {
         taken
     }
 
-    /// Finds the slot with this hash for which `is_wanted` returns `true`. Returns its index, and the position of its
-    /// entry in the hash table.
-    fn find(&self, hash: u32, is_wanted: impl Fn(&KeySlot<M>) -> bool) -> Option<(usize, usize)> {
+    /// Finds the slot with this hash for which `is_wanted` returns `true`.
+    fn find(&self, hash: u32, is_wanted: impl Fn(&KeySlot<M>) -> bool) -> Option<FoundKey> {
         if self.table.is_empty() {
-            return self.slots.iter().position(is_wanted).map(|slot| (slot, 0));
+            return self.slots.iter().position(is_wanted).map(|slot| FoundKey { slot, place: 0 });
         }
         let mask = self.table.len() - 1;
         let mut place = hash as usize & mask;
         while self.table[place] != EMPTY {
             let slot = self.table[place] as usize;
             if is_wanted(&self.slots[slot]) {
-                return Some((slot, place));
+                return Some(FoundKey { slot, place });
             }
             place = (place + 1) & mask;
         }
@@ -244,7 +260,9 @@ impl<M> TopicRoster<M> {
             let home = hash(hasher, &self.slots[slot as usize].key) as usize & mask;
             // Move the entry if the empty position lies between `home`, where a search for the entry begins, and its
             // current position.
-            if place.wrapping_sub(home) & mask >= place.wrapping_sub(hole) & mask {
+            let steps_from_home = place.wrapping_sub(home) & mask;
+            let steps_from_hole = place.wrapping_sub(hole) & mask;
+            if steps_from_home >= steps_from_hole {
                 self.table[hole] = slot;
                 hole = place;
             }

@@ -362,8 +362,10 @@ impl PresenceShard {
     /// next count is published even if it equals that last one.
     pub(super) fn count(&mut self, topic: &str) -> PresenceCount {
         let count = PresenceCount { keys: self.state.key_count(topic), metas: self.state.member_count(topic) };
-        if let Some(active) = self.active_topics.get_mut(topic) {
-            active.last_count.take_if(|last| *last != count);
+        if let Some(active) = self.active_topics.get_mut(topic)
+            && active.last_count != Some(count)
+        {
+            active.last_count = None;
         }
         count
     }
@@ -389,9 +391,11 @@ impl PresenceShard {
     /// worker has such a job already.
     pub(super) fn schedule_publishing(&mut self, topic: &Topic, worker: usize) -> bool {
         let Some(active) = self.active_topics.get_mut(topic) else { return false };
-        let is_first = active.scheduled_on.is_none();
-        active.scheduled_on.get_or_insert(worker);
-        is_first
+        if active.scheduled_on.is_some() {
+            return false;
+        }
+        active.scheduled_on = Some(worker);
+        true
     }
 
     /// Call this when the job that `worker` has scheduled for `topic` runs. Returns whether the job has to publish
@@ -431,15 +435,13 @@ impl PresenceShard {
         active.quiet_until = moment.now + active.window_of(moment);
         active.keep_until = active.quiet_until;
         active.is_dirty = false;
-        // In the mode `CountOnly`, store the count, and send it only if it differs from the last one.
-        let has_new_count =
-            active.rule.options.mode == PresenceMode::CountOnly && active.last_count.replace(count) != Some(count);
+        let count = active.count_to_send(count);
         Some(DueChanges {
             rule: active.rule.clone(),
             consumers: active.consumers.clone(),
             changes: active.window.take(),
             presences: listed.unwrap_or_default(),
-            count: has_new_count.then_some(count),
+            count,
         })
     }
 
@@ -461,14 +463,12 @@ impl PresenceShard {
     /// The shard's timer calls this when `topic` is due. Ends the presences whose linger time is over, and drops the
     /// topic's `ActiveTopic` if nothing is left to do. Returns whether the caller has to publish changes.
     pub(super) fn handle_due(&mut self, topic: &Topic, moment: ShardContext<'_>) -> bool {
-        if let Some(active) = self.active_topics.get_mut(topic) {
-            active.due_at = active.due_at.filter(|at| *at > moment.now);
-        }
-        while let Some((key, owner)) =
-            self.active_topics.get_mut(topic).and_then(|active| active.lingering.take_due(moment.now))
+        if let Some(active) = self.active_topics.get_mut(topic)
+            && active.due_at.is_some_and(|at| at <= moment.now)
         {
-            self.untrack(topic, owner, &key, false, moment);
+            active.due_at = None;
         }
+        self.end_due_lingering(topic, moment);
         self.end_due_inherited(topic, moment);
 
         // If a worker has scheduled a job for the changes, the timer leaves them to that job.
@@ -477,37 +477,43 @@ impl PresenceShard {
             return true;
         }
 
-        let is_over = |active: &ActiveTopic| {
-            !active.is_publishing && !active.has_changes() && !active.has_lingering() && active.keep_until <= moment.now
-        };
-        if self.active_topics.get(topic).is_some_and(is_over) {
-            if let Some(at) = self.active_topics.remove(topic).and_then(|active| active.due_at) {
-                self.agenda.remove(at, topic);
-            }
-            shrink(&mut self.active_topics);
-        }
+        self.drop_if_idle(topic, moment.now);
         self.update_agenda(topic, moment.now);
         false
     }
 
+    /// Ends this node's presences in `topic` whose linger time is over.
+    fn end_due_lingering(&mut self, topic: &Topic, moment: ShardContext<'_>) {
+        while let Some(active) = self.active_topics.get_mut(topic)
+            && let Some((key, owner)) = active.lingering.take_due(moment.now)
+        {
+            self.untrack(topic, owner, &key, false, moment);
+        }
+    }
+
+    /// Drops the `ActiveTopic` of `topic` and its entry in the agenda, if nothing is left to do.
+    fn drop_if_idle(&mut self, topic: &Topic, now: Instant) {
+        let Some(active) = self.active_topics.get(topic) else { return };
+        let has_work = active.is_publishing || active.has_changes() || active.has_lingering();
+        if has_work || now < active.keep_until {
+            return;
+        }
+        let due_at = active.due_at;
+        self.active_topics.remove(topic);
+        if let Some(at) = due_at {
+            self.agenda.remove(at, topic);
+        }
+        shrink(&mut self.active_topics);
+    }
+
     /// Computes when the timer must next handle `topic`, and puts that time on the shard's agenda.
     fn update_agenda(&mut self, topic: &Topic, now: Instant) {
+        let Some(active) = self.active_topics.get_mut(topic) else { return };
         // Changes that are due now need no timer, because the caller publishes them.
-        let Some(active) = self.active_topics.get_mut(topic).filter(|active| !active.is_due(now)) else { return };
-        let lingering_ends_at = active.lingering.next();
-        let inherited_ends_at = active.inherited.next();
-        let publish_or_drop_at = if active.is_publishing {
-            None
-        } else if active.has_changes() {
-            Some(active.quiet_until)
-        } else if active.has_lingering() {
-            None
-        } else {
-            Some(active.keep_until)
-        };
-
-        let times = [lingering_ends_at, inherited_ends_at, publish_or_drop_at];
-        let Some(earliest) = times.into_iter().flatten().min() else { return };
+        if active.is_due(now) {
+            return;
+        }
+        let Some(earliest) = active.next_work_at() else { return };
         let at = earliest.max(now);
         if active.due_at.is_none_or(|due_at| at < due_at) {
             self.agenda.put(active.due_at.replace(at), at, topic);
@@ -567,6 +573,32 @@ impl PresenceShard {
 impl ActiveTopic {
     fn is_due(&self, now: Instant) -> bool {
         !self.is_publishing && self.has_changes() && now >= self.quiet_until
+    }
+
+    /// When the timer next has work for this topic: to end a lingering presence, to publish, or to drop this state.
+    fn next_work_at(&self) -> Option<Instant> {
+        let publish_or_drop_at = if self.is_publishing {
+            // `end_publishing` plans the next work.
+            None
+        } else if self.has_changes() {
+            Some(self.quiet_until)
+        } else if self.has_lingering() {
+            // The state must stay while a presence lingers.
+            None
+        } else {
+            Some(self.keep_until)
+        };
+        [self.lingering.next(), self.inherited.next(), publish_or_drop_at].into_iter().flatten().min()
+    }
+
+    /// Returns `count` if clients must get it: the mode is `CountOnly`, and it differs from the last published count.
+    /// Then also records it as published.
+    fn count_to_send(&mut self, count: PresenceCount) -> Option<PresenceCount> {
+        if self.rule.options.mode != PresenceMode::CountOnly || self.last_count == Some(count) {
+            return None;
+        }
+        self.last_count = Some(count);
+        Some(count)
     }
 
     fn has_lingering(&self) -> bool {

@@ -34,12 +34,27 @@ struct Sharing {
     is_greeting: bool,
 }
 
+/// How far the adapter has read this node's changes in one shard.
 #[derive(Clone, Debug, Default)]
 struct SharingCursor {
     /// The value of the shard's clock, which counts its joins and leaves, up to which the adapter has read.
     clock: u64,
     /// The presences of this node that the adapter has got, each identified by the clock value of its join.
     shared: BTreeSet<u64>,
+}
+
+/// A join or a leave of a presence of the other system.
+struct ForeignChange {
+    /// The id that the bridge has given the presence.
+    id: u64,
+    topic: Topic,
+    key: PresenceKey,
+    kind: ForeignChangeKind,
+}
+
+enum ForeignChangeKind {
+    Join(Meta),
+    Leave,
 }
 
 impl PresenceService {
@@ -103,10 +118,11 @@ impl SharedPresences for Sharing {
         let mut refused = Vec::new();
         let Some(service) = self.service.upgrade() else { return refused };
         // One diff for each shard, so that clients get the leave and the join of an update together.
-        let mut by_shard = BTreeMap::<usize, Vec<_>>::new();
+        let mut by_shard = BTreeMap::<usize, Vec<ForeignChange>>::new();
+        let mut add = |change: ForeignChange| by_shard.entry(service.shard_of(&change.topic)).or_default().push(change);
         for id in changes.leaves {
             if let Some((topic, key)) = self.foreign.remove(&id) {
-                by_shard.entry(service.shard_of(&topic)).or_default().push((id, topic, key, None));
+                add(ForeignChange { id, topic, key, kind: ForeignChangeKind::Leave });
             }
         }
         for (id, presence) in changes.joins {
@@ -114,7 +130,7 @@ impl SharedPresences for Sharing {
                 Ok(meta) => {
                     let SharedPresence { topic, key, .. } = presence;
                     self.foreign.insert(id, (topic.clone(), key.clone()));
-                    by_shard.entry(service.shard_of(&topic)).or_default().push((id, topic, key, Some(meta)));
+                    add(ForeignChange { id, topic, key, kind: ForeignChangeKind::Join(meta) });
                 }
                 Err(error) => refused.push((presence.topic, error.to_string())),
             }
@@ -126,9 +142,11 @@ impl SharedPresences for Sharing {
     }
 
     fn handle_greeted(&mut self) {
-        if std::mem::take(&mut self.is_greeting)
-            && let Some(service) = self.service.upgrade()
-        {
+        if !self.is_greeting {
+            return;
+        }
+        self.is_greeting = false;
+        if let Some(service) = self.service.upgrade() {
             service.greeting_shards.send_modify(|shards| *shards = shards.map(|count| count - 1));
         }
     }
@@ -141,6 +159,7 @@ impl Drop for Sharing {
 }
 
 impl Sharing {
+    /// Checks a presence of the other system against the limits of its topic, and creates its meta.
     fn meta(&self, service: &PresenceService, presence: &SharedPresence) -> Result<Meta, TrackError> {
         let rule = service.rules.of(&presence.topic);
         let json: Box<RawValue> = serde_json::from_str(&presence.json).map_err(PayloadError::Json)?;
@@ -160,24 +179,30 @@ impl SharingCursor {
         let is_gone = |clock: &&u64| section.values.binary_search_by_key(*clock, |value| value.clock).is_err();
         let gone = self.shared.range(section.from + 1..).filter(is_gone);
         let mut removed: Vec<u64> = gone.chain(&section.removed).copied().collect();
+
+        // Report only the presences that the adapter has got, and each of them once.
         removed.retain(|clock| self.shared.remove(clock));
         removed
     }
 }
 
 impl PresenceService {
-    /// Applies changes of another system's presences to the shard `index`, and publishes them. An entry with a meta is
-    /// a join, and an entry without one is a leave.
-    fn change_foreign(self: &Arc<Self>, index: usize, changes: Vec<(u64, Topic, PresenceKey, Option<Meta>)>) {
+    /// Applies changes of another system's presences to the shard `index`, and publishes them.
+    fn change_foreign(self: &Arc<Self>, index: usize, changes: Vec<ForeignChange>) {
         let mut shard = self.lock(index);
         let mut diff = ShardDiff::default();
-        for (id, topic, key, meta) in changes {
+        for ForeignChange { id, topic, key, kind } in changes {
             let dot = Dot::new(ReplicaIndex::FOREIGN, id);
-            if let Some(meta) = meta {
-                shard.state.join_unreplicated(&topic, &key, dot, meta.clone());
-                diff.joins.push(PresenceChange { topic, key, meta, is_back: false });
-            } else if let Some(meta) = shard.state.leave_unreplicated(&topic, &key, dot) {
-                diff.leaves.push(PresenceChange { topic, key, meta, is_back: false });
+            match kind {
+                ForeignChangeKind::Join(meta) => {
+                    shard.state.join_unreplicated(&topic, &key, dot, meta.clone());
+                    diff.joins.push(PresenceChange { topic, key, meta, is_back: false });
+                }
+                ForeignChangeKind::Leave => {
+                    if let Some(meta) = shard.state.leave_unreplicated(&topic, &key, dot) {
+                        diff.leaves.push(PresenceChange { topic, key, meta, is_back: false });
+                    }
+                }
             }
         }
         // During a shutdown, changes from the other system are not published. The shutdown waits until the trackers are

@@ -77,21 +77,7 @@ impl PubSub {
             self.warn_if_too_large_for_broker(&first.topic, parts);
         }
         if let Some(cluster) = self.cluster() {
-            let (topic, envelope) = bundle::encode(cluster, &messages)?;
-            let is_routed = |message: &BatchMessage, topic: &Topic| {
-                message.topic == *topic && !cluster.nodes().need_all(topic, &message.event)
-            };
-            match &messages[..] {
-                [first, ..] if messages.iter().all(|message| is_routed(message, &first.topic)) => {
-                    cluster.adapter().topic_broadcast(&first.topic, envelope)?;
-                }
-                _ => cluster.adapter().broadcast(topic, envelope)?,
-            }
-            // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored,
-            // because Wingbeat nodes never depend on Phoenix.
-            for BatchMessage { topic, event, payload } in &messages {
-                let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
-            }
+            send_bundle(cluster, &messages)?;
         }
         for message in messages {
             self.deliver_always(message);
@@ -159,4 +145,30 @@ impl PubSub {
         }
         Ok(confirmed)
     }
+}
+
+/// Sends `messages` to the other nodes in one envelope.
+fn send_bundle(cluster: &Cluster, messages: &[BatchMessage]) -> Result<(), BatchError> {
+    let (bundle_topic, envelope) = bundle::encode(cluster, messages)?;
+    match routing_topic(cluster, messages) {
+        Some(topic) => cluster.adapter().topic_broadcast(topic, envelope)?,
+        None => cluster.adapter().broadcast(bundle_topic, envelope)?,
+    }
+    // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because
+    // Wingbeat nodes never depend on Phoenix.
+    for BatchMessage { topic, event, payload } in messages {
+        let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
+    }
+    Ok(())
+}
+
+/// The topic of all `messages`, if only the nodes with that topic need them. `None` if they must go to every node.
+fn routing_topic<'a>(cluster: &Cluster, messages: &'a [BatchMessage]) -> Option<&'a Topic> {
+    let topic = &messages.first()?.topic;
+    for message in messages {
+        if message.topic != *topic || cluster.nodes().need_all(topic, &message.event) {
+            return None;
+        }
+    }
+    Some(topic)
 }

@@ -44,29 +44,30 @@ impl Histories {
         local: Arc<LocalDelivery>,
     ) -> Result<Self, NoSharedLog> {
         fit_into_memory(&mut histories, &local.context.memory, cluster.is_some());
-        let has_logouts = histories.iter().any(|(_, history)| history.has_revocations);
-        let broker_appends = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
-        // Whether the shared log also carries *unkept* messages, which no history keeps: logouts, and messages that the
-        // broker appends itself. The log must hold those long enough for a node to read them after an outage.
-        let has_unkept = broker_appends || (has_logouts && cluster.is_some());
-        let min_age = if has_unkept { MAX_OUTAGE } else { Duration::ZERO };
-        let unkept_limits = LogLimits::new(min_age, if broker_appends { BROKER_BYTES } else { 0 });
+        let unkept = Unkept::of(&histories, cluster);
 
         let source = match cluster {
-            Some(_) => FeedSource::Shared(LogShare::new(log_bytes, unkept_limits)),
+            Some(_) => FeedSource::Shared(LogShare::new(log_bytes, unkept.log_limits())),
             // The mark, which identifies the log in each position, is random. Positions from before a restart are
             // therefore invalid.
             None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
-        let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
-
-        let open = |cluster: &Cluster| {
-            SharedLogDriver::open(feed.clone(), cluster, min_age, log_bytes, local.context.telemetry.clone())
+        let unkept_since = match unkept {
+            Unkept::Nothing => None,
+            Unkept::Logouts | Unkept::BrokerMessages => Some(now().wall),
         };
-        let driver = cluster.map(|cluster| open(cluster).ok_or(NoSharedLog)).transpose()?;
-        let missed_if_behind = if broker_appends { Missed::Broadcasts } else { Missed::Removals };
-        Ok(Self { feed, local, driver, missed_if_behind })
+        let feed = Arc::new(feed.with_unkept_since(unkept_since));
+
+        let driver = match cluster {
+            Some(cluster) => {
+                let telemetry = local.context.telemetry.clone();
+                let driver = SharedLogDriver::open(feed.clone(), cluster, unkept.min_age(), log_bytes, telemetry);
+                Some(driver.ok_or(NoSharedLog)?)
+            }
+            None => None,
+        };
+        Ok(Self { feed, local, driver, missed_if_behind: unkept.missed_if_behind() })
     }
 
     /// Begins to read and write the shared log, if there is one. Called once, after the workers have their queues.
@@ -98,6 +99,53 @@ impl Histories {
     pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
         self.feed.append(message, None, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
+    }
+}
+
+/// The messages that the shared log carries although no history keeps them.
+#[derive(Clone, Copy)]
+enum Unkept {
+    Nothing,
+    Logouts,
+    /// Messages that the broker appends itself, such as broadcasts from SQL. There may be logouts, too.
+    BrokerMessages,
+}
+
+impl Unkept {
+    fn of(histories: &[(TopicPattern, History)], cluster: Option<&Cluster>) -> Self {
+        // A node without a cluster has no shared log.
+        let Some(cluster) = cluster else { return Self::Nothing };
+        if cluster.adapter().has_messages_in_log() {
+            Self::BrokerMessages
+        } else if histories.iter().any(|(_, history)| history.has_revocations) {
+            Self::Logouts
+        } else {
+            Self::Nothing
+        }
+    }
+
+    /// How long the log must hold these messages, so that a node can still read them after an outage.
+    fn min_age(self) -> Duration {
+        match self {
+            Self::Nothing => Duration::ZERO,
+            Self::Logouts | Self::BrokerMessages => MAX_OUTAGE,
+        }
+    }
+
+    /// The time and the space that these messages need in the log.
+    fn log_limits(self) -> LogLimits {
+        let bytes = match self {
+            Self::Nothing | Self::Logouts => 0,
+            Self::BrokerMessages => BROKER_BYTES,
+        };
+        LogLimits::new(self.min_age(), bytes)
+    }
+
+    fn missed_if_behind(self) -> Missed {
+        match self {
+            Self::Nothing | Self::Logouts => Missed::Removals,
+            Self::BrokerMessages => Missed::Broadcasts,
+        }
     }
 }
 

@@ -93,17 +93,25 @@ pub(crate) struct WatchedChannel<'a> {
     pub(crate) topic: &'a Topic,
 }
 
+/// Who needs the report of a callback.
+#[derive(Clone, Copy)]
+enum Audience {
+    Nobody,
+    OnlyObservers,
+    /// The log at this level, and the observers if there are any.
+    Log(Level),
+}
+
 impl WatchedChannel<'_> {
-    /// Decides how a callback is reported. `None` means that neither the log nor an observer needs it, `Some(None)`
-    /// that only observers do, and `Some(Some(level))` that it is logged at `level`.
+    /// Decides who gets the report of a callback whose configured log level is `level`.
     #[inline]
-    fn wanted(&self, level: Option<Level>) -> Option<Option<Level>> {
+    fn audience(&self, level: Option<Level>) -> Audience {
         if let Some(level) = enabled(level)
             && !self.topic.starts_with(OWN_TOPICS)
         {
-            return Some(Some(level));
+            return Audience::Log(level);
         }
-        if self.telemetry.is_observed() { Some(None) } else { None }
+        if self.telemetry.is_observed() { Audience::OnlyObservers } else { Audience::Nobody }
     }
 }
 
@@ -142,9 +150,10 @@ impl Watch {
         payload: &Payload,
         timeout: Duration,
     ) -> Self {
-        match watched.wanted(level) {
-            Some(level) => Self::begin_join(watched, level, payload, timeout),
-            None => Self(None),
+        match watched.audience(level) {
+            Audience::Nobody => Self(None),
+            Audience::OnlyObservers => Self::begin_join(watched, None, payload, timeout),
+            Audience::Log(level) => Self::begin_join(watched, Some(level), payload, timeout),
         }
     }
 
@@ -166,9 +175,10 @@ impl Watch {
         message_ref: &RefBuf,
         payload: PayloadRef<'_>,
     ) -> Self {
-        match watched.wanted(level) {
-            Some(level) => Self::begin_handle_in(watched, level, event, message_ref, payload),
-            None => Self(None),
+        match watched.audience(level) {
+            Audience::Nobody => Self(None),
+            Audience::OnlyObservers => Self::begin_handle_in(watched, None, event, message_ref, payload),
+            Audience::Log(level) => Self::begin_handle_in(watched, Some(level), event, message_ref, payload),
         }
     }
 
@@ -176,7 +186,10 @@ impl Watch {
     /// one of them does need it.
     #[inline]
     pub(crate) fn unless_wanted(watched: WatchedChannel<'_>, level: Option<Level>) -> Option<Self> {
-        watched.wanted(level).is_none().then_some(Self(None))
+        match watched.audience(level) {
+            Audience::Nobody => Some(Self(None)),
+            Audience::OnlyObservers | Audience::Log(_) => None,
+        }
     }
 
     /// Starts to measure a `handle_in` that the log or an observer needs. It is a separate, cold function, so that all

@@ -27,18 +27,24 @@ impl TypeNames {
 
         // The order matters, because the first type that asks for a name gets it without a number.
         let mut taken = TakenNames(BTreeSet::from([ROUTES.to_owned()]));
-        let own = sent.iter().filter(|key| **key != REFUSAL);
-        let mut output: NameTable = own.map(|key| ((*key).to_owned(), taken.add(key))).collect();
-        let input = read.into_iter().map(|key| {
+        let mut output = NameTable::new();
+        for &key in &sent {
+            if key != REFUSAL {
+                output.insert(key.to_owned(), taken.add(key));
+            }
+        }
+
+        let mut input = NameTable::new();
+        for key in read {
             let name = match output.get(key) {
                 Some(name) if is_the_same(key, catalog) => name.clone(),
                 Some(name) => taken.add(&format!("{name}Input")),
                 None => taken.add(key),
             };
-            (key.to_owned(), name)
-        });
-        let input = input.collect();
+            input.insert(key.to_owned(), name);
+        }
 
+        // The built-in type comes after those of the application, which may have a `Refusal` of its own.
         if sent.contains(REFUSAL) {
             output.insert(REFUSAL.to_owned(), taken.add(REFUSAL));
         }
@@ -64,9 +70,15 @@ impl TakenNames {
         if !name.starts_with(char::is_alphabetic) {
             name.insert(0, '_');
         }
-        let numbered = (2..).map(|number| format!("{name}{number}"));
-        let free = [name.clone()].into_iter().chain(numbered).find(|name| self.0.insert(name.clone()));
-        free.expect("some number is free")
+
+        // If the name is taken, try `Name2`, `Name3` and so on.
+        let mut candidate = name.clone();
+        let mut number = 1;
+        while !self.0.insert(candidate.clone()) {
+            number += 1;
+            candidate = format!("{name}{number}");
+        }
+        candidate
     }
 }
 

@@ -11,52 +11,71 @@ use std::path::{Path, PathBuf};
 /// may be replaced, and they are removed if they are no longer wanted. Files that already have the wanted text are not
 /// touched.
 pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&str, String>) -> io::Result<()> {
-    let mut outdated = Vec::new();
-    let mut missing = Vec::new();
-    for path in own.iter().map(String::as_str).chain(wanted.keys().copied()).collect::<BTreeSet<_>>() {
-        let present = read(folder, path)?;
-        let text = wanted.get(path).map(String::as_bytes);
-        if present.as_deref() == text {
-            continue;
-        }
-        if present.is_some() && !own.contains(path) {
-            return Err(io::Error::other(format!("{path} is not a file of the package: please move it")));
-        }
-        if present.is_some() {
-            outdated.push(path);
-        }
-        if let Some(text) = text {
-            missing.push((path, text));
-        }
-    }
-
+    let plan = UpdatePlan::new(folder, own, wanted)?;
     let staging = folder.join(format!(".unfinished-{}", std::process::id()));
     let mut journal = UndoJournal::default();
-    let outcome = journal.create_folder(&staging).and_then(|()| {
-        // Write all new files to a staging folder first, so that a full disk causes an error before any old file has
-        // changed.
-        let staged = |kind: &str, index: usize| staging.join(format!("{kind}-{index}"));
-        for (index, (_, text)) in missing.iter().enumerate() {
-            journal.write(staged("new", index), text)?;
-        }
-        for (index, path) in outdated.iter().enumerate() {
-            journal.rename(folder.join(path), staged("old", index))?;
-        }
-        for (index, (path, _)) in missing.iter().enumerate() {
-            journal.rename(staged("new", index), folder.join(path))?;
-        }
-        Ok(())
-    });
-    if let Err(error) = outcome {
+    if let Err(error) = plan.carry_out(folder, &staging, &mut journal) {
         journal.undo();
         return Err(error);
     }
 
-    for above in outdated.iter().flat_map(|path| folders_of(path)) {
+    for above in plan.outdated.iter().flat_map(|path| folders_of(path)) {
         // Remove folders that have become empty. The call fails for a folder that still has files, which is intended.
         let _ = fs::remove_dir(folder.join(above));
     }
     fs::remove_dir_all(staging)
+}
+
+/// The files that must change. A file that gets another text is in both lists.
+struct UpdatePlan<'a> {
+    /// The paths of the files to take away.
+    outdated: Vec<&'a str>,
+    /// The path and the text of each file to write.
+    missing: Vec<(&'a str, &'a [u8])>,
+}
+
+impl<'a> UpdatePlan<'a> {
+    /// Compares `folder` with the `wanted` files. Fails if that would replace a file that is not in `own`.
+    fn new(folder: &Path, own: &'a BTreeSet<String>, wanted: &'a BTreeMap<&'a str, String>) -> io::Result<Self> {
+        let mut outdated = Vec::new();
+        let mut missing = Vec::new();
+        let paths: BTreeSet<&str> = own.iter().map(String::as_str).chain(wanted.keys().copied()).collect();
+        for path in paths {
+            let present = read(folder, path)?;
+            let text = wanted.get(path).map(String::as_bytes);
+            if present.as_deref() == text {
+                continue;
+            }
+            if present.is_some() {
+                if !own.contains(path) {
+                    return Err(io::Error::other(format!("{path} is not a file of the package: please move it")));
+                }
+                outdated.push(path);
+            }
+            if let Some(text) = text {
+                missing.push((path, text));
+            }
+        }
+        Ok(Self { outdated, missing })
+    }
+
+    /// Moves the outdated files to the new folder `staging`, and puts the missing ones in their places.
+    fn carry_out(&self, folder: &Path, staging: &Path, journal: &mut UndoJournal) -> io::Result<()> {
+        journal.create_folder(staging)?;
+        let staged = |kind: &str, index: usize| staging.join(format!("{kind}-{index}"));
+        // Write all new files to the staging folder first, so that a full disk causes an error before any old file has
+        // changed.
+        for (index, (_, text)) in self.missing.iter().enumerate() {
+            journal.write(staged("new", index), text)?;
+        }
+        for (index, path) in self.outdated.iter().enumerate() {
+            journal.rename(folder.join(path), staged("old", index))?;
+        }
+        for (index, (path, _)) in self.missing.iter().enumerate() {
+            journal.rename(staged("new", index), folder.join(path))?;
+        }
+        Ok(())
+    }
 }
 
 /// The folders in a relative path, the innermost first.

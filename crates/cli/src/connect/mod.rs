@@ -90,6 +90,19 @@ struct AttemptEnd {
     retry_after: Duration,
 }
 
+impl AttemptEnd {
+    /// This program has stopped waiting, for example because the user has quit.
+    fn quit(lasted: Duration) -> Self {
+        Self { outcome: Ok(()), lasted, is_final: true, retry_after: Duration::ZERO }
+    }
+
+    fn not_connected(error: ConnectError) -> Self {
+        let retry_after = error.retry_after().unwrap_or_default();
+        let is_final = !error.is_transient();
+        Self { outcome: Err(error.into()), lasted: Duration::ZERO, is_final, retry_after }
+    }
+}
+
 impl Connect {
     pub(crate) fn run(self) -> Result<ExitCode, Box<dyn std::error::Error>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -125,38 +138,30 @@ impl Connect {
     async fn connect(&self, options: &ConnectOptions, session: &mut ConnectSession) -> Result<AttemptEnd, Failure> {
         let handshake = HandshakeLog::new(session.console.remarks(), self.verbose);
         let observer = |event: ConnectEvent<'_>| handshake.handle_event(event);
-        match session.wait_while_disconnected(WebSocket::connect_with_observer(&self.url, options, &observer)).await? {
-            None => {
-                Ok(AttemptEnd { outcome: Ok(()), lasted: Duration::ZERO, is_final: true, retry_after: Duration::ZERO })
-            }
+        let connecting = WebSocket::connect_with_observer(&self.url, options, &observer);
+        let mut socket = match session.wait_while_disconnected(connecting).await? {
+            Some(Ok(socket)) => socket,
             Some(Err(error)) => {
                 if let ConnectError::Refused(response) = &error {
                     handshake.show(response);
                 }
-                let retry_after = error.retry_after().unwrap_or_default();
-                Ok(AttemptEnd {
-                    is_final: !error.is_transient(),
-                    retry_after,
-                    outcome: Err(error.into()),
-                    lasted: Duration::ZERO,
-                })
+                return Ok(AttemptEnd::not_connected(error));
             }
-            Some(Ok(mut socket)) => {
-                handshake.show(socket.response());
-                session.report_open(&socket);
-                let opened_at = Instant::now();
-                session.run(&mut socket).await?;
-                let lasted = opened_at.elapsed();
-                let Some(closed) = socket.outcome() else {
-                    return Ok(AttemptEnd { outcome: Ok(()), lasted, is_final: true, retry_after: Duration::ZERO });
-                };
-                let outcome = session.check_end(closed).await;
-                session.report_end(closed, &outcome, self.verbose);
-                // A server that closes with 1000 does not want the client to reconnect.
-                let is_final = closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL;
-                Ok(AttemptEnd { outcome, lasted, is_final, retry_after: Duration::ZERO })
-            }
-        }
+            None => return Ok(AttemptEnd::quit(Duration::ZERO)),
+        };
+        handshake.show(socket.response());
+        session.report_open(&socket);
+
+        let opened_at = Instant::now();
+        session.run(&mut socket).await?;
+        let lasted = opened_at.elapsed();
+
+        let Some(closed) = socket.outcome() else { return Ok(AttemptEnd::quit(lasted)) };
+        let outcome = session.check_end(closed).await;
+        session.report_end(closed, &outcome, self.verbose);
+        // A server that closes with 1000 does not want the client to reconnect.
+        let is_final = closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL;
+        Ok(AttemptEnd { outcome, lasted, is_final, retry_after: Duration::ZERO })
     }
 
     fn options(&self) -> Result<ConnectOptions, Failure> {

@@ -45,6 +45,13 @@ pub(super) fn read_stdin(framing: MessageDelimiter, batches: &mpsc::Sender<Input
     }
 }
 
+/// Whether more input may follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InputState {
+    Open,
+    Ended,
+}
+
 struct StdinReader<R> {
     input: BufReader<R>,
     framing: MessageDelimiter,
@@ -62,13 +69,13 @@ impl<R: Read> StdinReader<R> {
     fn send_all(mut self, batches: &mpsc::Sender<InputBatch>) {
         loop {
             let mut batch = Vec::new();
-            let has_more = self.read_batch(&mut batch);
+            let state = self.read_batch(&mut batch);
             if !batch.is_empty() && batches.blocking_send(Ok(batch)).is_err() {
                 return;
             }
-            match has_more {
-                Ok(true) => {}
-                Ok(false) => return,
+            match state {
+                Ok(InputState::Open) => {}
+                Ok(InputState::Ended) => return,
                 Err(error) => {
                     // If the receiver is gone, nobody needs the error.
                     let _ = batches.blocking_send(Err(error));
@@ -78,24 +85,39 @@ impl<R: Read> StdinReader<R> {
         }
     }
 
-    /// Reads one message into `batch`, and then further messages that are already in the input buffer. Returns `false`
-    /// at the end of the input.
-    fn read_batch(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<bool> {
+    /// Reads one message into `batch`, and then further messages that are already in the input buffer.
+    fn read_batch(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<InputState> {
         let mut bytes = 0;
         loop {
-            let has_more = self.read(batch)?;
+            if self.read(batch)? == InputState::Ended {
+                return Ok(InputState::Ended);
+            }
             bytes += batch.last().map_or(0, Vec::len);
-            if !has_more || bytes >= MAX_AHEAD_BYTES || !self.input.buffer().contains(&self.framing.end()) {
-                return Ok(has_more);
+            if bytes >= MAX_AHEAD_BYTES || !self.input.buffer().contains(&self.framing.end()) {
+                return Ok(InputState::Open);
             }
         }
     }
 
-    fn read(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<bool> {
+    /// Reads up to the next delimiter, or to the end of the input, and adds the result to `batch`.
+    fn read(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<InputState> {
         let end = self.framing.end();
         let mut message = Vec::new();
         self.input.by_ref().take(MAX_MESSAGE_BYTES as u64 + 1).read_until(end, &mut message)?;
         let is_whole = message.pop_if(|last| *last == end).is_some();
+        self.check_length(&message)?;
+        if is_whole {
+            self.has_end = true;
+            batch.push(message);
+            Ok(InputState::Open)
+        } else {
+            self.add_remainder(message, batch);
+            Ok(InputState::Ended)
+        }
+    }
+
+    /// Fails if `message` is too long, or if the terminal has cut one of its lines.
+    fn check_length(&self, message: &[u8]) -> io::Result<()> {
         if message.len() > MAX_MESSAGE_BYTES {
             return Err(io::Error::other(format!("a message is longer than {MAX_MESSAGE_BYTES} bytes")));
         }
@@ -106,15 +128,18 @@ impl<R: Read> StdinReader<R> {
                 "the terminal cuts a line at {limit} bytes, so it was not sent; pass it through a pipe or a file"
             )));
         }
-        if is_whole {
-            self.has_end = true;
-            batch.push(message);
-            return Ok(true);
+        Ok(())
+    }
+
+    /// Adds the end of the input, which follows the last delimiter, to `batch`.
+    fn add_remainder(&self, mut message: Vec<u8>, batch: &mut Vec<Vec<u8>>) {
+        if message.is_empty() {
+            return;
         }
         match self.framing {
-            _ if message.is_empty() => {}
             // The whole input has no line feed: its lines end with a carriage return, as on classic Mac OS.
-            MessageDelimiter::Lines if !self.has_end && message.pop_if(|last| *last == b'\r').is_some() => {
+            MessageDelimiter::Lines if !self.has_end && message.ends_with(b"\r") => {
+                message.pop();
                 batch.extend(message.split(|byte| *byte == b'\r').map(<[u8]>::to_vec));
             }
             MessageDelimiter::Lines | MessageDelimiter::Bytes => batch.push(message),
@@ -127,7 +152,6 @@ impl<R: Read> StdinReader<R> {
                 batch.push(message);
             }
         }
-        Ok(false)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Splits sections (the changes of replicas) into parts that fit into one message of the adapter. The receiver merges
 //! the parts one by one, so each part must be correct without the later ones. This file does no IO.
 
-use super::super::delta::Section;
+use super::super::clock::Replica;
+use super::super::delta::{Section, SentPresence};
 use super::message::{REMOVED_BYTES, VALUE_BYTES, WireMeta, section_bytes};
 
 /// Splits [`Section`]s (the changes of replicas) into parts of at most `max_bytes`. Merging the parts in order has the
@@ -11,60 +12,72 @@ use super::message::{REMOVED_BYTES, VALUE_BYTES, WireMeta, section_bytes};
 /// The leaves of a section come before its joins, and clock values ascend. So the receiver of a part already knows
 /// every leave up to the part's last clock value.
 pub(super) fn split<M: WireMeta>(sections: Vec<Section<M>>, max_bytes: usize) -> (Vec<Vec<Section<M>>>, usize) {
-    let mut parts = PartSplitter { done: Vec::new(), open: Vec::new(), bytes: 0, max_bytes };
-    let mut left_out = 0;
-    for section in sections {
-        let Section { replica, from, to, removed, values } = section;
-        let empty =
-            |from| Section { replica: replica.clone(), from, to: from, removed: Vec::new(), values: Vec::new() };
-        parts.begin(empty(from));
+    let mut parts = PartSplitter { done: Vec::new(), open: Vec::new(), bytes: 0, max_bytes, left_out: 0 };
+    for Section { replica, from, to, removed, values } in sections {
+        parts.begin(&replica, from);
         for clock in removed {
-            if parts.is_full(REMOVED_BYTES) {
-                parts.cut();
-                parts.begin(empty(from));
-            }
-            parts.last().removed.push(clock);
-            parts.bytes += REMOVED_BYTES;
+            parts.add_leave(&replica, from, clock);
         }
         for value in values {
-            let bytes = VALUE_BYTES + value.topic.len() + value.key.len() + value.meta.bytes().len();
-            if section_bytes(&replica) + bytes > max_bytes {
-                left_out += 1;
-                continue;
-            }
-            if parts.is_full(bytes) {
-                // Extend the full part's range of clock values up to just before this presence. The added values have
-                // nothing to send: each counts a leave, or the join of a presence that has left since.
-                parts.last().to = value.clock - 1;
-                parts.cut();
-                parts.begin(empty(value.clock - 1));
-            }
-            parts.bytes += bytes;
-            let last = parts.last();
-            last.to = value.clock;
-            last.values.push(value);
+            parts.add_join(&replica, value);
         }
         parts.last().to = to;
     }
     parts.cut();
-    (parts.done, left_out)
+    (parts.done, parts.left_out)
 }
 
+/// Fills one part after the other.
 struct PartSplitter<M> {
+    /// The finished parts.
     done: Vec<Vec<Section<M>>>,
+    /// The sections of the current part.
     open: Vec<Section<M>>,
+    /// The size of the current part.
     bytes: usize,
     max_bytes: usize,
+    /// The number of presences that are too long for any part.
+    left_out: usize,
 }
 
-impl<M> PartSplitter<M> {
-    fn begin(&mut self, section: Section<M>) {
-        let bytes = section_bytes(&section.replica);
+impl<M: WireMeta> PartSplitter<M> {
+    /// Adds the leave of the presence that joined at `clock`, for a section that begins after the clock value `from`.
+    fn add_leave(&mut self, replica: &Replica, from: u64, clock: u64) {
+        if self.is_full(REMOVED_BYTES) {
+            self.cut();
+            self.begin(replica, from);
+        }
+        self.last().removed.push(clock);
+        self.bytes += REMOVED_BYTES;
+    }
+
+    fn add_join(&mut self, replica: &Replica, value: SentPresence<M>) {
+        let bytes = VALUE_BYTES + value.topic.len() + value.key.len() + value.meta.bytes().len();
+        if section_bytes(replica) + bytes > self.max_bytes {
+            self.left_out += 1;
+            return;
+        }
+        if self.is_full(bytes) {
+            // Extend the full part's range of clock values up to just before this presence. The added values have
+            // nothing to send: each counts a leave, or the join of a presence that has left since.
+            self.last().to = value.clock - 1;
+            self.cut();
+            self.begin(replica, value.clock - 1);
+        }
+        self.bytes += bytes;
+        let last = self.last();
+        last.to = value.clock;
+        last.values.push(value);
+    }
+
+    /// Adds an empty section that begins after the clock value `from`, in a new part if the current one has no space.
+    fn begin(&mut self, replica: &Replica, from: u64) {
+        let bytes = section_bytes(replica);
         if self.bytes + bytes > self.max_bytes && !self.open.is_empty() {
             self.cut();
         }
         self.bytes += bytes;
-        self.open.push(section);
+        self.open.push(Section { replica: replica.clone(), from, to: from, removed: Vec::new(), values: Vec::new() });
     }
 
     /// Whether `more` bytes do not fit into the current part. A part without joins and leaves is never full, because a
@@ -78,6 +91,7 @@ impl<M> PartSplitter<M> {
         self.open.last_mut().expect("a section was begun")
     }
 
+    /// Finishes the current part.
     fn cut(&mut self) {
         self.done.push(std::mem::take(&mut self.open));
         self.bytes = 0;

@@ -23,9 +23,22 @@ const MAX_DEPARTED: usize = 1_000;
 #[derive(Debug)]
 pub(super) struct PeerNodes<M> {
     known: BTreeMap<Arc<str>, PeerNode<M>>,
-    /// The nodes that have sent a goodbye message, by name: the `vsn` of the run that has ended, and when the goodbye
-    /// arrived. Late messages from these runs are ignored.
-    departed: HashMap<Arc<str>, (u64, Duration)>,
+    /// The nodes that have sent a goodbye message, by name. Late messages from their ended runs are ignored.
+    departed: HashMap<Arc<str>, Goodbye>,
+}
+
+#[derive(Debug)]
+struct Goodbye {
+    /// The `vsn` of the latest run that has ended.
+    vsn: u64,
+    arrived_at: Duration,
+}
+
+/// A replica of whose changes another node has seen more than this node.
+struct MissedChanges {
+    replica: Replica,
+    /// The clock value up to which this node has seen the replica's changes.
+    seen: u64,
 }
 
 impl<M: WireMeta> PeerNodes<M> {
@@ -71,7 +84,7 @@ impl<M: WireMeta> PeerNodes<M> {
         now: Duration,
         diff: &mut ShardDiff<M>,
     ) -> Option<(&mut PeerNode<M>, bool)> {
-        if self.departed.get(&from.name).is_some_and(|(vsn, _)| from.vsn <= *vsn) {
+        if self.departed.get(&from.name).is_some_and(|goodbye| from.vsn <= goodbye.vsn) {
             return None;
         }
         if let Some(peer) = self.known.get(&from.name)
@@ -110,11 +123,11 @@ impl<M: WireMeta> PeerNodes<M> {
             diff.append(state.replica_permdown(&peer.replica));
         }
 
-        let (vsn, when) = self.departed.entry(from.name.clone()).or_insert((from.vsn, now));
-        *vsn = from.vsn.max(*vsn);
-        *when = now;
+        let goodbye = self.departed.entry(from.name.clone()).or_insert(Goodbye { vsn: from.vsn, arrived_at: now });
+        goodbye.vsn = goodbye.vsn.max(from.vsn);
+        goodbye.arrived_at = now;
         if self.departed.len() > MAX_DEPARTED
-            && let Some((oldest, _)) = self.departed.iter().min_by_key(|(_, (_, when))| *when)
+            && let Some((oldest, _)) = self.departed.iter().min_by_key(|(_, goodbye)| goodbye.arrived_at)
         {
             let oldest = oldest.clone();
             self.departed.remove(&oldest);
@@ -142,7 +155,7 @@ impl<M: WireMeta> PeerNodes<M> {
             }
             true
         });
-        self.departed.retain(|_, (_, when)| now.saturating_sub(*when) <= down_period);
+        self.departed.retain(|_, goodbye| now.saturating_sub(goodbye.arrived_at) <= down_period);
     }
 
     /// Returns the nodes to ask for changes that this node has missed. Each comes with the replicas to ask about, and
@@ -157,13 +170,9 @@ impl<M: WireMeta> PeerNodes<M> {
             peer.expire_request(options, now);
         }
         let mut wanted = BTreeMap::<Arc<str>, Vec<(Replica, u64)>>::new();
-        for (name, replica, seen) in self.behind(state) {
-            // Prefer the node that has made the changes, because only that node can send just the missing ones. Ask
-            // another node if it did not answer, or if only other nodes have reported the changes.
-            let ahead =
-                || self.ahead(&replica, seen).filter(|peer| !peer.did_not_answer).map(|peer| &peer.replica.name);
-            let source = ahead().find(|other| **other == name).or_else(|| ahead().next());
-            wanted.entry(source.unwrap_or(&name).clone()).or_default().push((replica, seen));
+        for MissedChanges { replica, seen } in self.missed_changes(state) {
+            let source = self.node_to_ask(&replica, seen).clone();
+            wanted.entry(source).or_default().push((replica, seen));
         }
         // A peer that did not answer may be asked again next time.
         for peer in self.known.values_mut() {
@@ -172,15 +181,31 @@ impl<M: WireMeta> PeerNodes<M> {
         wanted
     }
 
-    /// The replicas that are up, and of whose changes another node has seen more than this node. Each comes with its
-    /// node's name, and the clock value up to which this node has seen it.
-    fn behind(&self, state: &PresenceSet<M>) -> Vec<(Arc<str>, Replica, u64)> {
-        let up = self.known.iter().filter(|(_, peer)| peer.is_up);
-        let seen = up.filter_map(|(name, peer)| {
-            let seen = state.context(&peer.replica)?;
-            Some((name.clone(), peer.replica.clone(), seen))
-        });
-        seen.filter(|(_, replica, seen)| self.ahead(replica, *seen).next().is_some()).collect()
+    /// Finds the changes that this node has missed, of the replicas that are up.
+    fn missed_changes(&self, state: &PresenceSet<M>) -> Vec<MissedChanges> {
+        let mut missed = Vec::new();
+        for peer in self.known.values().filter(|peer| peer.is_up) {
+            if let Some(seen) = state.context(&peer.replica)
+                && self.ahead(&peer.replica, seen).next().is_some()
+            {
+                missed.push(MissedChanges { replica: peer.replica.clone(), seen });
+            }
+        }
+        missed
+    }
+
+    /// The name of the node to ask for the changes of `replica` after the clock value `seen`.
+    fn node_to_ask<'a>(&'a self, replica: &'a Replica, seen: u64) -> &'a Arc<str> {
+        let candidates = || self.ahead(replica, seen).filter(|peer| !peer.did_not_answer);
+        // Prefer the node that has made the changes, because only that node can send just the missing ones.
+        if candidates().any(|peer| peer.replica.name == replica.name) {
+            return &replica.name;
+        }
+        // That node did not answer, or only other nodes have reported the changes. Ask it only if no other one can help.
+        match candidates().next() {
+            Some(other) => &other.replica.name,
+            None => &replica.name,
+        }
     }
 
     /// The peers that have seen changes of `replica` after the clock value `seen`.

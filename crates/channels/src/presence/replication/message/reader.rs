@@ -122,31 +122,48 @@ impl<'a> ReplicationReader<'a> {
         let replica = self.replica()?;
         let from = self.clock(0, "section")?;
         let to = self.clock(from, "section")?;
-        let mut before = 0;
-        let removed = (0..self.number("removed")?).map(|_| {
-            let clock = self.clock(before, "removed")?;
-            // The clock values of the removed presences must ascend from above 0, and may not exceed `from`.
-            let is_next = clock > before && clock <= from;
-            before = clock;
-            is_next.then_some(clock).ok_or(MessageError::Range("removed"))
-        });
-        let removed = removed.collect::<Result<_, _>>()?;
-        let mut before = from;
-        let values = (0..self.number("values")?).map(|_| {
-            let clock = self.clock(before, "value")?;
-            if clock <= before || clock > to {
-                return Err(MessageError::Range("value"));
-            }
-            before = clock;
-            let topic = self.topic()?;
-            let key: PresenceKey = Arc::from(self.text("key")?);
-            let meta = M::read(self.bytes("meta")?).ok_or(MessageError::Meta)?;
-            Ok(SentPresence { clock, topic, key, meta })
-        });
-        let values = values.collect::<Result<_, _>>()?;
+        let removed = self.removed(from)?;
+        let values = self.values(from, to)?;
         Ok(Section { replica, from, to, removed, values })
     }
 
+    /// Reads the clock values of a section's removed presences. They must ascend from above 0, and may not exceed
+    /// `from`.
+    fn removed(&mut self, from: u64) -> Result<Vec<u64>, MessageError> {
+        let count = self.number("removed")?;
+        let mut removed = Vec::new();
+        let mut previous = 0;
+        for _ in 0..count {
+            let clock = self.clock(previous, "removed")?;
+            if clock <= previous || clock > from {
+                return Err(MessageError::Range("removed"));
+            }
+            removed.push(clock);
+            previous = clock;
+        }
+        Ok(removed)
+    }
+
+    /// Reads the presences of a section. Their clock values must ascend from above `from`, and may not exceed `to`.
+    fn values<M: WireMeta>(&mut self, from: u64, to: u64) -> Result<Vec<SentPresence<M>>, MessageError> {
+        let count = self.number("values")?;
+        let mut values = Vec::new();
+        let mut previous = from;
+        for _ in 0..count {
+            let clock = self.clock(previous, "value")?;
+            if clock <= previous || clock > to {
+                return Err(MessageError::Range("value"));
+            }
+            let topic = self.topic()?;
+            let key: PresenceKey = Arc::from(self.text("key")?);
+            let meta = M::read(self.bytes("meta")?).ok_or(MessageError::Meta)?;
+            values.push(SentPresence { clock, topic, key, meta });
+            previous = clock;
+        }
+        Ok(values)
+    }
+
+    /// Reads a topic: either 0 and the text of a new topic, or the number of an earlier one, counted from 1.
     fn topic(&mut self) -> Result<Topic, MessageError> {
         let index = self.number("topic")?;
         if index == 0 {
