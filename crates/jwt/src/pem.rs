@@ -29,8 +29,13 @@ pub(crate) fn read(input: &[u8]) -> Result<Vec<Key>, String> {
         Err(error) => return Err(found(&error.to_string())),
     };
     let read = |section: &String| {
-        let key = decode(section).and_then(|der| parse(&der)).ok_or_else(|| found("a damaged one"))?;
-        let key = Key::unnamed(key.ok_or("expected a key of RSA, P-256, P-384 or Ed25519, found another type")?);
+        let key = match decode(section).and_then(|der| parse(&der)) {
+            Some(ParsedKey::Supported(key)) => Key::unnamed(key),
+            Some(ParsedKey::OtherType) => {
+                return Err("expected a key of RSA, P-256, P-384 or Ed25519, found another type".to_owned());
+            }
+            None => return Err(found("a damaged one")),
+        };
         key.check_public().map(|()| key)
     };
     sections.iter().map(read).collect()
@@ -61,12 +66,18 @@ fn decode(section: &str) -> Option<Vec<u8>> {
     STANDARD.decode(base64.trim_matches(['"', '\''])).ok()
 }
 
-/// Parses a PKCS #1 key, an X.509 key or a certificate. Returns `None` if `der` has another format or is damaged, and
-/// `Some(None)` if the type of the key is not supported.
-fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
+/// A public key whose encoding is valid.
+enum ParsedKey {
+    Supported(DecodingKey),
+    /// The type or the curve of the key is not supported.
+    OtherType,
+}
+
+/// Parses a PKCS #1 key, an X.509 key or a certificate. Returns `None` if `der` has another format or is damaged.
+fn parse(der: &[u8]) -> Option<ParsedKey> {
     let values = Der(der).take(Tag::Sequence)?;
     if let Some(key) = rsa_key(values) {
-        return Some(Some(key));
+        return Some(ParsedKey::Supported(key));
     }
     key_info(values).or_else(|| key_info(key_info_of_certificate(values)?))
 }
@@ -82,17 +93,19 @@ fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
 }
 
 /// Parses the content of an X.509 `SubjectPublicKeyInfo`. The result is like that of `parse`.
-fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
+fn key_info(mut values: Der<'_>) -> Option<ParsedKey> {
     let mut algorithm = values.take(Tag::Sequence)?;
     let kind = algorithm.take(Tag::ObjectIdentifier)?.0;
     // The first byte of a bit string is its number of unused bits, which must be 0 for a key.
     let key = values.take(Tag::BitString)?.0.strip_prefix(&[0])?;
-    Some(match (kind, algorithm.take(Tag::ObjectIdentifier)) {
-        (RSA | RSA_PSS, _) => Some(rsa_key(Der(key).take(Tag::Sequence)?)?),
-        (EC, Some(Der(P256 | P384))) => Some(DecodingKey::from_ec_der(key)),
-        (ED25519, _) => Some(DecodingKey::from_ed_der(key)),
-        _ => None,
-    })
+    let curve = algorithm.take(Tag::ObjectIdentifier);
+    let key = match (kind, curve) {
+        (RSA | RSA_PSS, _) => rsa_key(Der(key).take(Tag::Sequence)?)?,
+        (EC, Some(Der(P256 | P384))) => DecodingKey::from_ec_der(key),
+        (ED25519, _) => DecodingKey::from_ed_der(key),
+        _ => return Some(ParsedKey::OtherType),
+    };
+    Some(ParsedKey::Supported(key))
 }
 
 /// RFC 5280 §4.1: the key follows the optional version, the serial number, the algorithm, the issuer, the validity and

@@ -54,12 +54,25 @@ impl<'a> UnverifiedToken<'a> {
 
     /// Checks that one of `keys` has signed the token.
     pub(crate) fn check_signature(&self, keys: &[Key], without_kid: WithoutKid) -> Result<(), Cause> {
+        let selected = self.select_keys(keys, without_kid);
+        if selected.is_empty() {
+            return Err(self.why_no_key_fits(keys));
+        }
+        if selected.iter().any(|key| self.parts.is_signed_by(key, self.algorithm)) {
+            Ok(())
+        } else {
+            Err(Cause::Signature)
+        }
+    }
+
+    /// Returns the keys that fit the token's algorithm and `kid`.
+    fn select_keys<'k>(&self, keys: &'k [Key], without_kid: WithoutKid) -> Vec<&'k Key> {
         let algorithm = self.algorithm;
         let kid = self.kid.as_deref();
         // RFC 8725 §3.1: a key is used with one algorithm.
         let family = keys.iter().filter(|key| key.key.family() == algorithm.family());
         let fitting = family.clone().filter(|key| key.algorithm.is_none_or(|own| own == algorithm));
-        let selected: Vec<_> = match (kid, without_kid) {
+        match (kid, without_kid) {
             // If some key has the token's `kid`, keys without a `kid` are not tried. Several keys may have the same
             // `kid` (RFC 7517 §4.5).
             (Some(_), _) if family.clone().any(|key| key.kid.as_deref() == kid) => {
@@ -68,19 +81,21 @@ impl<'a> UnverifiedToken<'a> {
             (Some(_), _) | (None, WithoutKid::UnnamedKeys) => fitting.filter(|key| key.kid.is_none()).collect(),
             #[cfg(feature = "jwks")]
             (None, WithoutKid::AllKeys) => fitting.collect(),
-        };
-        if selected.iter().any(|key| self.parts.is_signed_by(key, algorithm)) {
-            return Ok(());
         }
-        let is_named = kid.is_some() && keys.iter().any(|key| key.kid.as_deref() == kid);
+    }
+
+    /// The cause of the refusal if `select_keys` finds none of `keys`.
+    fn why_no_key_fits(&self, keys: &[Key]) -> Cause {
+        let Some(kid) = self.kid.as_deref() else { return Cause::WrongAlgorithm(self.algorithm) };
+        let is_known = keys.iter().any(|key| key.kid.as_deref() == Some(kid));
         // The error is "unknown key" only if the keys look like a provider's, which all have a `kid`, and the token
         // needs a public key, because a provider publishes no secrets.
         let may_lack_key = keys.iter().all(|key| key.kid.is_some()) && !self.needs_secret();
-        Err(match kid {
-            _ if !selected.is_empty() => Cause::Signature,
-            Some(kid) if may_lack_key && !is_named => Cause::UnknownKey(shorten(kid).to_owned()),
-            _ => Cause::WrongAlgorithm(algorithm),
-        })
+        if may_lack_key && !is_known {
+            Cause::UnknownKey(shorten(kid).to_owned())
+        } else {
+            Cause::WrongAlgorithm(self.algorithm)
+        }
     }
 
     /// Whether the token's algorithm uses a secret instead of a public key.

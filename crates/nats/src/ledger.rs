@@ -57,6 +57,13 @@ pub(crate) struct OwnerRecord {
     pub(crate) lease: u64,
 }
 
+/// Returns the lease that a topic's `record` names as its owner, unless there is no record or it names `own_lease`.
+fn other_owner(record: Option<&StreamRecord>, own_lease: u64) -> Result<Option<u64>, Fault> {
+    let Some(record) = record else { return Ok(None) };
+    let OwnerRecord { lease } = record.parse()?;
+    Ok((lease != own_lease).then_some(lease))
+}
+
 /// The cached result of reading a lease: the name of its node and the time of the read, or `None` if the lease has
 /// ended. Concurrent callers share one request to NATS.
 type CachedHolder = Arc<OnceCell<Option<(String, Instant)>>>;
@@ -199,35 +206,47 @@ impl LeaseLedger {
     }
 
     /// Makes `lease` the owner of the topic whose record has this `subject`, unless another live lease owns it.
+    ///
+    /// Each attempt has three steps. If a step finds that the topic's record has changed, the next attempt begins with
+    /// the new record.
     pub(crate) async fn claim(self, lease: u64, key: TopicKey, subject: String) -> Result<Claim, Fault> {
         let Some(own) = self.local.own(lease) else { return Ok(Claim::NoLease) };
+        // If the topic probably has no record, skip the first read. A wrong guess only makes the first write fail.
         let expects_record = &self.local.expects_record;
-        let mut old = if expects_record.load(Ordering::Relaxed) { self.records.read(&subject).await? } else { None };
+        let mut record = if expects_record.load(Ordering::Relaxed) { self.records.read(&subject).await? } else { None };
         loop {
-            expects_record.store(old.is_some(), Ordering::Relaxed);
-            if let Some(owner) = old.as_ref().map(StreamRecord::parse::<OwnerRecord>).transpose()?
-                && owner.lease != lease
-                && let Some(node) = self.holder(owner.lease).await?
+            expects_record.store(record.is_some(), Ordering::Relaxed);
+
+            // Step 1: give up if another lease owns the topic, and is still live.
+            if let Some(owner) = other_owner(record.as_ref(), lease)?
+                && let Some(node) = self.holder(owner).await?
             {
                 return Ok(Claim::Held { node });
             }
+
+            // Step 2: write this lease into the topic's record, by compare-and-set.
             let sent_at = Instant::now();
-            let written = self.records.replace(&subject, old.map(|old| old.sequence), &OwnerRecord { lease }).await?;
-            if let Some(sequence) = written {
-                // The claim counts only after a later write of the lease's record (`own_lease.rs` says why). The time
-                // of that write becomes the generation.
-                let Some(RecordStamp { micros: generation, .. }) = own.extend(&self.records, Instant::now()).await?
-                else {
-                    return Ok(Claim::NoLease);
-                };
-                // The write of the lease above also succeeds if NATS has lost the topic's record just before it. So if
-                // enough time has passed for such a loss, the node checks that the topic's record still exists.
-                if sent_at.elapsed() < TRUST_WRITE || self.has_record(&subject, sequence, lease).await? {
-                    own.grants.lock().insert(key, Grant { generation, sequence });
-                    return Ok(Claim::Granted { generation });
-                }
+            let written =
+                self.records.replace(&subject, record.map(|old| old.sequence), &OwnerRecord { lease }).await?;
+            let Some(sequence) = written else {
+                record = self.records.read(&subject).await?;
+                continue;
+            };
+
+            // Step 3: the claim counts only after a later write of the lease's record (`own_lease.rs` says why). The
+            // time of that write becomes the generation.
+            let generation = match own.extend(&self.records, Instant::now()).await? {
+                Some(stamp) => stamp.micros,
+                None => return Ok(Claim::NoLease),
+            };
+            // That write also succeeds if NATS has lost the topic's record just before it. So if enough time has passed
+            // for such a loss, check that the topic's record still exists.
+            let is_stored = sent_at.elapsed() < TRUST_WRITE || self.has_record(&subject, sequence, lease).await?;
+            if is_stored {
+                own.grants.lock().insert(key, Grant { generation, sequence });
+                return Ok(Claim::Granted { generation });
             }
-            old = self.records.read(&subject).await?;
+            record = self.records.read(&subject).await?;
         }
     }
 

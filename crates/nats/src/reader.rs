@@ -68,6 +68,26 @@ struct OpenRequest {
     bytes: usize,
 }
 
+/// Whether NATS will send more answers to a request.
+enum RequestProgress {
+    Open,
+    Ended,
+}
+
+impl OpenRequest {
+    /// Counts a delivered entry. NATS does not report the end of a request that has reached a limit exactly, so the
+    /// counts must show it.
+    fn count_entry(&mut self, bytes: usize) -> RequestProgress {
+        self.entries += 1;
+        self.bytes += bytes;
+        if self.entries == self.limits.batch || self.bytes == self.limits.max_bytes {
+            RequestProgress::Ended
+        } else {
+            RequestProgress::Open
+        }
+    }
+}
+
 impl fmt::Debug for JetStreamReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reader").field("after", &self.after).finish_non_exhaustive()
@@ -118,7 +138,8 @@ impl JetStreamReader {
                 None => return Ok(entries),
             };
             let lost_at = request.heard_at + 2 * HEARTBEAT;
-            // NATS ends a request with `no_wait` at the end of the log, so the rest of its answer is on the way.
+            // Wait for the first entry. After that, take only what has arrived, unless the request has `no_wait`: NATS
+            // ends such a request at the end of the log, so the rest of its answer is on the way.
             let answer = if entries.is_empty() || request.limits.no_wait {
                 timeout_at(deadline.min(lost_at), self.answers.next()).await.ok()
             } else {
@@ -133,25 +154,23 @@ impl JetStreamReader {
             };
             let message = answer.ok_or("JetStream ended the reading of the shared log")?;
             request.heard_at = Instant::now();
-            let has_ended = match message.status {
+            let progress = match message.status {
                 None | Some(StatusCode::OK) => {
                     deadline = request.heard_at + HEARTBEAT;
-                    request.entries += 1;
-                    request.bytes += message.length;
-                    entries.push(self.take(message)?);
-                    // NATS does not report the end of a request that has reached a limit exactly.
-                    request.entries == request.limits.batch || request.bytes == request.limits.max_bytes
+                    let progress = request.count_entry(message.length);
+                    entries.push(self.read_entry(message)?);
+                    progress
                 }
                 Some(status) => self.handle_status(&request, status, &message)?,
             };
-            if has_ended {
-                size.handle_answer(request.bytes, request.sent_at);
-            } else {
-                self.open = Some(request);
+            match progress {
+                RequestProgress::Open => self.open = Some(request),
+                RequestProgress::Ended => size.handle_answer(request.bytes, request.sent_at),
             }
         }
     }
 
+    /// Asks NATS for the next entries, up to `max_bytes` unless a single entry is larger.
     async fn request(&mut self, max_bytes: usize) -> Result<OpenRequest, Fault> {
         // The server's `max_request_batch`, or 0.
         let max_entries = match usize::try_from(self.consumer.cached_info().config.max_batch) {
@@ -177,14 +196,20 @@ impl JetStreamReader {
         Ok(OpenRequest { reply, limits, sent_at, heard_at: sent_at, entries: 0, bytes: 0 })
     }
 
-    /// Handles a message that is no entry. Returns whether it ends `request`.
-    fn handle_status(&mut self, request: &OpenRequest, status: StatusCode, message: &Message) -> Result<bool, Fault> {
+    /// Handles a message that is no entry.
+    fn handle_status(
+        &mut self,
+        request: &OpenRequest,
+        status: StatusCode,
+        message: &Message,
+    ) -> Result<RequestProgress, Fault> {
+        // The status may belong to an earlier request.
         if message.subject != request.reply {
-            return Ok(false);
+            return Ok(RequestProgress::Open);
         }
         let text = message.description.as_deref().unwrap_or_default();
         self.backlog = match status {
-            StatusCode::IDLE_HEARTBEAT => return Ok(false),
+            StatusCode::IDLE_HEARTBEAT => return Ok(RequestProgress::Open),
             StatusCode::NOT_FOUND | StatusCode::TIMEOUT => Backlog::Empty,
             StatusCode::REQUEST_TERMINATED if text == "Message Size Exceeds MaxBytes" => match request.entries {
                 0 => Backlog::LargeEntry,
@@ -192,10 +217,11 @@ impl JetStreamReader {
             },
             _ => return Err(format!("expected entries of the shared log, got the status {status} {text}").into()),
         };
-        Ok(true)
+        Ok(RequestProgress::Ended)
     }
 
-    fn take(&mut self, message: Message) -> Result<LogEntry, Fault> {
+    /// Converts a delivery to an entry, and advances the reader past it. Fails if an earlier delivery is missing.
+    fn read_entry(&mut self, message: Message) -> Result<LogEntry, Fault> {
         let message = jetstream::Message { message, context: self.jetstream.clone() };
         let info = message.info()?;
         self.count += 1;

@@ -273,30 +273,43 @@ impl LogStream {
         wanted: Config,
     ) -> Result<(), Fault> {
         let with_size = |bytes| with_limits(wanted.clone(), wanted.max_age, bytes);
-        let current = config.max_bytes;
-        let available = self.space(config).free_bytes.map_or(i64::MAX, |free| current.saturating_add(free).max(2));
-        // If the account is known to lack the space, the node takes half of the rest without asking for more.
-        let mut kept = if available < wanted.max_bytes { current.max(available / 2) } else { wanted.max_bytes };
+        let current_bytes = config.max_bytes;
 
-        // `size` is the size to ask for, and `kept` is the size that the stream has in the end.
-        let mut size = kept;
-        while let Err(error) = write(&client.jetstream, verb, settings, &with_size(size)).await {
-            let smaller = space::smaller(size, current, self.may_overbook(client, config));
-            size = match smaller {
-                Some(smaller) if space::is_exceeded(&*error) => smaller,
-                _ => return Err(error),
-            };
-            kept = size / 2;
+        // Ask for less and less, until NATS grants a size.
+        let mut asked_bytes = self.first_size_to_ask(config, wanted.max_bytes);
+        let mut was_refused = false;
+        while let Err(error) = write(&client.jetstream, verb, settings, &with_size(asked_bytes)).await {
+            if !space::is_exceeded(&*error) {
+                return Err(error);
+            }
+            match space::smaller(asked_bytes, current_bytes, self.may_overbook(client, config)) {
+                Some(smaller) => asked_bytes = smaller,
+                None => return Err(error),
+            }
+            was_refused = true;
         }
-        *config = with_size(size);
-        self.limits.lock().is_refused = kept < wanted.max_bytes;
+        *config = with_size(asked_bytes);
 
-        // Give back the half that is left to other streams.
-        if kept < size {
-            write(&client.jetstream, "UPDATE", settings, &with_size(kept)).await?;
-            *config = with_size(kept);
+        // After a refusal, space is scarce, so give half of the granted size back for other streams.
+        let kept_bytes = if was_refused { asked_bytes / 2 } else { asked_bytes };
+        self.limits.lock().is_refused = kept_bytes < wanted.max_bytes;
+        if kept_bytes < asked_bytes {
+            write(&client.jetstream, "UPDATE", settings, &with_size(kept_bytes)).await?;
+            *config = with_size(kept_bytes);
         }
         Ok(())
+    }
+
+    /// Returns `wanted_bytes`, unless the account is known to lack that space. Then it returns half of the available
+    /// space, but no less than the stream's current size.
+    fn first_size_to_ask(&self, config: &Config, wanted_bytes: i64) -> i64 {
+        let Some(free_bytes) = self.space(config).free_bytes else { return wanted_bytes };
+        // At least 2, so that half of it is not 0, which NATS would take for "no limit".
+        let available_bytes = config.max_bytes.saturating_add(free_bytes).max(2);
+        if available_bytes >= wanted_bytes {
+            return wanted_bytes;
+        }
+        config.max_bytes.max(available_bytes / 2)
     }
 
     /// Adds the replicas that this node wants, once the stream is small enough for the account to hold them.

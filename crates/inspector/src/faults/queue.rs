@@ -74,6 +74,14 @@ pub(super) struct StepQueue {
     has_changed: bool,
 }
 
+/// How much of the first step the rule `throttle` lets the proxy perform now.
+enum Allowance {
+    Nothing,
+    /// The first bytes, which were removed from the queued step.
+    Piece(FaultStep),
+    Everything,
+}
+
 impl StepQueue {
     /// Adds `queued` at the end of the queue.
     pub(super) fn push(&mut self, queued: QueuedStep) {
@@ -133,32 +141,51 @@ impl StepQueue {
             self.bytes -= step.bytes();
             return Some(step);
         }
-        let queued = self.steps.front_mut().filter(|queued| queued.due <= now)?;
-        if let Some(bytes_per_second) = queued.bytes_per_second
-            && let FaultStep::Pass(bytes, origin) = &mut queued.step
-        {
-            if let Some(free_at) = self.free_at.filter(|free_at| *free_at > now) {
-                queued.due = free_at;
-                return None;
-            }
-            // Send the bytes that the rate allows in one interval, but at least one.
-            let allowed = bytes_per_second as u128 * THROTTLE_INTERVAL.as_millis() / 1000;
-            let count = allowed.clamp(1, bytes.len().max(1) as u128) as usize;
-            let free_at = now + Duration::from_secs_f64(count as f64 / bytes_per_second as f64);
-            self.free_at = Some(free_at);
-            if count < bytes.len() {
-                let rest = bytes.split_off(count);
-                let piece = std::mem::replace(bytes, rest);
-                queued.due = free_at;
-                self.bytes -= count;
-                return Some(FaultStep::Pass(piece, *origin));
-            }
+        if self.steps.front()?.due > now {
+            return None;
         }
+        match self.throttle_first(now) {
+            Allowance::Nothing => return None,
+            Allowance::Piece(piece) => return Some(piece),
+            Allowance::Everything => {}
+        }
+
         let queued = self.steps.pop_front()?;
-        self.has_reordered &= !queued.is_reordered;
+        if queued.is_reordered {
+            self.has_reordered = false;
+        }
         self.has_changed |= queued.held.is_some();
         self.bytes -= queued.step.bytes();
         Some(queued.step)
+    }
+
+    /// Applies the rule `throttle` to the first step. Whatever the rate does not allow yet stays in the queue, with a
+    /// later time.
+    fn throttle_first(&mut self, now: Instant) -> Allowance {
+        let Some(queued) = self.steps.front_mut() else { return Allowance::Nothing };
+        let Some(bytes_per_second) = queued.bytes_per_second else { return Allowance::Everything };
+        let FaultStep::Pass(bytes, origin) = &mut queued.step else { return Allowance::Everything };
+        if let Some(free_at) = self.free_at
+            && free_at > now
+        {
+            queued.due = free_at;
+            return Allowance::Nothing;
+        }
+
+        // Send the bytes that the rate allows in one interval, but at least one.
+        let allowed = bytes_per_second as u128 * THROTTLE_INTERVAL.as_millis() / 1000;
+        let count = allowed.clamp(1, bytes.len().max(1) as u128) as usize;
+        let free_at = now + Duration::from_secs_f64(count as f64 / bytes_per_second as f64);
+        self.free_at = Some(free_at);
+        if count >= bytes.len() {
+            return Allowance::Everything;
+        }
+
+        let rest = bytes.split_off(count);
+        let piece = std::mem::replace(bytes, rest);
+        queued.due = free_at;
+        self.bytes -= count;
+        Allowance::Piece(FaultStep::Pass(piece, *origin))
     }
 
     /// The earliest time at which `take` may return a [`FaultStep`]. That time may have passed already.

@@ -195,28 +195,50 @@ impl Shaper {
             self.frame = wire;
             return self.stop_applying(now);
         }
-        let mut message = self.message.take().unwrap_or_else(|| self.select_rules(head));
-        // Collect the frames if the message must be compressed again, or if a rule may match it. Otherwise forward
-        // them as they arrive.
-        let needs_whole_message = (self.recompresses && message.is_compressed) || !message.rules.is_empty();
+
+        let message = self.message.take().unwrap_or_else(|| self.select_rules(head));
+        let may_match_rule = !message.rules.is_empty();
+        let must_recompress = self.recompresses && message.is_compressed;
+        if may_match_rule || must_recompress {
+            self.collect_frame(now, head, &wire, message);
+        } else {
+            self.forward_frame(now, head, wire, message);
+        }
+    }
+
+    /// Adds a frame to a message that is needed as a whole, and applies the rules once the message is complete.
+    fn collect_frame(&mut self, now: Instant, head: &FrameHead, wire: &[u8], mut message: CollectedMessage) {
+        let decoded = self.codec.read(wire);
+        message.wire.extend_from_slice(wire);
+        match decoded {
+            Ok(Some(decoded)) => self.handle_message(now, message, decoded),
+            Ok(None) if head.fin => {}
+            Ok(None) if message.wire.len() <= MAX_MESSAGE_BYTES => self.message = Some(message),
+            // The message is too large or invalid. Put it back, so that `stop_applying` forwards its frames.
+            Ok(None) | Err(_) => {
+                self.message = Some(message);
+                self.stop_applying(now);
+            }
+        }
+    }
+
+    /// Forwards a frame of a message that stays unchanged, without waiting for the rest of the message.
+    fn forward_frame(&mut self, now: Instant, head: &FrameHead, wire: Vec<u8>, message: CollectedMessage) {
         // With context takeover, a compressed message may refer to earlier ones, so the codec must read them all.
-        let decoded = if needs_whole_message || self.codec.has_takeover { self.codec.read(&wire) } else { Ok(None) };
-        if needs_whole_message {
-            message.wire.extend_from_slice(&wire);
-        } else if head.fin && !is_continuation {
+        let is_invalid = self.codec.has_takeover && self.codec.read(&wire).is_err();
+
+        // Only a message in a single frame can overtake one that the rule `reorder` delays.
+        let is_whole_message = head.fin && head.opcode != Opcode::Continuation as u8;
+        if is_whole_message {
             self.queue.push_message(QueuedStep::new(FaultStep::Pass(wire, Origin::Wire), now));
         } else {
             self.pass(now, wire);
         }
 
-        match decoded {
-            Ok(Some(decoded)) if needs_whole_message => self.handle_message(now, message, decoded),
-            Ok(_) if head.fin => {}
-            Ok(_) if message.wire.len() <= MAX_MESSAGE_BYTES => self.message = Some(message),
-            Ok(_) | Err(_) => {
-                self.message = Some(message);
-                self.stop_applying(now);
-            }
+        if is_invalid {
+            self.stop_applying(now);
+        } else if !head.fin {
+            self.message = Some(message);
         }
     }
 

@@ -42,6 +42,12 @@ pub(super) struct AcceptedUpgrade {
     pub(super) record: TunnelRecording,
 }
 
+/// The status and the body of the response to a refused request.
+struct Denial {
+    status: StatusCode,
+    text: &'static str,
+}
+
 impl Forwarder {
     pub(super) fn new(context: Arc<ProxyContext>, client: SocketAddr) -> Self {
         Self { context, client, connection: Mutex::new(None), opened: Mutex::new(None) }
@@ -72,38 +78,45 @@ impl Forwarder {
 
     /// Refuses requests whose `Host` is not an allowed name for the proxy, or that come from a page of another website.
     fn refuse(&self, request: &Request<Incoming>) -> Option<Response<ForwardedBody>> {
-        let ProxyOptions { names, headers: added, refused, .. } = &self.context.options;
-        let target = &self.context.target;
-        let field =
-            |name| request.headers().get(name).map(|value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()));
-        let host = field(HOST);
-        let origin = field(ORIGIN);
-        let (status, text) = if let Some(host) = host.as_deref().filter(|host| !target.is_allowed_host(host, names)) {
-            refused.call(Refused::Name(host));
-            let text = "This host name is not allowed for this proxy. Use localhost or its address, or allow the name with \
-                        wingbeat inspect --name HOST.\n";
-            (StatusCode::MISDIRECTED_REQUEST, text)
-        } else {
-            // The origin matters only if the proxy adds headers, which may identify a user.
-            if added.is_empty() {
-                return None;
-            }
-            let origin = origin.as_deref()?;
-            if target.is_allowed_origin(origin, host.as_deref().unwrap_or_default(), names) {
-                return None;
-            }
-            refused.call(Refused::Origin(origin));
-            let text = "This proxy adds headers to requests, so it rejects pages of this origin. Allow the origin with \
-                        wingbeat inspect --name HOST.\n";
-            (StatusCode::FORBIDDEN, text)
-        };
+        let Err(Denial { status, text }) = self.check_host_and_origin(request.headers()) else { return None };
         let answer = plain(status, text.to_owned());
+        // Record a refused WebSocket, so that the user sees it in the inspector.
         if requests_websocket(request.headers()) && request.uri().authority().is_none() {
             let (parts, body) = answer.into_parts();
             HandshakeRequest::new(request, self.client).refused(&self.context, &parts, text.as_bytes().to_vec());
             return Some(Response::from_parts(parts, body));
         }
         Some(answer)
+    }
+
+    /// Checks the headers `Host` and `Origin`, and reports a refused one to the callback in the options.
+    fn check_host_and_origin(&self, headers: &HeaderMap) -> Result<(), Denial> {
+        let ProxyOptions { names, headers: added, refused, .. } = &self.context.options;
+        let target = &self.context.target;
+        let field = |name| headers.get(name).map(|value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()));
+        let host = field(HOST);
+        let origin = field(ORIGIN);
+
+        if let Some(host) = host.as_deref()
+            && !target.is_allowed_host(host, names)
+        {
+            refused.call(Refused::Name(host));
+            let text = "This host name is not allowed for this proxy. Use localhost or its address, or allow the name with \
+                        wingbeat inspect --name HOST.\n";
+            return Err(Denial { status: StatusCode::MISDIRECTED_REQUEST, text });
+        }
+
+        // The origin matters only if the proxy adds headers, which may identify a user.
+        if !added.is_empty()
+            && let Some(origin) = origin.as_deref()
+            && !target.is_allowed_origin(origin, host.as_deref().unwrap_or_default(), names)
+        {
+            refused.call(Refused::Origin(origin));
+            let text = "This proxy adds headers to requests, so it rejects pages of this origin. Allow the origin with \
+                        wingbeat inspect --name HOST.\n";
+            return Err(Denial { status: StatusCode::FORBIDDEN, text });
+        }
+        Ok(())
     }
 
     async fn forward(&self, mut request: Request<Incoming>) -> Response<ForwardedBody> {

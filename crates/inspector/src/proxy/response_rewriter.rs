@@ -52,7 +52,14 @@ impl ResponseRewriter<'_> {
         }
         let authority: Authority = authority.parse().ok()?;
         let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
-        let leads_here = (is_secure, port) == (self.target.is_secure(), self.target.port());
+        let is_target = is_secure == self.target.is_secure()
+            && port == self.target.port()
+            && is_same_host(authority.host(), self.target.host());
+        if !is_target {
+            return None;
+        }
+
+        // Keep the kind of the scheme, but use TLS exactly if the client does so with the proxy.
         let scheme = match (scheme.get(..1), self.is_secure) {
             (None, _) => "",
             (Some("w" | "W"), true) => "wss:",
@@ -60,8 +67,7 @@ impl ResponseRewriter<'_> {
             (Some(_), true) => "https:",
             (Some(_), false) => "http:",
         };
-        let is_target = leads_here && is_same_host(authority.host(), self.target.host());
-        is_target.then(|| format!("{scheme}//{}{path}", self.proxy))
+        Some(format!("{scheme}//{}{path}", self.proxy))
     }
 
     /// Replaces the URLs in a value such as that of `Link`, `Refresh` or a content security policy. `None` if none is a
@@ -73,37 +79,43 @@ impl ResponseRewriter<'_> {
         for piece in value.split_inclusive(is_between) {
             let (word, between) = piece.split_at(piece.trim_end_matches(is_between).len());
             // Skip the prefix `url=` of a header such as `Refresh: 0; url=..`.
-            let name = word.get(..4).filter(|name| name.eq_ignore_ascii_case("url=")).unwrap_or_default();
+            let prefix = word.get(..4).filter(|start| start.eq_ignore_ascii_case("url=")).unwrap_or_default();
+            let original = &word[prefix.len()..];
             // Leave text that begins with `//` unchanged: it is more often a comment or a path than a URL without a
             // scheme.
-            let url = Some(&word[name.len()..]).filter(|url| !url.starts_with("//"));
-            let url = url.and_then(|url| self.url(url));
-            has_changed |= url.is_some();
-            rewritten.extend([name, url.as_deref().unwrap_or(&word[name.len()..]), between]);
+            let replaced = if original.starts_with("//") { None } else { self.url(original) };
+            has_changed |= replaced.is_some();
+            rewritten.extend([prefix, replaced.as_deref().unwrap_or(original), between]);
         }
         has_changed.then_some(rewritten)
     }
 
     /// Removes the `Domain` of a cookie if it belongs to the target, because browsers would reject it from the proxy.
     fn cookie(&self, cookie: &str) -> Option<String> {
-        let host = self.proxy.parse::<Authority>().ok()?.host().to_ascii_lowercase();
-        let covers = |domain: &str, host: &str| {
-            let Some(subdomain) = host.strip_suffix(domain) else { return false };
-            subdomain.is_empty() || (subdomain.ends_with('.') && host.parse::<IpAddr>().is_err())
-        };
-        let is_kept = |attribute: &&str| {
-            let Some((name, domain)) = attribute.split_once('=') else { return true };
-            let domain = domain.trim().trim_start_matches('.').to_ascii_lowercase();
-            !name.trim().eq_ignore_ascii_case("domain")
-                || !covers(&domain, self.target.host())
-                || covers(&domain, &host)
-        };
+        let proxy_host = self.proxy.parse::<Authority>().ok()?.host().to_ascii_lowercase();
         // Filter only the attributes after the first `;`. The part before it is the cookie itself, even if its name is
         // `domain`.
         let (first, attributes) = cookie.split_once(';')?;
-        let kept: Vec<_> = std::iter::once(first).chain(attributes.split(';').filter(is_kept)).collect();
-        Some(kept.join(";")).filter(|kept| kept.len() < cookie.len())
+        let attributes = attributes.split(';').filter(|attribute| !self.is_domain_of_target(attribute, &proxy_host));
+        let rewritten = std::iter::once(first).chain(attributes).collect::<Vec<_>>().join(";");
+        (rewritten.len() < cookie.len()).then_some(rewritten)
     }
+
+    /// Whether a cookie's `attribute` is a `Domain` that covers the target, but not the proxy.
+    fn is_domain_of_target(&self, attribute: &str, proxy_host: &str) -> bool {
+        let Some((name, domain)) = attribute.split_once('=') else { return false };
+        if !name.trim().eq_ignore_ascii_case("domain") {
+            return false;
+        }
+        let domain = domain.trim().trim_start_matches('.').to_ascii_lowercase();
+        covers(&domain, self.target.host()) && !covers(&domain, proxy_host)
+    }
+}
+
+/// Whether `host` is `domain` or one of its subdomains. An IP address is no subdomain.
+fn covers(domain: &str, host: &str) -> bool {
+    let Some(subdomain) = host.strip_suffix(domain) else { return false };
+    subdomain.is_empty() || (subdomain.ends_with('.') && host.parse::<IpAddr>().is_err())
 }
 
 /// Whether both names are the same host. `localhost` and all loopback addresses count as the same host.

@@ -112,6 +112,12 @@ impl Tunnel {
             }
             self.note_stage(from);
         }
+        self.poll_end(cx, is_closing, has_moved)
+    }
+
+    /// Ready when the tunnel is finished. `is_closing` means that the inspector has asked to close both connections,
+    /// and `has_moved` that input has just been read.
+    fn poll_end(&mut self, cx: &mut Context<'_>, is_closing: bool, has_moved: bool) -> Poll<()> {
         let stages = [self.directions[0].stage(), self.directions[1].stage()];
         if stages == [DirectionStage::Over; 2] {
             return Poll::Ready(());
@@ -124,11 +130,18 @@ impl Tunnel {
             return self.poll_close_timer(cx, is_by_inspector);
         }
         let are_open = stages.iter().all(|stage| matches!(stage, DirectionStage::Open | DirectionStage::Stalled));
-        // Restart the close timer while data still flows, or while rules delay output that must still be delivered.
-        if are_open || has_moved || self.directions.iter().any(TunnelDirection::has_delayed_output) {
+        if are_open {
+            self.close_timer = None;
+            return Poll::Pending;
+        }
+
+        // One side has closed. Restart the close timer while data still flows, or while rules delay output that must
+        // still be delivered.
+        if has_moved || self.directions.iter().any(TunnelDirection::has_delayed_output) {
             self.close_timer = None;
         }
-        if are_open { Poll::Pending } else { self.poll_close_timer(cx, stages.contains(&DirectionStage::Stalled)) }
+        let is_by_inspector = stages.contains(&DirectionStage::Stalled);
+        self.poll_close_timer(cx, is_by_inspector)
     }
 
     /// Handles the failure of the connection to one side. Data that this side sent earlier is still forwarded.
@@ -141,6 +154,7 @@ impl Tunnel {
         }
     }
 
+    /// If the direction of `from` is no longer open, records that as the cause of the end, unless a cause is known.
     fn note_stage(&mut self, from: Side) {
         let cause = match self.directions[from as usize].stage() {
             DirectionStage::Open | DirectionStage::Stalled => return,

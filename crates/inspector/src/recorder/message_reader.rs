@@ -19,13 +19,20 @@ pub(super) struct MessageReader {
     /// earlier ones, or to check for protocol violations.
     reads_all: bool,
     checks_protocol: bool,
-    /// Whether reading has failed, because the protocol was violated or a frame is missing.
-    has_failed: bool,
-    /// Whether the rest of the current message is skipped because it is too long. This is only done if later messages
-    /// can be read without it.
-    is_skipping: bool,
+    state: ReaderState,
     reader: Option<Box<Connection>>,
     incomplete: Option<IncompleteMessage>,
+}
+
+/// What a `MessageReader` does with the next frame.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReaderState {
+    Reading,
+    /// The rest of the current message is skipped because it is too long. This is only done if later messages can be
+    /// read without it.
+    Skipping,
+    /// Nothing more is read: the protocol was violated, a frame is missing, or the connection has ended.
+    Stopped,
 }
 
 /// A message whose last frame has not arrived.
@@ -71,8 +78,7 @@ impl MessageReader {
             limits,
             reads_all,
             checks_protocol,
-            has_failed: false,
-            is_skipping: false,
+            state: ReaderState::Reading,
             reader: None,
             incomplete: None,
         }
@@ -86,20 +92,22 @@ impl MessageReader {
     /// Frees the window of the decompressor, and the fragments of a message that will not end.
     pub(super) fn end(&mut self) {
         self.reader = None;
-        self.has_failed = true;
+        self.state = ReaderState::Stopped;
     }
 
     /// Whether the caller must skip `handle_frame` for `frame`: parsing has failed earlier, or the frame is neither a
     /// fragment nor compressed and `reads_all` is off.
     pub(super) fn can_skip(&self, frame: &RawFrame<'_>) -> bool {
-        self.has_failed || !(self.reads_all || Self::is_piece(frame))
+        let needs_reading = self.reads_all || Self::is_piece(frame);
+        self.state == ReaderState::Stopped || !needs_reading
     }
 
     /// Reads the next frame. Must not be called for frames that [need no reading](Self::can_skip).
     pub(super) fn handle_frame(&mut self, number: u64, frame: &RawFrame<'_>, pool: &mut DeflatePool) -> ReadResult {
-        let is_piece = Self::is_piece(frame);
-        if self.is_skipping {
-            self.is_skipping = !frame.fin;
+        if self.state == ReaderState::Skipping {
+            if frame.fin {
+                self.state = ReaderState::Reading;
+            }
             return ReadResult::Nothing;
         }
         if frame.opcode & 8 == 0 {
@@ -108,26 +116,46 @@ impl MessageReader {
             incomplete.fragments = incomplete.fragments.saturating_add(1);
             incomplete.wire_bytes = incomplete.wire_bytes.saturating_add(frame.wire_bytes());
         }
-        let joined = match self.read(frame, pool) {
-            Ok(Some((kind, payload))) => {
-                let IncompleteMessage { first, fragments, wire_bytes } = self.incomplete.take().unwrap_or_default();
-                let is_compressed = frame.is_compressed() || (fragments > 1 && self.deflate.is_some());
-                let message = JoinedMessage { kind, first, fragments, wire_bytes, is_compressed, payload };
-                if is_piece { ReadResult::Message(message) } else { ReadResult::Nothing }
-            }
+        let result = match self.read(frame, pool) {
             Ok(None) => return ReadResult::Nothing,
-            Err(error) => {
-                let exceeds_limit = is_limit(&error);
-                self.has_failed = self.reads_all || !exceeds_limit;
-                self.is_skipping = !self.has_failed && !frame.fin;
-                self.incomplete = None;
-                if exceeds_limit || !self.checks_protocol { ReadResult::Nothing } else { ReadResult::Violation(error) }
-            }
+            Ok(Some((kind, payload))) => self.finish_message(frame, kind, payload),
+            Err(error) => self.handle_error(frame, error),
         };
-        if !self.reads_all || self.has_failed {
+        // Between messages, the parser is only needed if it must see every frame.
+        if !self.reads_all || self.state == ReaderState::Stopped {
             self.reader = None;
         }
-        joined
+        result
+    }
+
+    /// Completes the message that ends with `frame`.
+    fn finish_message(&mut self, frame: &RawFrame<'_>, kind: MessageKind, payload: Vec<u8>) -> ReadResult {
+        let IncompleteMessage { first, fragments, wire_bytes } = self.incomplete.take().unwrap_or_default();
+        if !Self::is_piece(frame) {
+            // The frame's own payload is the whole message.
+            return ReadResult::Nothing;
+        }
+        let is_compressed = frame.is_compressed() || (fragments > 1 && self.deflate.is_some());
+        ReadResult::Message(JoinedMessage { kind, first, fragments, wire_bytes, is_compressed, payload })
+    }
+
+    /// Gives up the current message, and decides whether later ones can still be read.
+    fn handle_error(&mut self, frame: &RawFrame<'_>, error: ProtocolError) -> ReadResult {
+        self.incomplete = None;
+        if !is_limit(&error) {
+            self.state = ReaderState::Stopped;
+            return if self.checks_protocol { ReadResult::Violation(error) } else { ReadResult::Nothing };
+        }
+
+        // The message is only too long for the recorder, which is no fault of the sender.
+        self.state = if self.reads_all {
+            ReaderState::Stopped
+        } else if frame.fin {
+            ReaderState::Reading
+        } else {
+            ReaderState::Skipping
+        };
+        ReadResult::Nothing
     }
 
     fn read(
@@ -151,7 +179,7 @@ impl MessageReader {
 
     /// Whether [`handle_frame`](Self::handle_frame) would report a violation for `frame`, whatever its payload is.
     pub(super) fn rejects_header(&self, frame: &RawFrame<'_>, pool: &mut DeflatePool) -> bool {
-        if self.has_failed || !self.checks_protocol {
+        if self.state == ReaderState::Stopped || !self.checks_protocol {
             return false;
         }
         // Ask a new reader, because ours must still read the frame if it is valid. An empty first fragment tells the

@@ -98,43 +98,75 @@ fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
     has_found
 }
 
+/// The name before a `:` or `=`, and the text around it.
+struct FoundName<'p> {
+    /// The payload before the name.
+    before: &'p [u8],
+    text: &'p str,
+    /// The name's closing quote with the backslashes before it. Empty if the name has no quotes.
+    quote: &'p [u8],
+    /// Whether the name follows `\n`, an escaped line break within a JSON string.
+    follows_escaped_break: bool,
+}
+
+impl<'p> FoundName<'p> {
+    /// Reads backwards from the end of `input`: the name's closing quote, if it has one, and then the name.
+    fn at_end_of(input: &'p [u8]) -> Option<Self> {
+        let input = input.trim_ascii_end();
+        let quote = quote_at_end(input);
+        let input = &input[..input.len() - quote.len()];
+
+        let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-.[]%".contains(byte) || *byte >= 0x80;
+        let name_bytes = input.iter().rev().take(MAX_NAME_BYTES).take_while(|byte| is_of_name(byte)).count();
+        let (before, name) = input.split_at(input.len() - name_bytes);
+        // If the name is not valid UTF-8, use only its ASCII end: a name may directly follow binary data.
+        let ascii_start = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
+        let text = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[ascii_start..])).ok()?;
+
+        // The `n` of `\n` was read as the first letter of the name.
+        let follows_escaped_break = quote.is_empty() && before.ends_with(b"\\") && text.starts_with('n');
+        let text = if follows_escaped_break { &text[1..] } else { text };
+        Some(Self { before, text, quote, follows_escaped_break })
+    }
+
+    fn is_quoted(&self) -> bool {
+        !self.quote.is_empty()
+    }
+
+    /// Whether the name has an escape such as `\u0074`, which could disguise a secret name.
+    fn has_escape(&self) -> bool {
+        self.quote == b"\"" && self.before.ends_with(b"\\")
+    }
+
+    fn begins_line(&self) -> bool {
+        self.follows_escaped_break || matches!(self.before.last(), None | Some(b'\n'))
+    }
+
+    /// Whether the name and `value` are an argument of a GraphQL query in a JSON string: `login(password: \"abc\")`.
+    fn is_argument(&self, value: &[u8]) -> bool {
+        matches!(self.before.last(), Some(b'(' | b'{' | b',' | b' ')) && value.starts_with(b"\\\"")
+    }
+}
+
 /// If the name before the `:` or `=` at index `sign` is secret, returns the range and the kind of its value.
 fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(Range<usize>, ValueKind)> {
-    // Read backwards from the sign: the name's closing quote, if it has one, and then the name.
-    let before = payload[..sign].trim_ascii_end();
-    let quote = quote_at_end(before);
-    let before = &before[..before.len() - quote.len()];
-    let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-.[]%".contains(byte) || *byte >= 0x80;
-    let name_bytes = before.iter().rev().take(MAX_NAME_BYTES).take_while(|byte| is_of_name(byte)).count();
-    let (before, name) = before.split_at(before.len() - name_bytes);
-    // If the name is not valid UTF-8, use only its ASCII end: a name may directly follow binary data.
-    let ascii_start = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
-    let name = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[ascii_start..])).ok()?;
-
-    // A name with an escape such as `\u0074` is always treated as secret, because the escape could disguise a secret
-    // name.
-    let is_escaped = quote == b"\"" && before.ends_with(b"\\");
-    // An unquoted `name: value` counts as a header only at the beginning of a line, or after `\n` in a JSON string.
-    // Elsewhere, text such as `session:7` is a topic and no secret.
-    let is_within_json = quote.is_empty() && before.ends_with(b"\\") && name.starts_with('n');
-    let name = if is_within_json { &name[1..] } else { name };
-    let begins_line = is_within_json || matches!(before.last(), None | Some(b'\n'));
+    let name = FoundName::at_end_of(&payload[..sign])?;
     let start = sign + 1 + payload[sign + 1..].iter().take_while(|byte| byte.is_ascii_whitespace()).count();
-    // Also recognise an argument of a GraphQL query in a JSON string: `login(password: \"abc\")`.
-    let is_argument = matches!(before.last(), Some(b'(' | b'{' | b',' | b' ')) && payload[start..].starts_with(b"\\\"");
+    let value = &payload[start..];
 
-    let is_named = !quote.is_empty() || payload[sign] == b'=' || begins_line || is_argument;
-    let is_secret = is_escaped || (is_named && !name.is_empty() && names.is_secret(name));
+    // An unquoted `name: value` counts as a header only at the beginning of a line. Elsewhere, text such as
+    // `session:7` is a topic and no secret.
+    let is_header = !name.is_quoted() && payload[sign] == b':' && name.begins_line();
+    let is_field = name.is_quoted() || payload[sign] == b'=' || is_header || name.is_argument(value);
+    let is_secret = name.has_escape() || (is_field && !name.text.is_empty() && names.is_secret(name.text));
     if !is_secret {
         return None;
     }
 
-    let is_header = quote.is_empty() && payload[sign] == b':' && begins_line;
     if is_header {
-        return Some((start..start + end_of_line(&payload[start..], is_within_json), ValueKind::Text));
+        return Some((start..start + end_of_line(value, name.follows_escaped_break), ValueKind::Text));
     }
-    // `quote` is empty, or consists of the backslashes and the quote itself.
-    let slashes = quote.len().checked_sub(1);
+    let slashes = if name.is_quoted() { Some(name.quote.len() - 1) } else { None };
     value_at(payload, start, slashes)
 }
 

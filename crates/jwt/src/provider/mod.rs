@@ -61,7 +61,7 @@ impl Provider {
     pub(crate) async fn fetch_until(&self, are_enough: impl Fn(&[Key]) -> bool) -> Result<Arc<[Key]>, Cause> {
         let unavailable = |why, retry_after| Cause::Unavailable { why, retry_after };
         let mut fetched = self.fetched.clone();
-        let fresh = self.demand.lock().next();
+        let first_fresh_number = self.demand.lock().next();
         let mut has_waited = false;
         loop {
             let FetchResult { number, keys, failure } = fetched.borrow_and_update().clone();
@@ -69,9 +69,12 @@ impl Provider {
                 return Ok(keys);
             }
             match failure {
+                // The fetch that this call has waited for has failed.
                 Some(why) if has_waited => return Err(unavailable(why, PERIOD)),
-                None if number >= fresh => return Ok(keys),
-                _ => {}
+                // The keys are newer than this call, so the provider has no others.
+                None if number >= first_fresh_number => return Ok(keys),
+                // The result may be outdated, so another fetch is needed.
+                Some(_) | None => {}
             }
             if let Err(retry_after) = self.ask(number) {
                 let why =

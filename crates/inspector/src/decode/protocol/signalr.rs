@@ -66,32 +66,35 @@ fn message(from: Side, mut record: JsonObject, source: &[u8]) -> Option<Decoded>
     let id = name(record.get("invocationId"));
     let is_failed = record.get("error").is_some_and(|error| !error.is_null());
     // Type 1 calls a method, and type 4 calls one that returns a stream. The arms name the other types.
-    let (event, body, request, reply_to) = match kind.as_u64()? {
-        1 | 4 => (name(record.get("target"))?, record.remove("arguments"), id, None),
+    let mut decoded = match kind.as_u64()? {
+        1 | 4 => {
+            let method = name(record.get("target"))?;
+            Decoded { request: id, body: record.remove("arguments"), ..Decoded::of(PROTOCOL, method) }
+        }
         2 => {
             let reply_to = if from == Side::Server { id } else { None };
-            ("StreamItem".to_owned(), record.remove("item"), None, reply_to)
+            Decoded { reply_to, body: record.remove("item"), ..Decoded::of(PROTOCOL, "StreamItem") }
         }
         3 => {
             let body = record.remove(if is_failed { "error" } else { "result" });
-            ("Completion".to_owned(), body, None, id)
+            Decoded { reply_to: id, body, ..Decoded::of(PROTOCOL, "Completion") }
         }
-        5 => ("CancelInvocation".to_owned(), None, None, None),
-        6 => ("Ping".to_owned(), None, None, None),
-        7 => ("Close".to_owned(), record.remove("error"), None, None),
-        8 => ("Ack".to_owned(), record.remove("sequenceId"), None, None),
-        9 => ("Sequence".to_owned(), record.remove("sequenceId"), None, None),
+        5 => Decoded::of(PROTOCOL, "CancelInvocation"),
+        6 => Decoded::of(PROTOCOL, "Ping"),
+        7 => Decoded { body: record.remove("error"), ..Decoded::of(PROTOCOL, "Close") },
+        8 => Decoded { body: record.remove("sequenceId"), ..Decoded::of(PROTOCOL, "Ack") },
+        9 => Decoded { body: record.remove("sequenceId"), ..Decoded::of(PROTOCOL, "Sequence") },
         _ => return None,
     };
-    let status = match (&*event, is_failed) {
-        (_, true) => Some("error".to_owned()),
-        ("Completion", false) => Some("ok".to_owned()),
-        _ => None,
-    };
-    let id = name(record.get("invocationId"));
-    let is_heartbeat = event == "Ping";
-    let decoded = Decoded { is_heartbeat, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("invocationId", id).summed_up_from(source))
+
+    let event = decoded.event.as_deref();
+    decoded.is_heartbeat = event == Some("Ping");
+    if is_failed {
+        decoded.status = Some("error".to_owned());
+    } else if event == Some("Completion") {
+        decoded.status = Some("ok".to_owned());
+    }
+    Some(decoded.part("invocationId", name(record.get("invocationId"))).summed_up_from(source))
 }
 
 /// Decodes the handshake, which selects the protocol, and its answer.

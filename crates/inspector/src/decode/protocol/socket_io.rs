@@ -60,35 +60,64 @@ pub(super) fn is_likely(raw: RawMessage<'_>) -> bool {
     (is_open_packet || is_message_with_json) && decode(raw).is_some()
 }
 
+/// The parts of a Socket.IO packet, in the order in which they are written.
+struct PacketParts<'t> {
+    /// The digit for the type of the packet.
+    kind: &'t str,
+    /// The number of binary messages that follow. Only the types 5 and 6 have it.
+    attachments: Option<u32>,
+    namespace: &'t str,
+    /// The id of the acknowledgement. Empty if there is none.
+    id: &'t str,
+    json: &'t str,
+}
+
+impl<'t> PacketParts<'t> {
+    fn split(text: &'t str) -> Option<Self> {
+        let (kind, rest) = text.split_at_checked(1)?;
+        let (attachments, rest) = match (kind, rest.split_once('-')) {
+            ("5" | "6", Some((count, rest))) => (Some(count.parse().ok()?), rest),
+            _ => (None, rest),
+        };
+        let (namespace, rest) = match rest.strip_prefix('/') {
+            Some(_) => rest.split_once(',').unwrap_or((rest, "")),
+            None => ("/", rest),
+        };
+        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+        let (id, json) = rest.split_at(digits);
+        Some(Self { kind, attachments, namespace, id, json })
+    }
+}
+
 /// Decodes a Socket.IO packet.
 fn packet(from: Side, text: &str) -> Option<Decoded> {
-    let (kind, rest) = text.split_at_checked(1)?;
-    let (attachments, rest) = match (kind, rest.split_once('-')) {
-        ("5" | "6", Some((count, rest))) => (Some(count.parse::<u32>().ok()?.to_string()), rest),
-        _ => (None, rest),
-    };
-    let (namespace, rest) = match rest.strip_prefix('/') {
-        Some(_) => rest.split_once(',').unwrap_or((rest, "")),
-        None => ("/", rest),
-    };
-    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-    let (id, json) = rest.split_at(digits);
+    let PacketParts { kind, attachments, namespace, id, json } = PacketParts::split(text)?;
     let mut body = if json.is_empty() { None } else { Some(serde_json::from_str::<Value>(json).ok()?) };
-    let id = (!id.is_empty()).then(|| format!("{namespace}#{id}"));
-    let connect = Some(format!("{namespace}#connect"));
-    let (event, status, request, reply_to) = match (kind, from) {
-        ("0", Side::Client) => ("connect".to_owned(), None, connect, None),
-        ("0", Side::Server) => ("connect".to_owned(), Some("ok"), None, connect),
-        ("1", _) => ("disconnect".to_owned(), None, None, None),
-        ("2" | "5", _) => (take_name(body.as_mut()?)?, None, id, None),
-        ("3" | "6", _) => ("ack".to_owned(), Some("ok"), None, id),
-        ("4", _) => ("connect_error".to_owned(), Some("error"), None, connect),
+
+    // The names by which an answer is matched to its request.
+    let ack_name = (!id.is_empty()).then(|| format!("{namespace}#{id}"));
+    let connect_name = Some(format!("{namespace}#connect"));
+    let answer = |event: &str, status: &str, reply_to| Decoded {
+        status: Some(status.to_owned()),
+        reply_to,
+        ..Decoded::of(PROTOCOL, event)
+    };
+    let decoded = match (kind, from) {
+        ("0", Side::Client) => Decoded { request: connect_name, ..Decoded::of(PROTOCOL, "connect") },
+        ("0", Side::Server) => answer("connect", "ok", connect_name),
+        ("1", _) => Decoded::of(PROTOCOL, "disconnect"),
+        ("2" | "5", _) => {
+            let event = take_name(body.as_mut()?)?;
+            Decoded { request: ack_name, ..Decoded::of(PROTOCOL, event) }
+        }
+        ("3" | "6", _) => answer("ack", "ok", ack_name),
+        ("4", _) => answer("connect_error", "error", connect_name),
         _ => return None,
     };
+
     let topic = (namespace != "/").then(|| namespace.to_owned());
-    let status = status.map(str::to_owned);
-    let decoded = Decoded { topic, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
-    Some(decoded.part("attachments", attachments).summed_up_from(json.as_bytes()))
+    let attachments = attachments.map(|count| count.to_string());
+    Some(Decoded { topic, body, ..decoded }.part("attachments", attachments).summed_up_from(json.as_bytes()))
 }
 
 /// Takes the name of the event, which is the first item in the list with its arguments.

@@ -7,6 +7,9 @@ use crate::decode::{Decoded, MAX_TOGETHER, encoding};
 
 const PROTOCOL: &str = "STOMP";
 
+/// The name by which the request to connect is matched to its answer.
+const CONNECTION: &str = "connection";
+
 /// The commands of clients and servers.
 const COMMANDS: [&str; 15] = [
     "CONNECT",
@@ -79,42 +82,58 @@ fn skip_newlines(bytes: &[u8]) -> &[u8] {
 
 fn frame(input: &mut ByteCursor<'_>) -> Option<Decoded> {
     let command = input.line().filter(|line| COMMANDS.contains(line))?;
-    let mut headers = Vec::new();
-    while !input.is_empty()
-        && let line = input.line()?
-        && !line.is_empty()
-    {
-        headers.push(line.split_once(':')?);
-    }
+    let headers = read_headers(input)?;
     // If a header is repeated, its first value counts.
     let header = |name: &str| headers.iter().find(|(known, _)| *known == name).map(|(_, value)| unescaped(value));
-    let length = header("content-length").and_then(|length| length.parse().ok());
-    // Without a `content-length`, or if the message was truncated, the body ends at the first zero byte or at the end
-    // of the input.
-    let body = match length.and_then(|length| input.take(length)) {
+    let body = read_body(input, header("content-length").and_then(|length| length.parse().ok()));
+
+    let mut decoded = Decoded::of(PROTOCOL, command);
+    decoded.topic = header("destination");
+    decoded.body = (!body.is_empty()).then(|| encoding::content(body));
+    decoded.request = match command {
+        "CONNECT" | "STOMP" => Some(CONNECTION.to_owned()),
+        _ => header("receipt"),
+    };
+    decoded.reply_to = match command {
+        "CONNECTED" => Some(CONNECTION.to_owned()),
+        "RECEIPT" => header("receipt-id"),
+        "ERROR" => Some(header("receipt-id").unwrap_or_else(|| CONNECTION.to_owned())),
+        _ => None,
+    };
+    decoded.status = match command {
+        "CONNECTED" | "RECEIPT" => Some("ok".to_owned()),
+        "ERROR" => Some("error".to_owned()),
+        _ => None,
+    };
+    for name in SHOWN_HEADERS {
+        decoded = decoded.part(name, header(name));
+    }
+    Some(decoded.summed_up_from(body))
+}
+
+/// Reads the name and value of each header, and the empty line after them.
+fn read_headers<'a>(input: &mut ByteCursor<'a>) -> Option<Vec<(&'a str, &'a str)>> {
+    let mut headers = Vec::new();
+    while !input.is_empty() {
+        let line = input.line()?;
+        if line.is_empty() {
+            break;
+        }
+        headers.push(line.split_once(':')?);
+    }
+    Some(headers)
+}
+
+/// Reads the body and the zero byte after it. Without a `content_length`, or if the message was truncated, the body
+/// ends at the first zero byte or at the end of the input.
+fn read_body<'a>(input: &mut ByteCursor<'a>, content_length: Option<usize>) -> &'a [u8] {
+    match content_length.and_then(|length| input.take(length)) {
         Some(body) => {
             input.until(0);
             body
         }
         None => input.until(0),
-    };
-    let is_opening = matches!(command, "CONNECT" | "STOMP");
-    let connection = "connection".to_owned();
-    let (reply_to, status) = match command {
-        "CONNECTED" => (Some(connection.clone()), Some("ok")),
-        "RECEIPT" => (header("receipt-id"), Some("ok")),
-        "ERROR" => (Some(header("receipt-id").unwrap_or_else(|| connection.clone())), Some("error")),
-        _ => (None, None),
-    };
-    let decoded = Decoded {
-        topic: header("destination"),
-        status: status.map(str::to_owned),
-        request: if is_opening { Some(connection) } else { header("receipt") },
-        reply_to,
-        body: (!body.is_empty()).then(|| encoding::content(body)),
-        ..Decoded::of(PROTOCOL, command)
-    };
-    Some(SHOWN_HEADERS.into_iter().fold(decoded, |decoded, name| decoded.part(name, header(name))).summed_up_from(body))
+    }
 }
 
 /// Decodes escaped colons and newlines in a header (§"Value Encoding").

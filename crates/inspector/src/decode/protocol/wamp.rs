@@ -8,6 +8,9 @@ use crate::decode::{Decoded, Encoding, MAX_TOGETHER};
 
 const PROTOCOL: &str = "WAMP";
 
+/// The name by which the request that opens the session is matched to its answer.
+const SESSION: &str = "session";
+
 /// Whether a type of message is a request or an answer, and where it has the id that matches the two.
 #[derive(Clone, Copy, PartialEq)]
 enum Pairing {
@@ -93,31 +96,41 @@ fn decode_one(message: Value, source: &[u8]) -> Option<Decoded> {
     let number = items.first()?.as_u64()?;
     let WampMessageType(_, event, pairing, uri_index, payload_index) =
         KINDS.into_iter().find(|kind| kind.0 == number)?;
-    let uri = uri_index.and_then(|at| name(items.get(at)));
-    // A PUBLISH gets an answer only if it has the option `acknowledge`.
-    let is_asking = event != "PUBLISH" || items.get(2)?.get("acknowledge") == Some(&Value::Bool(true));
-    let session = Some("session".to_owned());
-    let (request, reply_to) = match pairing {
-        Pairing::None => (None, None),
-        Opens => (session, None),
-        Opened => (None, session),
-        Asks if is_asking => (name(items.get(1)), None),
-        Asks => (None, None),
-        Answers(at) => (None, name(items.get(at))),
-    };
-    let subscription = if event == "EVENT" { name(items.get(1)) } else { None };
-    let status = match event {
-        "ERROR" | "ABORT" => Some("error"),
-        _ => reply_to.as_ref().map(|_| "ok"),
-    };
-    items.drain(..payload_index.min(items.len()));
-    let body = if items.len() > 1 { Some(items.into()) } else { items.pop() };
+    let mut decoded = Decoded::of(PROTOCOL, event);
+
+    match pairing {
+        Pairing::None => {}
+        Opens => decoded.request = Some(SESSION.to_owned()),
+        Opened => decoded.reply_to = Some(SESSION.to_owned()),
+        Asks => {
+            // A PUBLISH gets an answer only if it has the option `acknowledge`.
+            let expects_answer = event != "PUBLISH" || items.get(2)?.get("acknowledge") == Some(&Value::Bool(true));
+            if expects_answer {
+                decoded.request = name(items.get(1));
+            }
+        }
+        Answers(at) => decoded.reply_to = name(items.get(at)),
+    }
+    if matches!(event, "ERROR" | "ABORT") {
+        decoded.status = Some("error".to_owned());
+    } else if decoded.reply_to.is_some() {
+        decoded.status = Some("ok".to_owned());
+    }
+
     // In these three message types, the URI is the reason for an error or a close. In the others, it is a topic or
     // procedure.
-    let is_reason = matches!(event, "ERROR" | "ABORT" | "GOODBYE");
-    let (reason, topic) = if is_reason { (uri, None) } else { (None, uri) };
-    let status = status.map(str::to_owned);
-    let decoded = Decoded { topic, status, request, reply_to, body, ..Decoded::of(PROTOCOL, event) };
+    let uri = uri_index.and_then(|at| name(items.get(at)));
+    let mut reason = None;
+    if matches!(event, "ERROR" | "ABORT" | "GOODBYE") {
+        reason = uri;
+    } else {
+        decoded.topic = uri;
+    }
+    let subscription = if event == "EVENT" { name(items.get(1)) } else { None };
+
+    // The body is all items from the payload on. A single item is shown without a list around it.
+    items.drain(..payload_index.min(items.len()));
+    decoded.body = if items.len() > 1 { Some(items.into()) } else { items.pop() };
     Some(decoded.part("subscription", subscription).part("reason", reason).summed_up_from(source))
 }
 
