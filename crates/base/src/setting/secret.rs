@@ -54,10 +54,7 @@ impl fmt::Debug for Secret {
 /// # Errors
 /// The text is a path, or little else than a comment or a placeholder.
 pub fn check(text: &str) -> Result<(), String> {
-    // A random key may begin with `#`, but has no spaces.
-    let may_have_comment = has_spaces(text) || text.trim().strip_prefix('#').is_some_and(|rest| is_words(rest, "-_"));
-    let without_comment = if may_have_comment { split_comment(text).0 } else { text };
-    let bare = unquoted(without_comment);
+    let bare = unquoted(without_comment(text));
     // The part of the text that others cannot guess.
     let own = without_placeholders(bare);
     if is_path(&own) {
@@ -66,26 +63,48 @@ pub fn check(text: &str) -> Result<(), String> {
             .into());
     }
 
-    // Only a shell replaces a command by its output. Other readers of an env file pass the command on.
-    let has_backticks = text.starts_with('`') && text.ends_with('`');
-    let is_substitution = bare.starts_with("$(") && bare.ends_with(')');
-    if (has_backticks || is_substitution) && has_spaces(text) {
+    if is_command(text, bare) {
         return Err(guessable(Leak::Placeholder));
     }
 
-    // The name of a placeholder may look random, too, but only its default can be a secret: `${NAME:-default}`.
+    // The name of a placeholder may look random, too, but only its default can be a secret.
     let has_placeholder = own != bare;
-    let default = without_placeholders(bare.split_once(":-").map_or("", |(_, default)| default));
-    let candidate = if has_placeholder { default.as_str() } else { text };
-    if looks_random(candidate) {
+    let is_random = if has_placeholder { looks_random(&placeholder_default(bare)) } else { looks_random(text) };
+    if is_random {
         return Ok(());
     }
 
-    let min_bytes = if own == unquoted(text) { 1 } else { MIN_OWN_BYTES };
+    // Without a comment or a placeholder, the text only must not be empty.
+    let is_all_own = own == unquoted(text);
+    let min_bytes = if is_all_own { 1 } else { MIN_OWN_BYTES };
     match Leak::find(text) {
-        Some(leak) if leak != Leak::LineEnd && own.len() < min_bytes => Err(guessable(leak)),
-        _ => Ok(()),
+        None | Some(Leak::LineEnd) => Ok(()),
+        Some(_) if own.len() >= min_bytes => Ok(()),
+        Some(leak) => Err(guessable(leak)),
     }
+}
+
+/// Removes a comment from `text`. A random key may begin with `#`, too, but it has no spaces and no words.
+fn without_comment(text: &str) -> &str {
+    let may_have_comment = has_spaces(text) || text.trim().strip_prefix('#').is_some_and(|rest| is_words(rest, "-_"));
+    if !may_have_comment {
+        return text;
+    }
+    let (value, _comment) = split_comment(text);
+    value
+}
+
+/// Whether `text` is a command in backticks or in `$(..)`. Only a shell replaces it by its output; other readers of an
+/// env file pass the command on. `bare` is the text without its comment and quotes.
+fn is_command(text: &str, bare: &str) -> bool {
+    let has_backticks = text.starts_with('`') && text.ends_with('`');
+    let is_substitution = bare.starts_with("$(") && bare.ends_with(')');
+    (has_backticks || is_substitution) && has_spaces(text)
+}
+
+/// The text after the `:-` of `${NAME:-default}`, without further placeholders. Empty if there is no default.
+fn placeholder_default(text: &str) -> String {
+    without_placeholders(text.split_once(":-").map_or("", |(_, default)| default))
 }
 
 /// Splits `OLD,NEW` into its secrets. It skips empty ones, which a deployment template may leave.

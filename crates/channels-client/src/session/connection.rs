@@ -9,11 +9,13 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
+use super::fallback::NextAttempt;
 use super::login::is_refusal;
 use super::token::{Phase, TokenFault};
 use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError, SocketError};
+use crate::options::Transport;
 use crate::retry_after;
 use crate::state::ChannelState;
 use crate::system::Instant;
@@ -68,7 +70,7 @@ impl<A> ProtocolSession<A> {
         let Some((code, reason)) = self.pending_close.take() else { return };
         self.stop_watching();
         if let Some(fallback) = &mut self.fallback {
-            fallback.cancel();
+            fallback.end_trial();
         }
         match self.connection {
             ConnectionState::Open => {
@@ -85,9 +87,10 @@ impl<A> ProtocolSession<A> {
     /// fallback to long poll starts only now, because a slow function of the application says nothing about the
     /// transport.
     pub(crate) fn handle_dialing(&mut self, now: Instant) {
-        if let Some(fallback) = &mut self.fallback
-            && fallback.handle_dialing()
-        {
+        if let Some(fallback) = &mut self.fallback {
+            fallback.handle_dialing();
+        }
+        if self.is_on_trial() {
             self.await_trial(now);
         }
     }
@@ -104,9 +107,10 @@ impl<A> ProtocolSession<A> {
         if needs_heartbeat {
             self.await_heartbeat(now);
         }
-        if let Some(fallback) = &mut self.fallback
-            && fallback.handle_open()
-        {
+        if let Some(fallback) = &mut self.fallback {
+            fallback.handle_open();
+        }
+        if self.is_on_trial() {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
@@ -142,10 +146,34 @@ impl<A> ProtocolSession<A> {
     /// messages, and then reconnects if a connection is still wanted.
     fn handle_down(&mut self, code: CloseCode, reason: &ChannelError, now: Instant) {
         let retry_after = self.retry_after.take();
+        self.update_token_after_end(code, retry_after, now);
+
+        self.connection = ConnectionState::Down;
+        self.stop_watching();
+        let channels: Vec<_> = self.channels.keys().copied().collect();
+        for channel in channels {
+            self.handle_channel_down(channel, reason, now);
+        }
+        self.fail_sent(None);
+        self.finish_renewal(self.token.round, &Err(PushError::Lost), now);
+
+        if code == CloseCode::NORMAL && !self.policy.reconnects_after_normal_close {
+            self.is_wanted = false;
+        }
+        if self.is_wanted {
+            self.reconnect_after_end(code, retry_after, now);
+        } else {
+            self.fail_joiners();
+        }
+    }
+
+    /// Tells the socket's token whether the server has refused it, and reports a final refusal. Call this while
+    /// `self.connection` still has the state in which the connection ended.
+    fn update_token_after_end(&mut self, code: CloseCode, retry_after: Option<Duration>, now: Instant) {
         let has_opened = self.connection != ConnectionState::Opening;
         // A proxy that blocks WebSockets may answer 403, as a server does for a bad token. So during the trial the
         // token is not blamed yet: long poll tries the same token first.
-        let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
+        let may_be_blocked = retry_after.is_none() && self.is_on_trial();
         let is_refused = self.login.handle_end(code, has_opened, may_be_blocked);
         if is_refused {
             let fault = if retry_after.is_some() { TokenFault::Temporary } else { TokenFault::Invalid };
@@ -157,28 +185,17 @@ impl<A> ProtocolSession<A> {
             let is_attempt = false;
             self.end_token(is_attempt);
         }
+    }
 
-        self.connection = ConnectionState::Down;
-        self.stop_watching();
-        let channels: Vec<_> = self.channels.keys().copied().collect();
-        for channel in channels {
-            self.handle_channel_down(channel, reason, now);
-        }
-        self.fail_sent(None);
-        self.finish_renewal(self.token.round, &Err(PushError::Lost), now);
-        if code == CloseCode::NORMAL && !self.policy.reconnects_after_normal_close {
-            self.is_wanted = false;
-        }
-        if !self.is_wanted {
-            return self.fail_joiners();
-        }
+    /// Tries long poll at once if a WebSocket has failed its trial. Otherwise connects again after a delay.
+    fn reconnect_after_end(&mut self, code: CloseCode, retry_after: Option<Duration>, now: Instant) {
         if let Some(fallback) = &mut self.fallback {
             // A refusal with a delay for retrying, or in a Close frame, comes from the server. It does not show that the
             // network blocks WebSockets, so do not fall back to long poll.
             if retry_after.is_some() || is_refusal(code) {
-                fallback.cancel();
+                fallback.end_trial();
             }
-            if fallback.handle_close() {
+            if fallback.handle_close() == NextAttempt::AtOnce {
                 return self.open(now);
             }
         }
@@ -221,7 +238,8 @@ impl<A> ProtocolSession<A> {
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.succeeded_at = None;
         self.connection = ConnectionState::Opening;
-        let by_long_poll = self.by_long_poll || self.fallback.as_mut().is_some_and(super::Fallback::choose);
+        let by_long_poll = self.by_long_poll
+            || self.fallback.as_mut().is_some_and(|fallback| fallback.begin_attempt() == Transport::LongPoll);
         self.actions.push_back(SessionAction::Connect { by_long_poll });
     }
 
@@ -314,6 +332,10 @@ impl<A> ProtocolSession<A> {
         self.hang_up(CloseCode::GOING_AWAY, "", now);
     }
 
+    fn is_on_trial(&self) -> bool {
+        self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial)
+    }
+
     fn await_trial(&mut self, now: Instant) {
         self.has_received_in_trial = false;
         self.timers.cancel(&mut self.trial);
@@ -327,7 +349,7 @@ impl<A> ProtocolSession<A> {
     pub(super) fn handle_trial_passed(&mut self) {
         self.timers.cancel(&mut self.trial);
         if let Some(fallback) = &mut self.fallback {
-            fallback.handle_answer();
+            fallback.pass_trial();
         }
     }
 

@@ -1,10 +1,12 @@
-//! Decides when to use long poll, because some networks block WebSockets. Each new WebSocket is tested: it must open
-//! within a time limit, and the server must then answer a heartbeat within the same limit. The result can be shared
-//! with other sockets through [`FallbackMemory`].
+//! Decides when to use long poll, because some networks block WebSockets. Each new WebSocket has a *trial*: it must
+//! open within a time limit, and the server must then answer a heartbeat within the same limit. The result can be
+//! shared with other sockets through [`FallbackMemory`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use crate::options::Transport;
 
 /// Remembers whether the [fallback to long poll](crate::ClientSocketOptions::long_poll_fallback) was necessary. Sockets
 /// that get clones of one value share it, like the pages of one browser session.
@@ -21,26 +23,53 @@ impl FallbackMemory {
     }
 }
 
+/// Chooses the transport for each attempt of one socket to connect.
+///
+/// A socket starts with a WebSocket, unless the `FallbackMemory` says that long poll was necessary. After that, the
+/// transport changes only when a connection or an attempt ends:
+///
+/// | What has ended                                   | Next transport |
+/// |--------------------------------------------------|----------------|
+/// | An attempt that has not dialed                   | the same       |
+/// | A WebSocket on trial                             | long poll      |
+/// | A WebSocket whose trial was passed or cancelled  | WebSocket      |
+/// | Long poll, if it has never opened                | WebSocket      |
+/// | Long poll, if a WebSocket has ever worked        | WebSocket      |
+/// | Long poll otherwise                              | long poll      |
 #[derive(Debug)]
 pub(crate) struct Fallback {
     /// How long a WebSocket may take to open, and then how long the server may take to reply to a heartbeat on it.
     time_limit: Duration,
     memory: FallbackMemory,
-    /// Whether to use long poll for the next connection.
-    is_active: bool,
-    /// Whether the current attempt has started to open a connection. Before that, only the application's functions for
-    /// the params and the token can fail, which is no reason to switch the transport.
-    has_dialed: bool,
-    /// Whether the current connection is a WebSocket under test, on which the server has not replied to a heartbeat
-    /// yet.
-    is_on_trial: bool,
-    /// Whether the server has ever replied on a WebSocket of this socket. Then the network does not block WebSockets,
-    /// and a later loss has another cause.
-    is_proven: bool,
-    /// Whether a long-poll session has ever opened.
-    has_opened: bool,
-    /// Whether the `FallbackMemory` was read. It is read once; after that, only the results of this socket count.
-    has_recalled: bool,
+    /// Whether `memory` was read. It is read once; after that, only the results of this socket count.
+    has_read_memory: bool,
+    /// The transport of the current attempt or, between two attempts, of the next one.
+    transport: Transport,
+    stage: AttemptStage,
+    /// Whether a WebSocket of this socket has ever passed its trial. Then the network does not block WebSockets, and a
+    /// later loss has another cause.
+    has_websocket_worked: bool,
+    /// Whether a long-poll session of this socket has ever opened.
+    has_long_poll_opened: bool,
+}
+
+/// How far the latest attempt to connect has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AttemptStage {
+    /// The client waits for the application's params and token.
+    BeforeDialing,
+    /// The client has dialed a WebSocket, and the server has not replied to a heartbeat on it yet.
+    OnTrial,
+    /// The client has dialed, and no trial is running: the attempt uses long poll, or its trial is over.
+    Dialed,
+}
+
+/// When to connect again after a connection or an attempt has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NextAttempt {
+    /// The WebSocket has failed its trial, so try long poll without a delay.
+    AtOnce,
+    AfterDelay,
 }
 
 impl Fallback {
@@ -48,12 +77,11 @@ impl Fallback {
         Self {
             time_limit,
             memory,
-            is_active: false,
-            has_dialed: false,
-            is_on_trial: false,
-            is_proven: false,
-            has_opened: false,
-            has_recalled: false,
+            has_read_memory: false,
+            transport: Transport::WebSocket,
+            stage: AttemptStage::BeforeDialing,
+            has_websocket_worked: false,
+            has_long_poll_opened: false,
         }
     }
 
@@ -61,67 +89,82 @@ impl Fallback {
         self.time_limit
     }
 
-    pub(super) const fn is_on_trial(&self) -> bool {
-        self.is_on_trial
+    pub(super) fn is_on_trial(&self) -> bool {
+        self.stage == AttemptStage::OnTrial
     }
 
-    /// Call this at the start of an attempt to connect. Returns whether to use long poll.
-    pub(super) fn choose(&mut self) -> bool {
-        if !self.has_recalled {
-            self.has_recalled = true;
-            self.is_active |= self.memory.recall();
+    /// Call this at the start of an attempt to connect. Returns the transport to use.
+    pub(super) fn begin_attempt(&mut self) -> Transport {
+        if !self.has_read_memory {
+            self.has_read_memory = true;
+            if self.memory.recall() {
+                self.transport = Transport::LongPoll;
+            }
         }
-        self.has_dialed = false;
-        self.is_on_trial = false;
-        self.is_active
+        self.stage = AttemptStage::BeforeDialing;
+        self.transport
     }
 
-    /// Call this when the client starts to connect. Returns whether the attempt uses a WebSocket, whose `time_limit`
-    /// then starts.
-    pub(super) fn handle_dialing(&mut self) -> bool {
-        self.has_dialed = true;
-        self.is_on_trial = !self.is_active;
-        self.is_on_trial
+    /// Call this when the client starts to connect. For a WebSocket, this begins the trial.
+    pub(super) fn handle_dialing(&mut self) {
+        self.stage = match self.transport {
+            Transport::WebSocket => AttemptStage::OnTrial,
+            Transport::LongPoll => AttemptStage::Dialed,
+        };
     }
 
-    /// Call this when the connection is open. Returns whether it is a WebSocket that the client must test with a
-    /// heartbeat.
-    pub(super) fn handle_open(&mut self) -> bool {
-        if self.is_active {
-            self.has_opened = true;
-            if !self.is_proven {
+    /// Call this when the connection is open. A trial goes on until the server has replied to a heartbeat.
+    pub(super) fn handle_open(&mut self) {
+        if self.transport == Transport::LongPoll {
+            self.has_long_poll_opened = true;
+            if !self.has_websocket_worked {
                 self.memory.remember(true);
             }
         }
-        self.is_on_trial
     }
 
     /// Call this when the server has replied to the heartbeat that tests the WebSocket.
-    pub(super) fn handle_answer(&mut self) {
-        self.is_proven = true;
-        self.is_on_trial = false;
+    pub(super) fn pass_trial(&mut self) {
+        self.has_websocket_worked = true;
+        self.end_trial();
         self.memory.remember(false);
     }
 
-    /// Ends the test of the WebSocket without a result, because the application disconnects or the server is busy.
-    pub(super) fn cancel(&mut self) {
-        self.is_on_trial = false;
+    /// Ends a running trial, so that the end of this connection does not lead to long poll.
+    pub(super) fn end_trial(&mut self) {
+        if self.is_on_trial() {
+            self.stage = AttemptStage::Dialed;
+        }
     }
 
-    /// Call this when the connection is lost. Returns whether to try long poll at once.
-    pub(super) fn handle_close(&mut self) -> bool {
-        if !self.has_dialed {
-            return false;
+    /// Call this when the connection is lost, or the attempt has failed. Chooses the next transport.
+    pub(super) fn handle_close(&mut self) -> NextAttempt {
+        match self.stage {
+            // Only a function of the application can have failed, which says nothing about the transport.
+            AttemptStage::BeforeDialing => NextAttempt::AfterDelay,
+            AttemptStage::OnTrial => {
+                self.end_trial();
+                self.transport = Transport::LongPoll;
+                NextAttempt::AtOnce
+            }
+            AttemptStage::Dialed => {
+                if self.transport == Transport::LongPoll {
+                    self.reconsider_long_poll();
+                }
+                NextAttempt::AfterDelay
+            }
         }
-        let trial_failed = std::mem::take(&mut self.is_on_trial);
-        // Go back to a WebSocket in two cases. If long poll has never opened either, a blocked WebSocket is not the
-        // cause of the failures. And if a WebSocket has worked before, it may work again.
-        let long_poll_failed = self.is_active && !self.has_opened;
-        if long_poll_failed {
+    }
+
+    /// After long poll has ended, goes back to a WebSocket if the network does not seem to block WebSockets.
+    fn reconsider_long_poll(&mut self) {
+        if !self.has_long_poll_opened {
+            // Long poll fails, too, so a blocked WebSocket is not the cause of the failures.
             self.memory.remember(false);
+            self.transport = Transport::WebSocket;
+        } else if self.has_websocket_worked {
+            // A WebSocket that has worked before may work again.
+            self.transport = Transport::WebSocket;
         }
-        let keeps_long_poll = self.is_active && !long_poll_failed && !self.is_proven;
-        self.is_active = trial_failed || keeps_long_poll;
-        trial_failed
     }
 }

@@ -12,29 +12,21 @@ use crate::error::PushError;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
+/// What happens to a push that the session accepts.
+enum PushRoute {
+    Send,
+    /// The push waits in its channel's buffer until the channel is joined.
+    Buffer,
+}
+
 impl<A> ProtocolSession<A> {
     /// Sends an event, or queues it until the channel is joined. If it times out in the queue, it is not sent.
     pub(crate) fn push(&mut self, channel: ChannelId, message: PushMessage, answer: A, now: Instant) {
-        let is_open = self.is_open();
-        // The ref is only used up below, if the push is not refused.
-        let message_ref = self.refs + 1;
-        let is_sent_now = match self.channels.get_mut(&channel) {
-            None => Err(PushError::Closed),
-            Some(record) if record.state == ChannelState::Leaving => Err(PushError::Closed),
-            Some(record) if !record.has_begun => Err(PushError::NotJoined),
-            Some(record) if record.has_overflowed => Err(PushError::BufferFull),
-            Some(record) if record.state == ChannelState::Joined && is_open => Ok(true),
-            Some(record) if record.buffer.len() >= self.policy.max_buffered_pushes => Err(PushError::BufferFull),
-            Some(record) => {
-                record.buffer.push_back(message_ref);
-                Ok(false)
-            }
-        };
-        let is_sent_now = match is_sent_now {
-            Ok(is_sent_now) => is_sent_now,
+        let route = match self.route_push(channel) {
+            Ok(route) => route,
             Err(refusal) => return self.actions.push_back(SessionAction::Answer(answer, Err(refusal))),
         };
-        self.refs = message_ref;
+        let message_ref = self.next_ref();
         let pending = PendingMessage {
             channel: Some(channel),
             purpose: Purpose::Push(answer),
@@ -42,8 +34,26 @@ impl<A> ProtocolSession<A> {
             overdue: self.timers.set_timeout(now, message.timeout, Deadline::Overdue(message_ref)),
         };
         self.messages.insert(message_ref, pending);
-        if is_sent_now {
-            self.send_push(message_ref);
+        match route {
+            PushRoute::Send => self.send_push(message_ref),
+            PushRoute::Buffer => {
+                if let Some(record) = self.channels.get_mut(&channel) {
+                    record.buffer.push_back(message_ref);
+                }
+            }
+        }
+    }
+
+    /// Decides whether a new push of `channel` is sent, has to wait, or is refused.
+    fn route_push(&self, channel: ChannelId) -> Result<PushRoute, PushError> {
+        match self.channels.get(&channel) {
+            None => Err(PushError::Closed),
+            Some(record) if record.state == ChannelState::Leaving => Err(PushError::Closed),
+            Some(record) if !record.has_begun => Err(PushError::NotJoined),
+            Some(record) if record.has_overflowed => Err(PushError::BufferFull),
+            Some(record) if record.state == ChannelState::Joined && self.is_open() => Ok(PushRoute::Send),
+            Some(record) if record.buffer.len() >= self.policy.max_buffered_pushes => Err(PushError::BufferFull),
+            Some(_) => Ok(PushRoute::Buffer),
         }
     }
 

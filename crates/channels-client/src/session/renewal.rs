@@ -44,6 +44,15 @@ pub(super) struct Renewal<A> {
     overdue: Option<DeadlineKey>,
 }
 
+/// Who waits for a renewal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RenewalMotive {
+    /// Channels whose joins were refused, and no call of `Socket::reauth`.
+    RefusedJoins,
+    /// A call of `Socket::reauth`, or nobody, as when the server has asked for the renewal.
+    Other,
+}
+
 impl<A> ProtocolSession<A> {
     /// Renews all tokens for `Socket::reauth`.
     pub(crate) fn renew(&mut self, caller: A, now: Instant) {
@@ -153,27 +162,10 @@ impl<A> ProtocolSession<A> {
     }
 
     /// Handles the result of the renewal with the token of `round`: the server's reply, or an error such as a timeout.
-    ///
-    /// It first notes what the server supports, and reports a refusal. Then, unless a newer token is needed, it records
-    /// the result for the token, answers the callers, and lets the channels continue.
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
-        // Whether the renewal runs for refused joins, and not for a call of `Socket::reauth`. A channel has
-        // `rights.held` while its refused join waits for this renewal.
-        let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
-            && self.channels.values().any(|record| record.rights.held.is_some());
-
-        // Send a channel's token unasked only if the latest result says that the server supports it; another server
-        // might broadcast the token. So any error clears the flag: after a lost connection, the server may differ.
-        let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
-        self.renews_channels = response.is_some_and(|response| response["renews_channels"] == true);
-
-        // A refusal is an error that the server has sent, unlike a timeout or a lost connection.
-        let refusal = answer.as_ref().err().filter(|error| error.response().is_some());
-        // A guest has no token to renew, so the refusal of a renewal for its joins is expected.
-        let is_expected = is_for_joins && !self.login.has_token;
-        if !is_expected && let Some(error) = refusal {
-            self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));
-        }
+        let motive = self.renewal_motive();
+        self.note_server_support(answer);
+        self.report_refusal(answer, motive);
 
         if round != self.token.round {
             // A later call of the application's function has begun, and its result ends the renewal.
@@ -184,19 +176,58 @@ impl<A> ProtocolSession<A> {
             return self.request_credentials(now);
         }
 
-        if refusal.is_some() {
-            let fault = if is_for_joins { TokenFault::NoRight } else { TokenFault::Invalid };
+        self.record_token_result(answer, motive, now);
+        self.answer_callers(answer);
+        self.resume_channels(answer.is_ok(), motive, now);
+    }
+
+    fn renewal_motive(&self) -> RenewalMotive {
+        let runs_without_callers = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty());
+        // A channel has `rights.held` while its refused join waits for this renewal.
+        if runs_without_callers && self.channels.values().any(|record| record.rights.held.is_some()) {
+            RenewalMotive::RefusedJoins
+        } else {
+            RenewalMotive::Other
+        }
+    }
+
+    /// Notes whether the server accepts the token of a channel without having asked for it. Another server might
+    /// broadcast the token. So any error clears the flag: after a lost connection, the server may differ.
+    fn note_server_support(&mut self, answer: &Result<Payload, PushError>) {
+        let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
+        self.renews_channels = response.is_some_and(|response| response["renews_channels"] == true);
+    }
+
+    /// Tells the application if the server has refused the renewal.
+    fn report_refusal(&mut self, answer: &Result<Payload, PushError>, motive: RenewalMotive) {
+        let Some(error) = refusal_in(answer) else { return };
+        // A guest has no token to renew, so the refusal of a renewal for its joins is expected.
+        let is_guest = !self.login.has_token;
+        if is_guest && motive == RenewalMotive::RefusedJoins {
+            return;
+        }
+        self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));
+    }
+
+    /// Records whether the server has refused or accepted the token of the current round.
+    fn record_token_result(&mut self, answer: &Result<Payload, PushError>, motive: RenewalMotive, now: Instant) {
+        if refusal_in(answer).is_some() {
+            let fault = match motive {
+                RenewalMotive::RefusedJoins => TokenFault::NoRight,
+                RenewalMotive::Other => TokenFault::Invalid,
+            };
             self.token.handle_refusal(fault, now);
         } else if answer.is_ok() && self.token.is_fresh() {
             // `handle_join_reply` reads this to tell whether a refused join has already had a fresh token.
-            self.accepted_round = round;
+            self.accepted_round = self.token.round;
         }
-        self.answer_callers(answer);
+    }
 
-        let is_renewed = answer.is_ok();
+    /// Tells each channel that the renewal has ended.
+    fn resume_channels(&mut self, is_renewed: bool, motive: RenewalMotive, now: Instant) {
         // After failures, a channel pauses before it fetches its own token again. A renewal for joins does not end
         // these pauses. Otherwise each refused channel would make all others call the application's backend again.
-        let ends_pause = !is_for_joins;
+        let ends_pause = motive == RenewalMotive::Other;
         for channel in Vec::from_iter(self.channels.keys().copied()) {
             self.handle_renewal(channel, is_renewed, ends_pause, now);
         }
@@ -217,4 +248,9 @@ impl<A> ProtocolSession<A> {
         let skip_cache = self.token.take_skip_cache(now);
         self.actions.push_back(SessionAction::RequestCredentials(TokenCall { round: self.token.round, skip_cache }));
     }
+}
+
+/// The error in `answer` if the server has sent it, unlike a timeout or a lost connection.
+fn refusal_in(answer: &Result<Payload, PushError>) -> Option<&PushError> {
+    answer.as_ref().err().filter(|error| error.response().is_some())
 }

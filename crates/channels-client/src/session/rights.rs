@@ -77,7 +77,10 @@ impl<A> ProtocolSession<A> {
             return;
         }
         let Some(rights) = self.rights(channel) else { return };
-        let Ok(payload) = payload else { return self.finish_channel_reauth(channel, payload.err(), now) };
+        let payload = match payload {
+            Ok(payload) => payload,
+            Err(error) => return self.finish_channel_reauth(channel, Some(error), now),
+        };
         rights.token.handle_fetched();
         match text_field(&payload, "token") {
             None if !is_asked => return,
@@ -120,14 +123,23 @@ impl<A> ProtocolSession<A> {
         // Whether the server has accepted a fresh token of the socket since the channel began its attempts to join.
         let is_socket_renewed = rights.round.is_none_or(|round| self.accepted_round > round);
 
-        let Err(error) = answer else {
-            rights.token.reset();
-            rights.round = None;
-            self.handle_join_answer(channel, answer, now);
-            // If a fresh token of the channel was demanded during the join, fetch it now.
-            let ends_pause = true;
-            return self.handle_renewal(channel, is_socket_renewed, ends_pause, now);
-        };
+        match answer {
+            Ok(response) => {
+                rights.token.reset();
+                rights.round = None;
+                self.handle_join_answer(channel, Ok(response), now);
+                // If a fresh token of the channel was demanded during the join, fetch it now.
+                let ends_pause = true;
+                self.handle_renewal(channel, is_socket_renewed, ends_pause, now);
+            }
+            Err(error) => self.handle_join_error(channel, error, is_socket_renewed, now),
+        }
+    }
+
+    /// Holds the error of a join back and renews the socket, if that may help. Otherwise the join fails.
+    fn handle_join_error(&mut self, channel: ChannelId, error: PushError, is_socket_renewed: bool, now: Instant) {
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        let rights = &mut record.rights;
         let kind = RefusalKind::of(&error);
         rights.handle_refused(kind, now);
 
@@ -143,8 +155,8 @@ impl<A> ProtocolSession<A> {
             }
         };
         if may_renewal_help && self.policy.can_renew {
-            let can_renew_now = self.demand_renewal(is_renewal_untried, now);
-            if can_renew_now {
+            self.demand_fresh_token(is_renewal_untried, now);
+            if is_renewal_running || self.token.is_due(now) {
                 self.hold_refusal(channel, error);
                 return self.begin_renewal(now);
             }
@@ -152,14 +164,13 @@ impl<A> ProtocolSession<A> {
         self.handle_join_answer(channel, Err(error), now);
     }
 
-    /// Demands a fresh token of the socket. Returns whether a renewal is running, or may begin now.
-    fn demand_renewal(&mut self, is_untried: bool, now: Instant) -> bool {
+    /// Demands a fresh token of the socket. If one was tried already, the next may have to wait for a pause.
+    fn demand_fresh_token(&mut self, is_untried: bool, now: Instant) {
         if is_untried {
             self.token.expire();
         } else if self.renewal.is_none() {
             self.token.handle_refusal(TokenFault::NoRight, now);
         }
-        self.renewal.is_some() || self.token.is_due(now)
     }
 
     /// Keeps the refusal of a join from the application until `handle_renewal`.

@@ -208,41 +208,49 @@ impl Api {
     /// Carries out the call, and returns the body of the response. The futures of the rarer calls are boxed, so that
     /// the future of a broadcast stays small.
     async fn run(&self, call: ApiCall) -> Result<Bytes, ApiFailure> {
-        // Only a disconnect, a revocation or a kick gets past this `match`, which yields its topic if it has one.
-        let topic = match call {
+        match call {
             ApiCall::Send(messages, keyed) => {
                 let sent = messages.len();
-                for BatchMessage { topic, event, payload } in &messages {
-                    let bytes = payload.get().len();
-                    tracing::debug!(topic = topic.as_str(), event, bytes, "the HTTP API got a broadcast");
-                    self.warn_of_pattern(topic.as_str());
-                }
+                self.log_broadcasts(&messages);
                 if sent > 0 {
                     self.send(messages, keyed).await?;
                 }
-                return Ok(if sent == 1 { r#"{"sent":1}"#.into() } else { format!(r#"{{"sent":{sent}}}"#).into() });
+                Ok(if sent == 1 { r#"{"sent":1}"#.into() } else { format!(r#"{{"sent":{sent}}}"#).into() })
             }
-            ApiCall::List(page) => return Box::pin(page.list(&self.handle)).await.map(Bytes::from),
+            ApiCall::List(page) => Box::pin(page.list(&self.handle)).await.map(Bytes::from),
             ApiCall::Describe(topic) => {
-                return Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await.map(Bytes::from);
+                Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await.map(Bytes::from)
             }
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
-                None
+                self.confirm_removal(None).await
             }
-            ApiCall::Revoke(request) if request.ids.is_empty() => return Ok("{}".into()),
+            ApiCall::Revoke(request) if request.ids.is_empty() => Ok("{}".into()),
             ApiCall::Revoke(request) => {
                 Box::pin(self.revoke(&request)).await?;
-                request.topic
+                self.confirm_removal(request.topic.as_deref()).await
             }
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
                 self.handle.kick(&id, topic.as_str())?;
-                Some(topic)
+                self.confirm_removal(Some(&topic)).await
             }
-        };
+        }
+    }
+
+    fn log_broadcasts(&self, messages: &[BatchMessage]) {
+        for BatchMessage { topic, event, payload } in messages {
+            let bytes = payload.get().len();
+            tracing::debug!(topic = topic.as_str(), event, bytes, "the HTTP API got a broadcast");
+            self.warn_of_pattern(topic.as_str());
+        }
+    }
+
+    /// In a cluster, waits until the broker has taken a disconnect, or a kick from `topic`. Returns the body of the
+    /// response.
+    async fn confirm_removal(&self, topic: Option<&str>) -> Result<Bytes, ApiFailure> {
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
-        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topic.as_deref()))).await {
+        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topic))).await {
             Ok(true) => Ok("{}".into()),
             _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
         }

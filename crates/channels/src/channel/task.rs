@@ -2,8 +2,15 @@
 //! one `TaskReport` to the multiplexer, which is the handler of the client's connection. Without that report, the
 //! client's further messages for the topic would wait forever.
 //!
-//! Starting a task costs more than a short callback. So a task lives on until the multiplexer has handled its report.
-//! If another message is queued for the channel, the same task then runs the callback for that message.
+//! Starting a task costs more than a short callback, so a task can run several callbacks of one channel:
+//!
+//! 1. `CallbackTask::spawn` starts the task, which owns a `TaskReport`. The multiplexer keeps the `CallbackTask`.
+//! 2. When the callback ends, the task puts the result into the report, sends the report, and waits.
+//! 3. While the multiplexer handles the report, it offers the task for reuse as a `SpareTask`.
+//! 4. If the channel's next callback has to wait, too, `SpareTask::resume` sends it to the task together with the
+//!    report, and step 2 follows. Otherwise the report is dropped, which ends the task.
+//!
+//! To end the channel, the multiplexer sends a `CancelRequest` through the `CallbackTask`.
 //!
 //! An `Activation` is the future of one callback, and owns the channel while it runs. An *instance* is the number that
 //! identifies a channel on its connection. The *grace period* is how long a callback may continue once its channel has
@@ -65,22 +72,36 @@ pub(crate) struct TaskReport {
     /// How long the channel's callbacks may continue once it has to end. It holds a guard that makes a shutdown of the
     /// server wait until this `TaskReport` is handled.
     grace: ShutdownGrace,
-    /// Sends the task its next callback, together with this report for reuse. Dropping the sender ends the task.
-    next: Option<oneshot::Sender<(Activation, Box<Self>)>>,
+    /// Sends the task its next callback. Dropping the sender ends the task.
+    next_callback: Option<oneshot::Sender<NextCallback>>,
+}
+
+/// A further callback for a task that has sent its report, and that report for reuse.
+struct NextCallback {
+    activation: Activation,
+    report: Box<TaskReport>,
 }
 
 /// A request to end a channel: the reason, and the queued messages that the channel should handle first.
 struct CancelRequest {
     reason: Reason,
     work: Option<Box<LastWork>>,
-    /// Whether the task returns the callback's result with the channel, and leaves `terminate` to the multiplexer.
-    returns_result: bool,
+    terminator: Terminator,
     /// Lets the channel notice a logout, a kick or an expiry by itself. Set only if the connection has ended.
     right: Option<Box<AccessRight>>,
 }
 
+/// Who calls `terminate` once the last callback of a cancelled channel has ended.
+#[derive(Clone, Copy)]
+enum Terminator {
+    Task,
+    /// The task only reports the callback's result, together with the channel.
+    Multiplexer,
+}
+
 impl CancelRequest {
-    const CLOSED: Self = Self { reason: Reason::Closed, work: None, returns_result: false, right: None };
+    /// Takes the place of a request if the `CallbackTask` was dropped without sending one.
+    const CLOSED: Self = Self { reason: Reason::Closed, work: None, terminator: Terminator::Task, right: None };
 }
 
 impl TaskReport {
@@ -100,7 +121,7 @@ impl Drop for TaskReport {
         let cancel = self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED);
         let grace = self.grace.clone();
         // `drop` cannot wait. So poll `terminate` once, and continue it as a task if it waits and a runtime exists.
-        let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
+        let mut ending = Box::pin(async move { end_channel(Box::pin(ready(done)), cancel, &grace).await });
         if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
         }
@@ -112,7 +133,7 @@ impl Drop for TaskReport {
 struct ReportGuard {
     connection: ConnectionHandle,
     /// The report, while the task has it. `None` once it is sent, until the next callback brings it back.
-    finished: Option<Box<TaskReport>>,
+    report: Option<Box<TaskReport>>,
 }
 
 impl Drop for ReportGuard {
@@ -123,10 +144,10 @@ impl Drop for ReportGuard {
 
 impl ReportGuard {
     fn send(&mut self) {
-        if let Some(finished) = self.finished.take() {
-            // If the worker has stopped, `finished` is dropped instead of delivered, and its `Drop` terminates the
+        if let Some(report) = self.report.take() {
+            // If the worker has stopped, the report is dropped instead of delivered, and its `Drop` terminates the
             // channel.
-            post::report(&self.connection, ChannelCommand::Finish(finished));
+            post::report(&self.connection, ChannelCommand::Finish(report));
         }
     }
 }
@@ -161,11 +182,11 @@ impl CallbackTask {
         grace: ShutdownGrace,
     ) -> Self {
         let (cancel, cancelled) = oneshot::channel();
-        let guard = grace.guard.clone();
-        let finished = Box::new(TaskReport { instance, done: None, cancelled, grace, next: None });
-        let report = ReportGuard { connection, finished: Some(finished) };
+        let task_guard = grace.guard.clone();
+        let report = Box::new(TaskReport { instance, done: None, cancelled, grace, next_callback: None });
+        let reporter = ReportGuard { connection, report: Some(report) };
         let is_dismissed = Arc::<AtomicBool>::default();
-        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_callbacks(activation, report, limit)));
+        task_guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_callbacks(activation, reporter, limit)));
         Self { cancel: Some(cancel), is_dismissed, output_wait: None }
     }
 
@@ -178,20 +199,21 @@ impl CallbackTask {
     /// Gives the callback its grace period to finish, then terminates the channel with `reason`. The task then reports
     /// `Terminated`.
     pub(crate) fn cancel(&mut self, reason: Reason, work: LastWork) {
-        self.send(CancelRequest { reason, work: Some(Box::new(work)), ..CancelRequest::CLOSED });
+        self.send(CancelRequest { reason, work: Some(Box::new(work)), terminator: Terminator::Task, right: None });
     }
 
     /// Gives the callback its grace period to finish. The task then reports its result, or `Terminated` if the time
     /// was not enough. The task must not run another callback.
     pub(crate) fn limit_to_grace(&mut self, work: LastWork) {
-        self.send(CancelRequest { work: Some(Box::new(work)), returns_result: true, ..CancelRequest::CLOSED });
+        let work = Some(Box::new(work));
+        self.send(CancelRequest { reason: Reason::Closed, work, terminator: Terminator::Multiplexer, right: None });
     }
 
     /// As [`cancel`](Self::cancel), for a connection that has ended. The channel first handles its queued `work`,
     /// unless `right` shows that the client was logged out, was kicked or has expired.
     pub(crate) fn cancel_after(&mut self, work: LastWork, right: AccessRight, reason: Reason) {
         let right = Some(Box::new(right));
-        self.send(CancelRequest { reason, work: Some(Box::new(work)), returns_result: false, right });
+        self.send(CancelRequest { reason, work: Some(Box::new(work)), terminator: Terminator::Task, right });
     }
 
     fn send(&mut self, cancel: CancelRequest) {
@@ -207,6 +229,7 @@ impl CallbackTask {
 /// have been cancelled, or have recorded a kick or an expiry, and that must not affect the callback of another channel.
 pub(crate) struct SpareTask {
     pub(crate) task: CallbackTask,
+    /// The report of the callback that has returned.
     pub(crate) finished: Box<TaskReport>,
 }
 
@@ -222,42 +245,48 @@ impl SpareTask {
     /// Continues a waiting callback in the task that [`offer`](Self::offer) has made available. Returns the callback as
     /// the error if there is no such task, or if the task belongs to another channel than `instance`.
     pub(crate) fn resume(instance: u32, activation: Activation) -> Result<CallbackTask, Activation> {
-        let Ok(Some(Self { task, mut finished })) = SPARE.try_with(Cell::take) else { return Err(activation) };
-        let Some(next) = finished.next.take() else { return Err(activation) };
-        if finished.instance != instance {
+        let Ok(Some(Self { task, finished: mut report })) = SPARE.try_with(Cell::take) else { return Err(activation) };
+        let Some(sender) = report.next_callback.take() else { return Err(activation) };
+        if report.instance != instance {
             return Err(activation);
         }
-        match next.send((activation, finished)) {
+        match sender.send(NextCallback { activation, report }) {
             Ok(()) => Ok(task),
-            Err((activation, _)) => Err(activation),
+            Err(NextCallback { activation, .. }) => Err(activation),
         }
     }
 }
 
 /// Runs a callback, and then each further callback that [`SpareTask::resume`] sends to this task.
-async fn run_callbacks(mut activation: Activation, mut report: ReportGuard, limit: TimeLimit) {
-    while let Some(finished) = &mut report.finished {
-        finished.done = {
-            let mut running = pin!(run(activation, &mut finished.cancelled, limit, &finished.grace));
-            Some(poll_fn(|cx| report.connection.continue_callback(|| running.as_mut().poll(cx))).await)
+async fn run_callbacks(mut activation: Activation, mut reporter: ReportGuard, limit: TimeLimit) {
+    while let Some(report) = &mut reporter.report {
+        report.done = {
+            let mut running = pin!(run_callback(activation, &mut report.cancelled, limit, &report.grace));
+            Some(poll_fn(|cx| reporter.connection.continue_callback(|| running.as_mut().poll(cx))).await)
         };
-        // The task is reused only after an ordinary callback has returned: not after `join`, `terminate` or a panic.
-        // Returning drops `report`, which sends the result.
-        if !matches!(limit, TimeLimit::None) || !matches!(finished.done, Some(CallbackEnd::Handled(..))) {
+        if !is_reusable(limit, report) {
+            // Returning drops `reporter`, which sends the report.
             return;
         }
 
-        let (sender, next) = oneshot::channel();
-        finished.next = Some(sender);
-        report.send();
-        let Ok((callback, finished)) = next.await else { return };
-        activation = callback;
-        report.finished = Some(finished);
+        let (sender, receiver) = oneshot::channel();
+        report.next_callback = Some(sender);
+        reporter.send();
+        let Ok(next) = receiver.await else { return };
+        activation = next.activation;
+        reporter.report = Some(next.report);
     }
 }
 
+/// Whether a task may run another callback. That is so only after an ordinary callback has returned: not after `join`
+/// or `terminate`, which have a time limit, and not after a panic.
+#[inline]
+fn is_reusable(limit: TimeLimit, report: &TaskReport) -> bool {
+    matches!(limit, TimeLimit::None) && matches!(report.done, Some(CallbackEnd::Handled(..)))
+}
+
 /// Runs one callback until it returns, reaches its time `limit`, or its channel has to end.
-async fn run(
+async fn run_callback(
     mut activation: Activation,
     cancelled: &mut oneshot::Receiver<CancelRequest>,
     limit: TimeLimit,
@@ -288,23 +317,30 @@ async fn run(
         }
     };
 
-    // The channel has to end. With the limit `Grace`, the running callback is `terminate` itself.
+    // The channel has to end. Few callbacks are cancelled, so these futures are boxed to keep all other tasks small.
     if let TimeLimit::Grace = limit {
+        // The running callback is `terminate` itself.
         Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
         return CallbackEnd::Terminated;
     }
-    if cancel.returns_result {
-        let done = Box::pin(grace.run_with(activation, *cancel.work.unwrap_or_default(), None)).await;
-        return done.unwrap_or(CallbackEnd::Terminated);
+    match cancel.terminator {
+        Terminator::Multiplexer => {
+            let done = Box::pin(grace.run_with(activation, *cancel.work.unwrap_or_default(), None)).await;
+            done.unwrap_or(CallbackEnd::Terminated)
+        }
+        Terminator::Task => {
+            Box::pin(end_channel(activation, cancel, grace)).await;
+            CallbackEnd::Terminated
+        }
     }
-    // The future is boxed because few callbacks are cancelled. The tasks of all other callbacks then need no space for
-    // it.
-    Box::pin(end(activation, cancel, grace)).await;
-    CallbackEnd::Terminated
 }
 
 /// Lets the running callback and the queued messages finish within their time, and then calls `terminate`.
-async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: CancelRequest, grace: &ShutdownGrace) {
+async fn end_channel(
+    activation: Activation,
+    CancelRequest { reason, work, right, .. }: CancelRequest,
+    grace: &ShutdownGrace,
+) {
     let right = right.as_deref();
     let finish_and_terminate = async {
         let done = grace.run_with(activation, *work.unwrap_or_default(), right).await;
@@ -312,7 +348,8 @@ async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: 
             // If the client has lost its access meanwhile, `terminate` gets that as the reason.
             let reason = match right {
                 Some(_) if actor.has_expired() => Reason::Expired,
-                _ => right.and_then(AccessRight::loss).cloned().unwrap_or(reason),
+                Some(right) => right.loss().cloned().unwrap_or(reason),
+                None => reason,
             };
             // `terminate` runs with `IS_DISMISSED` cleared, so that it can push last messages even to a client that was
             // kicked or has expired. It gets the reason, and so can decide whether to push.

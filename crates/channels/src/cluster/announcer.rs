@@ -20,6 +20,14 @@ const TICK: Duration = Duration::from_secs(1);
 /// [travel time](Nodes::travel_time). A new node with a shared log is not ready before that.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
 
+/// What the announcer's task has to send after it has woken up.
+enum DueMessages {
+    /// This node's announcement, and with it the pending messages about removals.
+    Announcement,
+    /// Only the pending messages about removals.
+    CatchUp,
+}
+
 impl Cluster {
     /// The names of the other nodes whose settings are `wanted`. If this node has just connected, waits until they have
     /// had time to announce themselves. `None` if it has no broker, or cannot ask them.
@@ -54,6 +62,7 @@ impl Cluster {
             Announcement::Hello(own)
         };
         let is_sent = self.send_announcement(None, &announcement);
+        // After a failure, the next announcement must be a `Hello`.
         nodes.is_known.fetch_and(is_sent, Ordering::Relaxed);
         self.offer_removals(false);
     }
@@ -68,20 +77,20 @@ impl Cluster {
     /// Announces this node, and forgets silent ones, for as long as the cluster exists.
     pub(crate) async fn keep_announcing(cluster: Weak<Self>, nodes: Arc<Nodes>) {
         let mut ticks = interval(TICK);
-        let mut count = 0;
+        let mut ticks_in_interval = 0;
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let begin_wait = || Box::pin(Self::wait_for_answers(&cluster, &nodes));
         // Set from this node's `Hello` until the other nodes have had time to answer it.
         let mut answers = nodes.is_known.load(Ordering::Relaxed).then(begin_wait);
         loop {
-            let is_due = tokio::select! {
+            let due = tokio::select! {
                 () = async { answers.as_mut().expect("the guard has checked it").await }, if answers.is_some() => {
                     answers = None;
                     nodes.handle_answered();
-                    false
+                    DueMessages::CatchUp
                 }
-                () = nodes.asked.notified() => true,
-                () = nodes.catch_up.has_messages.notified() => false,
+                () = nodes.asked.notified() => DueMessages::Announcement,
+                () = nodes.catch_up.has_messages.notified() => DueMessages::CatchUp,
                 _ = ticks.tick() => {
                     nodes.catch_up.handle_tick();
                     // While this node is disconnected, it does not forget silent nodes. After it reconnects, it needs
@@ -89,20 +98,22 @@ impl Cluster {
                     if nodes.is_known.load(Ordering::Relaxed) {
                         nodes.handle_tick();
                     }
-                    count = (count + 1) % ANNOUNCEMENT_INTERVAL.as_secs();
-                    count == 0
+                    ticks_in_interval = (ticks_in_interval + 1) % ANNOUNCEMENT_INTERVAL.as_secs();
+                    if ticks_in_interval == 0 { DueMessages::Announcement } else { DueMessages::CatchUp }
                 }
             };
             let Some(cluster) = cluster.upgrade() else { return };
             if !cluster.adapter().is_connected() {
                 nodes.handle_disconnected();
             } else if !nodes.is_known.load(Ordering::Relaxed) {
+                // This node has just connected, so the announcement is a `Hello`.
                 cluster.announce();
                 answers = Some(begin_wait());
-            } else if is_due {
-                cluster.announce();
             } else {
-                cluster.send_catch_up();
+                match due {
+                    DueMessages::Announcement => cluster.announce(),
+                    DueMessages::CatchUp => cluster.send_catch_up(),
+                }
             }
         }
     }

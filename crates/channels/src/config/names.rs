@@ -124,8 +124,8 @@ fn settings() -> impl Iterator<Item = &'static str> {
     NAMES.into_iter().chain([LIBRARY_NAMES, PROGRAM_NAMES, PROGRAM_FILE_NAMES].concat())
 }
 
-/// The setting that differs from `name` only by a few wrong letters or one of the `FILLERS`. For the name of a file, this is a setting that
-/// takes a file: otherwise the advice would turn a path into a key.
+/// The setting that differs from `name` only by a few wrong letters or one of the `FILLERS`. For the name of a file,
+/// this is a setting that takes a file: otherwise the advice would turn a path into a key.
 fn meant(name: &str) -> Option<&'static str> {
     match name {
         "WINGBEAT_PORT" => return Some("PORT"),
@@ -134,26 +134,40 @@ fn meant(name: &str) -> Option<&'static str> {
     }
     let stem = name.strip_suffix("_FILE").or_else(|| name.strip_suffix("_PATH"));
     let takes_file = |setting: &str| setting.ends_with("_FILE") || PROGRAM_FILE_NAMES.contains(&setting);
-    // Counts the wrong letters: first if a filler may be left out, then in the whole name. `None` if they are too many.
-    let slips = |setting: &str| {
-        let (name, setting) = match stem {
-            Some(stem) => (stem, setting.trim_end_matches("_FILE")),
-            None => (name, setting),
+    let candidates = settings().filter_map(|setting| {
+        let slips = match stem {
+            Some(stem) if takes_file(setting) => Slips::count(stem, setting.trim_end_matches("_FILE"))?,
+            Some(_) => return None,
+            None => Slips::count(name, setting)?,
         };
-        let without_fillers = FILLERS.iter().map(|filler| distance(&name.replacen(filler, "", 1), setting));
-        let whole = distance(name, setting);
-        let fewest = without_fillers.fold(whole, usize::min);
+        Some((slips, setting))
+    });
+    let (_, nearest) = candidates.min()?;
+    Some(nearest)
+}
+
+/// The numbers of wrong letters in a name, compared with a setting. The order of the fields ranks the settings.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Slips {
+    /// If one of the `FILLERS` may be left out of the name.
+    without_filler: usize,
+    in_whole_name: usize,
+}
+
+impl Slips {
+    /// Returns `None` if `name` has too many wrong letters to mean `setting`.
+    fn count(name: &str, setting: &str) -> Option<Self> {
+        let in_whole_name = distance(name, setting);
+        let distances = FILLERS.iter().map(|filler| distance(&name.replacen(filler, "", 1), setting));
+        let without_filler = distances.fold(in_whole_name, usize::min);
         // A longer name may have more wrong letters.
         let allowed = match setting.len() - "WINGBEAT_".len() {
             ..6 => 1,
             6..13 => 2,
             _ => 3,
         };
-        (fewest <= allowed).then_some((fewest, whole))
-    };
-    let fitting = settings().filter(|setting| stem.is_none() || takes_file(setting));
-    let (_, nearest) = fitting.filter_map(|setting| Some((slips(setting)?, setting))).min()?;
-    Some(nearest)
+        (without_filler <= allowed).then_some(Self { without_filler, in_whole_name })
+    }
 }
 
 /// Whether this is a variable that Kubernetes or Docker's `--link` sets for a service called `wingbeat` or

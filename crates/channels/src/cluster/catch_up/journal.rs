@@ -174,15 +174,7 @@ impl Journal {
             }
         }
         for run in Vec::from_iter(self.sources.keys().copied()) {
-            // Keep this node's own removals during an outage and shortly after it. It may be the only node with the
-            // removals that it accepted just before it noticed the outage.
-            let may_forget = run != self.own || self.cut.is_over(now);
-            while may_forget
-                && let Some(old) = self.sources[&run].series.oldest()
-                && now - old.time > KEEP_FOR
-            {
-                self.forget(run, old);
-            }
+            self.forget_expired(run, now);
             if self.cut.is_connected()
                 && let Some(given_up) = self.sources.get_mut(&run).and_then(RunRemovals::handle_tick)
             {
@@ -192,6 +184,20 @@ impl Journal {
         self.sources.retain(|run, source| *run == self.own || source.is_needed(now));
         if self.cut.handle_tick(now) {
             self.miss = Some(MissCause::NoWitness);
+        }
+    }
+
+    /// Forgets the removals of the process `run` that are older than `KEEP_FOR`.
+    fn forget_expired(&mut self, run: NodeRunId, now: Time) {
+        // Keep this node's own removals during an outage and shortly after it. It may be the only node with the
+        // removals that it accepted just before it noticed the outage.
+        if run == self.own && !self.cut.is_over(now) {
+            return;
+        }
+        while let Some(oldest) = self.sources[&run].series.oldest()
+            && now - oldest.time > KEEP_FOR
+        {
+            self.forget(run, oldest);
         }
     }
 
@@ -211,19 +217,12 @@ impl Journal {
             messages.push((None, CatchUpMessage::Status { from: self.own, offers: self.offers(now) }));
         }
         for ((node, run), after) in std::mem::take(&mut self.questions) {
-            let Some(RunRemovals { series, .. }) = self.sources.get(&run) else { continue };
-            let mut bytes = 0;
-            let fits = |record: &RemovalRecord| {
-                let is_first = bytes == 0;
-                bytes += serde_json::to_vec(record).map_or(0, |json| json.len()) + 1;
-                is_first || bytes <= max_bytes
-            };
-            let records = series.records(after, now).take_while(fits).collect();
-            let answer = CatchUpMessage::Answer { run, forgotten: series.forgotten.to_aged(now), records };
-            messages.push((Some(node), answer));
+            if let Some(source) = self.sources.get(&run) {
+                messages.push((Some(node), source.answer(run, after, max_bytes, now)));
+            }
         }
         for (&run, source) in &mut self.sources {
-            if source.series.lacks_some() && source.offered_by.is_some() && !source.has_asked {
+            if source.must_ask() {
                 source.has_asked = true;
                 let question = CatchUpMessage::Ask { run, after: source.series.complete.number };
                 messages.push((source.offered_by.clone(), question));
@@ -247,14 +246,8 @@ impl Journal {
     /// The removals that this node can supply, for each node process. Leaves out other processes without recent
     /// removals, or nodes would remind each other of these processes for ever.
     fn offers(&self, now: Time) -> Vec<Offer> {
-        let offer = |(&run, RunRemovals { series, has_ended, ended_at, .. }): (&NodeRunId, &RunRemovals)| {
-            // The latest news of a process is its shutdown, or else its last removal that this node can supply.
-            let news_at = ended_at.or((series.complete.number > 0).then_some(series.complete.time));
-            let is_recent = run == self.own || news_at.is_some_and(|at| now - at <= KEEP_FOR);
-            let has_ended = *has_ended && !series.lacks_some();
-            is_recent.then(|| Offer { run, up_to: series.complete.to_aged(now), has_ended })
-        };
-        self.sources.iter().filter_map(offer).collect()
+        let offered = self.sources.iter().filter(|(run, source)| **run == self.own || source.has_recent_news(now));
+        offered.map(|(&run, source)| source.offer(run, now)).collect()
     }
 
     fn handle_status(&mut self, node: &str, from: NodeRunId, offers: Vec<Offer>, now: Time) {
@@ -346,6 +339,41 @@ impl Journal {
 }
 
 impl RunRemovals {
+    /// Whether this node lacks removals, knows a node that has them, and has not asked for them yet.
+    fn must_ask(&self) -> bool {
+        self.series.lacks_some() && self.offered_by.is_some() && !self.has_asked
+    }
+
+    /// The answer to a request for the removals after the number `after`. It has as many as fit into `max_bytes`, but
+    /// the first one may have any size.
+    fn answer(&self, run: NodeRunId, after: u64, max_bytes: usize, now: Time) -> CatchUpMessage {
+        let mut bytes = 0;
+        let fits = |record: &RemovalRecord| {
+            let is_first = bytes == 0;
+            bytes += serde_json::to_vec(record).map_or(0, |json| json.len()) + 1;
+            is_first || bytes <= max_bytes
+        };
+        let records = self.series.records(after, now).take_while(fits).collect();
+        CatchUpMessage::Answer { run, forgotten: self.series.forgotten.to_aged(now), records }
+    }
+
+    /// Whether the latest news of the process is recent: its shutdown, or else its last removal that this node can
+    /// supply.
+    fn has_recent_news(&self, now: Time) -> bool {
+        let news_at = match self.ended_at {
+            Some(ended_at) => ended_at,
+            None if self.series.complete.number > 0 => self.series.complete.time,
+            None => return false,
+        };
+        now - news_at <= KEEP_FOR
+    }
+
+    /// Says which removals of the process this node can supply. It reports the end of the process only if it has all.
+    fn offer(&self, run: NodeRunId, now: Time) -> Offer {
+        let has_ended = self.has_ended && !self.series.lacks_some();
+        Offer { run, up_to: self.series.complete.to_aged(now), has_ended }
+    }
+
     fn is_needed(&self, now: Time) -> bool {
         let may_return = !self.has_ended && self.series.newest.number > 0;
         let keep_for = if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR };

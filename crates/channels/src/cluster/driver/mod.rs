@@ -269,23 +269,9 @@ impl SharedLogDriver {
             // This pass sees all that has happened so far, so an earlier notification need not cause another pass.
             pin!(self.filled.notified()).enable();
 
-            // Plan what the node may write, from what it knows about the log and the other nodes.
             let now = now();
             let max_entry_bytes = self.max_entry_bytes();
-            let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
-            let knows_log = self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity;
-            if knows_log {
-                self.nodes.set_share_bytes(self.feed.share_bytes());
-            }
-
-            let view = WriterView {
-                knows_log,
-                is_current: self.is_in_step.load(Ordering::Relaxed) && self.nodes.have_answered(),
-                nodes: self.nodes.count(),
-                others_share_bytes: self.nodes.largest_share_bytes(),
-                max_entry_bytes,
-                unread_bytes,
-            };
+            let view = self.writer_view(max_entry_bytes)?;
             let plan = WritePlan::new(&self.feed, view, limits, now);
 
             // Apply the plan to the broker's log and to the outbox.
@@ -313,6 +299,24 @@ impl SharedLogDriver {
                 SendStep::Append { entries, timeout } => self.append(entries, timeout).await?,
             }
         }
+    }
+
+    /// Collects what the node knows about the log and the other nodes, to plan its writes. Also tells the other nodes
+    /// its share of the broker, once it knows that. Returns `None` when the adapter is closed.
+    fn writer_view(&self, max_entry_bytes: usize) -> Option<WriterView> {
+        let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
+        let knows_log = self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity;
+        if knows_log {
+            self.nodes.set_share_bytes(self.feed.share_bytes());
+        }
+        Some(WriterView {
+            knows_log,
+            is_current: self.is_in_step.load(Ordering::Relaxed) && self.nodes.have_answered(),
+            nodes: self.nodes.count(),
+            others_share_bytes: self.nodes.largest_share_bytes(),
+            max_entry_bytes,
+            unread_bytes,
+        })
     }
 
     /// Makes one attempt to append `entries`. Returns `None` when the adapter is closed.
@@ -349,20 +353,24 @@ impl SharedLogDriver {
             }
             Err(error) => {
                 if let AdapterError::BrokerFull(_) = error {
-                    self.upkeep.lock().handle_full(&self.feed, Instant::now());
-                    if self.full_warnings.admit().is_some() {
-                        tracing::warn!(
-                            %error,
-                            "the broker has no space for the shared log. Give it more, or set \
-                             WINGBEAT_SHARED_LOG_SIZE to less than its other data leaves free"
-                        );
-                    }
+                    self.handle_broker_full(&error);
                 }
                 self.note_failure(SharedLogCall::Append, &error);
                 self.with_outbox(Outbox::handle_failure)?;
             }
         }
         Some(())
+    }
+
+    fn handle_broker_full(&self, error: &AdapterError) {
+        self.upkeep.lock().handle_full(&self.feed, Instant::now());
+        if self.full_warnings.admit().is_some() {
+            tracing::warn!(
+                %error,
+                "the broker has no space for the shared log. Give it more, or set \
+                 WINGBEAT_SHARED_LOG_SIZE to less than its other data leaves free"
+            );
+        }
     }
 
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the

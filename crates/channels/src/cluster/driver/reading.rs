@@ -7,6 +7,7 @@ use tokio::time::sleep_until;
 use wingbeat_base::{LogThrottle, random_u64};
 
 use super::{Destination, SharedLogDriver, WARN_EVERY};
+use crate::cluster::LogEntry;
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
 use crate::history::{Loss, Outbox, ReadStep, SharedLogReader, now};
@@ -20,29 +21,14 @@ impl SharedLogDriver {
         let behind_warnings = LogThrottle::new(WARN_EVERY);
         loop {
             let step = reader.poll_step(feed, Instant::now());
-            for loss in reader.take_losses() {
-                self.telemetry.shared_tally().shared_log_losses.increment();
-                let is_behind = matches!(loss, Loss::Behind);
-                // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
-                // read.
-                if !is_behind || behind_warnings.admit().is_some() {
-                    tracing::warn!("{loss}");
-                }
-                if is_behind {
-                    destination.handle_fallen_behind();
-                }
-            }
+            self.report_losses(&mut reader, destination, &behind_warnings);
             let result = match step {
                 ReadStep::Wait(until) => {
                     sleep_until(until.into()).await;
                     continue;
                 }
                 ReadStep::Fill => {
-                    match feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
-                        Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
-                        None => self.with_outbox(Outbox::request_entry),
-                    };
-                    self.filled.notify_one();
+                    self.request_filling_entry();
                     continue;
                 }
                 ReadStep::Notice { id } => {
@@ -54,16 +40,7 @@ impl SharedLogDriver {
                     self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
                 }
                 ReadStep::Entries { after } => self.read_unless_interrupted(after).await.map(|entries| {
-                    self.note_success(SharedLogCall::Read);
-                    reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
-                    // The workers are woken after this, so a removed member gets no message from behind its revocation.
-                    for key in feed.take_removals() {
-                        destination.remove(Removal::of_revocation(&key));
-                    }
-                    let bytes = entries.iter().map(|read| read.entry.len()).sum();
-                    if self.upkeep.lock().handle_read(bytes, feed, Instant::now()) {
-                        self.upkeep_due.notify_one();
-                    }
+                    self.deliver_entries(&entries, &mut reader, destination);
                 }),
             };
             match result {
@@ -75,6 +52,51 @@ impl SharedLogDriver {
                 }
             }
             self.note_progress(&reader);
+        }
+    }
+
+    /// Counts and logs the losses that the reader has noticed.
+    fn report_losses(
+        &self,
+        reader: &mut SharedLogReader,
+        destination: &impl Destination,
+        behind_warnings: &LogThrottle,
+    ) {
+        for loss in reader.take_losses() {
+            self.telemetry.shared_tally().shared_log_losses.increment();
+            let is_behind = matches!(loss, Loss::Behind);
+            // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
+            // read.
+            if !is_behind || behind_warnings.admit().is_some() {
+                tracing::warn!("{loss}");
+            }
+            if is_behind {
+                destination.handle_fallen_behind();
+            }
+        }
+    }
+
+    /// Has the task that appends add an entry to the log: a note if there is one, or else an empty entry.
+    fn request_filling_entry(&self) {
+        match self.feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
+            Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
+            None => self.with_outbox(Outbox::request_entry),
+        };
+        self.filled.notify_one();
+    }
+
+    /// Passes entries that were read to the feed and to this node's tasks, and carries out the revocations in them.
+    fn deliver_entries(&self, entries: &[LogEntry], reader: &mut SharedLogReader, destination: &impl Destination) {
+        let feed = &*self.feed;
+        self.note_success(SharedLogCall::Read);
+        reader.handle_entries(entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
+        // The workers are woken after this, so a removed member gets no message from behind its revocation.
+        for key in feed.take_removals() {
+            destination.remove(Removal::of_revocation(&key));
+        }
+        let bytes = entries.iter().map(|read| read.entry.len()).sum();
+        if self.upkeep.lock().handle_read(bytes, feed, Instant::now()) {
+            self.upkeep_due.notify_one();
         }
     }
 

@@ -106,7 +106,7 @@ impl LeaseKeeper {
         let purpose = self.purpose;
         let mut known_epoch = None;
         let mut claims_from = Instant::now();
-        let mut has_lost_data = false;
+        let mut previous_end = None;
         // Set from when the node logs that it has no lease, until it logs that it has one again.
         let mut outage = None::<OutageCauses>;
         loop {
@@ -115,43 +115,51 @@ impl LeaseKeeper {
             let epoch = match self.request_if_connected(|| self.leases.begin(id)).await {
                 Ok(epoch) => epoch,
                 Err(error) => {
-                    *self.state.lock() = LeaseState::BrokerAway;
-                    // An adapter without a connection logs the cause itself.
-                    if self.adapter.is_connected()
-                        && outage.get_or_insert_default().admit(&error, Instant::now().into())
-                    {
-                        tracing::error!(
-                            error,
-                            "the broker gives this node no lease; {purpose} are unavailable, trying again"
-                        );
-                    }
+                    self.handle_no_lease(&error, &mut outage);
                     sleep(RETRY_DELAY).await;
                     continue;
                 }
             };
+
             // The epoch changes when the broker has lost its data. Other nodes may then still rely on leases that the
             // broker has forgotten, so this node claims nothing until those have expired.
-            has_lost_data |= known_epoch.replace(epoch).is_some_and(|known| known != epoch);
-            if has_lost_data {
+            let is_new_epoch = known_epoch.is_some_and(|known| known != epoch);
+            known_epoch = Some(epoch);
+            if is_new_epoch || matches!(previous_end, Some(LeaseEnd::Forgotten)) {
                 tracing::warn!(
                     "the broker may have lost its leases; {purpose} pause for {LEASE_DURATION:?}, until all are over"
                 );
                 claims_from = Instant::now() + LEASE_DURATION;
             }
+
             let lease = Arc::new(Lease::new(id, sent_at, claims_from));
             *self.state.lock() = LeaseState::Holding(lease.clone());
             if outage.take().is_some() {
                 tracing::warn!("this node has a lease for {purpose} again");
             }
             self.has_had_lease.store(true, Ordering::Relaxed);
-            has_lost_data = tokio::select! {
+
+            previous_end = tokio::select! {
                 biased;
-                end = self.renew(&lease, &mut outage) => end == LeaseEnd::Forgotten,
+                end = self.renew(&lease, &mut outage) => Some(end),
                 never = wake_in_doubt(&lease, &wake) => match never {},
             };
             lease.give_up();
             wake(&lease);
             self.end(&lease).await;
+        }
+    }
+
+    /// Records that the request for a new lease has failed, and logs the cause if `outage` admits it.
+    fn handle_no_lease(&self, error: &str, outage: &mut Option<OutageCauses>) {
+        *self.state.lock() = LeaseState::BrokerAway;
+        if !self.adapter.is_connected() {
+            // The adapter logs the cause itself.
+            return;
+        }
+        if outage.get_or_insert_default().admit(error, Instant::now().into()) {
+            let purpose = self.purpose;
+            tracing::error!(error, "the broker gives this node no lease; {purpose} are unavailable, trying again");
         }
     }
 
