@@ -237,27 +237,23 @@ impl Output {
         // The new message replaces a queued message with the same key, which makes space. The queued message is dropped
         // only once the new one is certain to fit.
         let tag = DropTag::new(group, shedding.when_shed);
-        let stale = backlog.stale_bytes(tag);
-        let waiting = backlog.droppable_of(group);
-        let waiting_bytes = waiting.bytes - stale.unwrap_or(0);
-        let waiting_messages = waiting.messages - usize::from(stale.is_some());
-        // How much must be dropped to keep the group within its limits: at most all its queued messages.
-        let excess = Excess {
-            bytes: (waiting_bytes + bytes).saturating_sub(shedding.max_bytes).min(waiting_bytes),
-            messages: (waiting_messages + 1).saturating_sub(shedding.max_messages).min(waiting_messages),
-        };
+        let stale_bytes = backlog.stale_bytes(tag);
+        let group_excess = excess_of_group(backlog, group, shedding, bytes, stale_bytes);
         let finds_space = match shedding.when_shed {
-            WhenShed::DropNewest => excess == Excess::NONE && lacking == Excess::NONE,
+            WhenShed::DropNewest => group_excess == Excess::NONE && lacking == Excess::NONE,
             WhenShed::DropOldest | WhenShed::LatestByKey(_) => backlog.may_free(lacking),
         };
         if !finds_space {
             return refuse(dropped);
         }
 
-        if stale.is_some() {
+        // Keep the limits of the group.
+        let mut messages = 0;
+        if stale_bytes.is_some() {
             backlog.drop_tagged(tag);
+            messages += 1;
         }
-        let messages = u64::from(stale.is_some()) + backlog.drop_oldest_of(group, excess);
+        messages += backlog.drop_oldest_of(group, group_excess);
         if messages > 0 {
             dropped.push(DroppedMessages { group, messages });
         }
@@ -435,9 +431,9 @@ impl Output {
     fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<bool> {
         let Some(backlog) = &mut self.backlog else { return Ok(stream.has_unsent()) };
         while !backlog.segments.is_empty() {
-            let (written, length) = write_front(backlog, stream, cork)?;
-            backlog.advance(written);
-            if written < length {
+            let FrontWrite { offered_bytes, accepted_bytes } = write_front(backlog, stream, cork)?;
+            backlog.advance(accepted_bytes);
+            if accepted_bytes < offered_bytes {
                 return Ok(true);
             }
         }
@@ -446,15 +442,42 @@ impl Output {
     }
 }
 
-/// Writes the first segments of `backlog`. Returns how many bytes the stream has accepted, and how many it was offered.
-fn write_front(backlog: &Backlog, stream: &mut Stream, cork: &[u8]) -> io::Result<(usize, usize)> {
+/// How much of `group` must be dropped to keep it within its limits with a new message of `bytes`: at most all its
+/// queued messages. `stale_bytes` is the size of the queued message that the new one replaces, if there is one.
+#[inline]
+fn excess_of_group(
+    backlog: &Backlog,
+    group: u32,
+    shedding: Shedding,
+    bytes: usize,
+    stale_bytes: Option<usize>,
+) -> Excess {
+    let mut queued = backlog.droppable_of(group);
+    if let Some(stale_bytes) = stale_bytes {
+        queued.bytes -= stale_bytes;
+        queued.messages -= 1;
+    }
+    Excess {
+        bytes: (queued.bytes + bytes).saturating_sub(shedding.max_bytes).min(queued.bytes),
+        messages: (queued.messages + 1).saturating_sub(shedding.max_messages).min(queued.messages),
+    }
+}
+
+/// The result of one write from the front of a backlog.
+struct FrontWrite {
+    offered_bytes: usize,
+    accepted_bytes: usize,
+}
+
+/// Writes the first segments of `backlog`.
+fn write_front(backlog: &Backlog, stream: &mut Stream, cork: &[u8]) -> io::Result<FrontWrite> {
     let mut count = backlog.segments.len().min(MAX_SLICES);
     // A long-poll session takes a large frame by reference, so a write must end before such a frame.
     if let Some(session) = stream.long_poll() {
         if let Some(frame) = backlog.segments[0].data.large_frame() {
             let taken = session.share(frame);
             if taken > 0 {
-                return Ok((taken, taken));
+                return Ok(FrontWrite { offered_bytes: taken, accepted_bytes: taken });
             }
         }
         count = (1..count).find(|index| backlog.segments[*index].data.large_frame().is_some()).unwrap_or(count);
@@ -462,13 +485,14 @@ fn write_front(backlog: &Backlog, stream: &mut Stream, cork: &[u8]) -> io::Resul
 
     let mut pieces = [const { QueuedBytes::Plain(&[]) }; MAX_SLICES];
     let mut slices = [IoSlice::new(&[]); MAX_SLICES];
-    let mut length = 0;
+    let mut offered_bytes = 0;
     for ((piece, slice), segment) in pieces[..count].iter_mut().zip(&mut slices).zip(&backlog.segments) {
         *piece = segment.data.bytes(cork);
-        length += piece.len();
+        offered_bytes += piece.len();
         *slice = IoSlice::new(piece);
     }
-    Ok((write(|| stream.write_vectored(&slices[..count]))?, length))
+    let accepted_bytes = write(|| stream.write_vectored(&slices[..count]))?;
+    Ok(FrontWrite { offered_bytes, accepted_bytes })
 }
 
 /// Writes once. Returns 0 if the socket accepts no data.

@@ -181,20 +181,19 @@ impl Shutdown {
     /// Starts to close the connections. The worker must have stopped accepting before.
     pub(crate) fn begin(&self, order: ShutdownOrder, turn: &mut Turn) {
         let now = clock::now();
-        let (code, reason, by, drop_without_request_at, groups) = match order {
-            ShutdownOrder::Stop { code, reason, by } => (code, reason, by, by, Vec::new()),
+        let progress = match order {
+            ShutdownOrder::Stop { code, reason, by } => ShutdownProgress::without_batches(code, reason, by, now),
             ShutdownOrder::Drain { drain, listening, by } => {
                 listening.fetch_sub(1, Ordering::Relaxed);
-                let groups = groups(turn, &drain, &listening, now);
-                (drain.code, drain.reason.into(), by, now + MAX_HEAD_TIME.min(drain.within / 4), groups)
+                ShutdownProgress {
+                    groups: groups(turn, &drain, &listening, now),
+                    drop_without_request_at: now + MAX_HEAD_TIME.min(drain.within / 4),
+                    ..ShutdownProgress::without_batches(drain.code, drain.reason.into(), by, now)
+                }
             }
         };
         turn.state.is_shutting_down = true;
-        turn.workers.note_deadline(by);
-        // The handlers get the last quarter of the time for their last tasks.
-        let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
-        let progress =
-            ShutdownProgress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
+        turn.workers.note_deadline(progress.by);
 
         if progress.groups.is_empty() {
             turn.for_each(|mut cx| progress.send_away(&mut cx));
@@ -214,10 +213,7 @@ impl Shutdown {
             }
         }
 
-        let groups = &progress.groups;
-        let may_drop_without_request =
-            progress.drop_without_request_at <= now || groups.iter().any(|group| group.close_all_at <= now);
-        if may_drop_without_request && !groups.is_empty() && groups.iter().all(|group| group.is_idle) {
+        if progress.may_drop_without_request(now) {
             drop_without_request(turn);
         }
         if progress.finish_at.take_if(|at| *at <= now).is_some() {
@@ -238,7 +234,30 @@ impl Shutdown {
     }
 }
 
+/// The result of closing one batch of connections.
+struct ClosedBatch {
+    connections: usize,
+    /// The slab index where the next batch starts. It is 0 if this batch has reached the end of the slab: the next one
+    /// then starts from the beginning again, to find connections that have opened meanwhile.
+    next_cursor: u32,
+}
+
 impl ShutdownProgress {
+    /// The start of a shutdown that closes all connections at once.
+    fn without_batches(code: CloseCode, reason: Box<str>, by: Instant, now: Instant) -> Self {
+        // The handlers get the last quarter of the time for their last tasks.
+        let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
+        Self { code, reason, by, finish_at, checked_at: now, drop_without_request_at: by, groups: Vec::new() }
+    }
+
+    /// Whether a drain has reached its last step, in which it drops the connections that have not sent a request.
+    fn may_drop_without_request(&self, now: Instant) -> bool {
+        let is_drain = !self.groups.is_empty();
+        let has_closed_all = self.groups.iter().all(|group| group.is_idle);
+        let is_due = self.drop_without_request_at <= now || self.groups.iter().any(|group| group.close_all_at <= now);
+        is_drain && has_closed_all && is_due
+    }
+
     /// Closes the due batch of the group at `index`, and plans the next one.
     fn close_batch_of(&mut self, index: usize, turn: &mut Turn, now: Instant) {
         let group = &mut self.groups[index];
@@ -247,34 +266,31 @@ impl ShutdownProgress {
             group.next = now + CHECK_INTERVAL;
             return;
         }
-        let (to, closed) = self.close_batch(&self.groups[index], closes_all, turn);
+        let batch = self.close_batch(&self.groups[index], closes_all, turn);
         let group = &mut self.groups[index];
-        group.cursor = to;
-        // `to` is 0 if this batch has reached the end of the slab. The next batch then starts from the beginning again,
-        // to find connections that have opened meanwhile.
-        group.is_idle = to == 0;
+        group.cursor = batch.next_cursor;
+        group.is_idle = batch.next_cursor == 0;
         group.next = group.after(now);
-        if closed > 0 {
-            group.report_batch(turn.worker(), closed);
+        if batch.connections > 0 {
+            group.report_batch(turn.worker(), batch.connections);
         }
     }
 
-    /// Closes the next batch of a group, or all its connections from its cursor on. Returns the slab index for the next
-    /// batch, which is 0 after the end of the slab, and the number of closed connections.
-    fn close_batch(&self, group: &DrainGroup, closes_all: bool, turn: &mut Turn) -> (u32, usize) {
+    /// Closes the next batch of a group, or all its connections from its cursor on.
+    fn close_batch(&self, group: &DrainGroup, closes_all: bool, turn: &mut Turn) -> ClosedBatch {
         let mut closed = 0;
         for index in group.cursor..turn.slots.capacity() as u32 {
             let Some(mut cx) = turn.context(index) else { continue };
             let may_close = closes_all || !cx.connection_ref().life.waits_for_working_loop();
             if may_close && cx.is_open() && group.has(cx.connection_ref()) {
                 if !closes_all && closed == group.plan.batch {
-                    return (index, closed);
+                    return ClosedBatch { connections: closed, next_cursor: index };
                 }
                 self.send_away(&mut cx);
                 closed += 1;
             }
         }
-        (0, closed)
+        ClosedBatch { connections: closed, next_cursor: 0 }
     }
 
     /// Closes a connection with the code and reason of its group, or refuses its request if that is not decided yet.

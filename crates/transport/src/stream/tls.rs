@@ -46,23 +46,26 @@ thread_local! {
 }
 
 /// The server's side of TLS.
+///
+/// Input goes from the socket through `incoming` and `plain` to the reader, and output through `unsent` to the socket.
+/// The two directions end independently, each with its own close_notify. `is_failed` ends both.
 pub(crate) struct TlsStream {
     pub(super) socket: Socket,
     session: UnbufferedServerConnection,
-    /// Ciphertext that is not decrypted yet: an incomplete record, or more if `is_behind`.
+    /// Ciphertext that is not decrypted yet: an incomplete record, or more if `may_hold_records`.
     incoming: Vec<u8>,
     /// Decrypted bytes that were not read yet.
     plain: Vec<u8>,
     /// Ciphertext that the socket did not accept.
     unsent: Vec<u8>,
     /// The session has not started, because the PROXY header comes first.
-    is_raw: bool,
+    awaits_preamble: bool,
     /// `incoming` may hold complete records.
-    is_behind: bool,
+    may_hold_records: bool,
     /// The peer's close_notify has arrived.
-    is_closed: bool,
+    has_peer_closed: bool,
     /// The server has sent its close_notify, or it waits in `unsent`.
-    is_shut: bool,
+    has_server_closed: bool,
     /// The peer broke the protocol. Data that arrived before that can still be read.
     is_failed: bool,
     /// Counts the session in the server's memory.
@@ -83,10 +86,10 @@ impl TlsStream {
             incoming: Vec::new(),
             plain: Vec::new(),
             unsent: Vec::new(),
-            is_raw: has_preamble,
-            is_behind: false,
-            is_closed: false,
-            is_shut: false,
+            awaits_preamble: has_preamble,
+            may_hold_records: false,
+            has_peer_closed: false,
+            has_server_closed: false,
             is_failed: false,
             charge: None,
         })
@@ -104,48 +107,63 @@ impl TlsStream {
     /// Starts the session. It begins with `early`, which was read after the PROXY header: at most [`RAW_BYTES`].
     pub(crate) fn end_preamble(&mut self, early: &[u8]) {
         debug_assert!(early.len() <= RAW_BYTES, "the last read was longer than any");
-        self.is_raw = false;
+        self.awaits_preamble = false;
         self.incoming = early.to_vec();
-        self.is_behind = !early.is_empty();
+        self.may_hold_records = !early.is_empty();
     }
 
     fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<ReadOutcome> {
-        if self.is_raw {
+        if self.awaits_preamble {
             let most = buffer.len().min(RAW_BYTES);
             return self.socket.recv(&mut buffer[..most]);
         }
         loop {
             if !self.plain.is_empty() {
-                let count = self.plain.len().min(buffer.len());
-                buffer[..count].copy_from_slice(&self.plain[..count]);
-                self.plain.drain(..count);
-                if self.plain.is_empty() {
-                    self.plain = Vec::new();
-                }
-                return Ok(ReadOutcome { count, is_drained: false });
+                return Ok(ReadOutcome { count: self.take_plain(buffer), is_drained: false });
             }
 
             let kept = self.incoming.len();
             incoming[..kept].copy_from_slice(&self.incoming);
-            let mut ciphertext = ReadOutcome { count: 0, is_drained: false };
-            if !self.is_behind {
-                if self.is_failed {
-                    return Err(ErrorKind::InvalidData.into());
-                } else if self.is_closed {
-                    return Ok(ReadOutcome { count: 0, is_drained: false });
-                } else if kept == incoming.len() {
-                    return Err(self.fail(&rustls::Error::General("a message of the handshake is too long".into())));
-                }
-                ciphertext = self.socket.recv(&mut incoming[kept..])?;
-                if ciphertext.count == 0 {
-                    return Err(ErrorKind::UnexpectedEof.into());
-                }
-            }
+            let ciphertext = if self.may_hold_records {
+                // Decrypt the kept records before reading more.
+                ReadOutcome { count: 0, is_drained: false }
+            } else if self.is_failed {
+                return Err(ErrorKind::InvalidData.into());
+            } else if self.has_peer_closed {
+                return Ok(ReadOutcome { count: 0, is_drained: false });
+            } else {
+                self.read_ciphertext(&mut incoming[kept..])?
+            };
             let count = self.take_records(&mut incoming[..kept + ciphertext.count], buffer);
             if count > 0 {
                 return Ok(ReadOutcome { count, is_drained: ciphertext.is_drained && !self.holds_input() });
             }
         }
+    }
+
+    /// Moves bytes that were decrypted earlier into `buffer`, and returns their number.
+    #[inline]
+    fn take_plain(&mut self, buffer: &mut [u8]) -> usize {
+        let count = self.plain.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&self.plain[..count]);
+        self.plain.drain(..count);
+        if self.plain.is_empty() {
+            self.plain = Vec::new();
+        }
+        count
+    }
+
+    /// Reads at least one byte from the socket into `space`, the free part of the shared buffer.
+    #[inline]
+    fn read_ciphertext(&mut self, space: &mut [u8]) -> io::Result<ReadOutcome> {
+        if space.is_empty() {
+            return Err(self.fail(&rustls::Error::General("a message of the handshake is too long".into())));
+        }
+        let ciphertext = self.socket.recv(space)?;
+        if ciphertext.count == 0 {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        Ok(ciphertext)
     }
 
     /// Decrypts `incoming` until `buffer` is full, and keeps the rest. Returns the number of bytes in `buffer`.
@@ -164,7 +182,7 @@ impl TlsStream {
             |_| (),
         );
         self.keep(&incoming[used..]);
-        self.is_behind = !surplus.is_empty() && !self.incoming.is_empty();
+        self.may_hold_records = !surplus.is_empty() && !self.incoming.is_empty();
         self.plain = surplus;
         if let Err(error) = result {
             self.fail(&error);
@@ -198,7 +216,7 @@ impl TlsStream {
                 }
                 Ok(ConnectionState::EncodeTlsData(data)) => encode(data, &mut self.unsent),
                 Ok(ConnectionState::TransmitTlsData(data)) => data.done(),
-                Ok(ConnectionState::PeerClosed) => self.is_closed = true,
+                Ok(ConnectionState::PeerClosed) => self.has_peer_closed = true,
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     let result = ready(&mut traffic);
                     return (used + discard, Ok(Some(result)));
@@ -228,7 +246,7 @@ impl TlsStream {
     fn fail(&mut self, error: &rustls::Error) -> io::Error {
         tracing::debug!(peer = ?self.socket.peer_addr(), %error, "TLS failed");
         self.is_failed = true;
-        self.is_behind = false;
+        self.may_hold_records = false;
         // The session has queued an alert, and returns it before any other state or error.
         let mut incoming = std::mem::take(&mut self.incoming);
         if let UnbufferedStatus { state: Ok(ConnectionState::EncodeTlsData(data)), .. } =
@@ -242,7 +260,7 @@ impl TlsStream {
 
     /// Whether the next read has a result without new input from the socket: data, the end of the stream, or an error.
     fn holds_input(&self) -> bool {
-        !self.plain.is_empty() || self.is_behind || self.is_failed || self.is_closed
+        !self.plain.is_empty() || self.may_hold_records || self.is_failed || self.has_peer_closed
     }
 
     #[inline]
@@ -272,34 +290,10 @@ impl TlsStream {
         self.flush()?;
         SCRATCH.with_borrow_mut(|scratch| {
             let mut taken = 0;
-            // The next plaintext is at `offset` in `slices[index]`.
-            let mut index = 0;
-            let mut offset = 0;
-            // Each pass encrypts and writes one chunk of up to `CHUNK_BYTES`, until the socket is full.
+            let mut plaintext = Plaintext { slices, index: 0, offset: 0 };
+            // Each pass encrypts and writes one chunk, until the socket is full.
             while !self.has_unsent() {
-                // Find the next chunk. It is `borrowed` from a single slice if that fills a chunk or is the last one.
-                // Otherwise slices are copied together into `scratch.plain`, so that small ones share a TLS record.
-                scratch.plain.clear();
-                let mut borrowed: &[u8] = &[];
-                while index < slices.len() && borrowed.is_empty() && scratch.plain.len() < CHUNK_BYTES {
-                    let remaining = &slices[index][offset..];
-                    let count = remaining.len().min(CHUNK_BYTES - scratch.plain.len());
-                    let is_last_slice = index + 1 == slices.len();
-                    if scratch.plain.is_empty() && (count == CHUNK_BYTES || is_last_slice) {
-                        borrowed = &remaining[..count];
-                    } else {
-                        scratch.plain.extend_from_slice(&remaining[..count]);
-                    }
-
-                    if count == remaining.len() {
-                        index += 1;
-                        offset = 0;
-                    } else {
-                        offset += count;
-                    }
-                }
-
-                let chunk = if borrowed.is_empty() { &scratch.plain[..] } else { borrowed };
+                let chunk = plaintext.next_chunk(&mut scratch.plain);
                 if chunk.is_empty() {
                     // All slices are written.
                     return Ok(taken);
@@ -342,7 +336,7 @@ impl TlsStream {
         if self.is_failed {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        if self.is_raw {
+        if self.awaits_preamble {
             return Ok(None);
         }
         let mut incoming = std::mem::take(&mut self.incoming);
@@ -355,14 +349,14 @@ impl TlsStream {
         self.plain = plain;
         incoming.drain(..used);
         self.incoming = incoming;
-        self.is_behind = false;
+        self.may_hold_records = false;
         result.map_err(|error| self.fail(&error))
     }
 
     /// Sends close_notify, then a FIN. Returns `false` if the socket must become writable first.
     pub(crate) fn shutdown_write(&mut self) -> bool {
-        if !self.is_shut && !self.is_failed {
-            self.is_shut = true;
+        if !self.has_server_closed && !self.is_failed {
+            self.has_server_closed = true;
             let mut alert = [0; 64];
             if let Ok(Some(Ok(length))) = self.encrypt(|traffic| traffic.queue_close_notify(&mut alert)) {
                 self.unsent.extend_from_slice(&alert[..length]);
@@ -379,9 +373,44 @@ impl TlsStream {
 /// Answers the peer's close_notify (RFC 8446 §6.1), even if the server has nothing else to send.
 impl Drop for TlsStream {
     fn drop(&mut self) {
-        if self.is_closed && !self.is_shut {
+        if self.has_peer_closed && !self.has_server_closed {
             self.shutdown_write();
         }
+    }
+}
+
+/// Divides the slices of one write into chunks of up to `CHUNK_BYTES`.
+struct Plaintext<'a> {
+    slices: &'a [IoSlice<'a>],
+    /// The next chunk begins at `offset` in `slices[index]`.
+    index: usize,
+    offset: usize,
+}
+
+impl Plaintext<'_> {
+    /// Returns the next chunk, which is empty at the end. It is borrowed from a single slice if that fills a chunk or
+    /// is the last one. Otherwise slices are copied together into `joined`, so that small ones share a TLS record.
+    #[inline]
+    fn next_chunk<'c>(&'c mut self, joined: &'c mut Vec<u8>) -> &'c [u8] {
+        let slices = self.slices;
+        joined.clear();
+        while self.index < slices.len() && joined.len() < CHUNK_BYTES {
+            let is_last_slice = self.index + 1 == slices.len();
+            let remaining = &slices[self.index][self.offset..];
+            let piece = &remaining[..remaining.len().min(CHUNK_BYTES - joined.len())];
+            if piece.len() == remaining.len() {
+                self.index += 1;
+                self.offset = 0;
+            } else {
+                self.offset += piece.len();
+            }
+
+            if joined.is_empty() && (piece.len() == CHUNK_BYTES || is_last_slice) {
+                return piece;
+            }
+            joined.extend_from_slice(piece);
+        }
+        joined
     }
 }
 

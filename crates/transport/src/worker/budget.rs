@@ -5,11 +5,12 @@
 //! into the order in which readers are ended.
 
 use std::collections::BinaryHeap;
-use std::time::Duration;
+use std::sync::Weak;
+use std::time::{Duration, Instant};
 
 use wingbeat_websocket::CloseCode;
 
-use crate::budget::output::Arrears;
+use crate::budget::output::{Arrears, KeepsOutput};
 use crate::clock;
 use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::TICK;
@@ -97,21 +98,9 @@ impl Turn {
         self.prune_stalled();
         self.state.store.forget_cork();
 
-        // Find out how far each reader is behind.
         let now = clock::now();
         let sessions: Vec<_> = self.state.store.ledger.sessions.lock().iter().map(|(_, weak)| weak.clone()).collect();
-        let arrears_of = |turn: &Self, reader| match reader {
-            SlowReader::Connection { index, .. } => {
-                let output = &turn.slots[index as usize].connection.output;
-                let silence = TICK * turn.state.deadlines.now.saturating_sub(output.progressed_at()?);
-                let has_read = output.progressed_at() != output.blocked_at();
-                Some(Arrears { silence, has_read, bytes: output.held(), charged_bytes: output.charged_bytes() })
-            }
-            SlowReader::Session(index) => sessions[index].upgrade()?.arrears(now),
-        };
-        let connections = self.state.stalled.iter().map(|&index| SlowReader::Connection { index, is_probed: false });
-        let readers = connections.chain((0..sessions.len()).map(SlowReader::Session));
-        let readers: Vec<_> = readers.filter_map(|reader| Some((reader, arrears_of(self, reader)?))).collect();
+        let readers = self.slow_readers(&sessions, now);
 
         // Spare the readers whose end would free little, such as the many who share one broadcast. Together they hold at
         // most a quarter of the budget.
@@ -135,20 +124,48 @@ impl Turn {
                 SlowReader::Connection { index, is_probed } => {
                     let Some(mut connection) = self.connection(index) else { continue };
                     // Try a write first: the operating system reports a slow reader's progress only after many seconds.
-                    if !is_probed && connection.probe_progress() {
-                        // The reader has read more, so rank it again. It gets this chance only once.
-                        let reader = SlowReader::Connection { index, is_probed: true };
-                        if let Some(arrears) = arrears_of(self, reader)
-                            && let Some(new_rank) = ReaderRank::new(reader, &arrears, costly_bytes)
-                        {
-                            ranking.push(new_rank);
-                        }
-                        continue;
+                    let has_read_more = !is_probed && connection.probe_progress();
+                    if !has_read_more {
+                        connection.note_end_limit(EndLimit::OutputBudget);
+                        connection.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
+                    } else if let Some(new_rank) = self.rank_after_probe(index, costly_bytes) {
+                        ranking.push(new_rank);
                     }
-                    connection.note_end_limit(EndLimit::OutputBudget);
-                    connection.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
                 }
             }
         }
+    }
+
+    /// All readers for which output waits, each with how far it is behind.
+    #[inline]
+    fn slow_readers(&self, sessions: &[Weak<dyn KeepsOutput>], now: Instant) -> Vec<(SlowReader, Arrears)> {
+        let mut readers = Vec::new();
+        for &index in &self.state.stalled {
+            if let Some(arrears) = self.arrears_of_connection(index) {
+                readers.push((SlowReader::Connection { index, is_probed: false }, arrears));
+            }
+        }
+        for (index, session) in sessions.iter().enumerate() {
+            if let Some(arrears) = session.upgrade().and_then(|session| session.arrears(now)) {
+                readers.push((SlowReader::Session(index), arrears));
+            }
+        }
+        readers
+    }
+
+    /// Ranks a connection again, because a write has shown that its peer has read more. It gets this chance only once.
+    #[inline]
+    fn rank_after_probe(&self, index: u32, costly_bytes: usize) -> Option<ReaderRank> {
+        let arrears = self.arrears_of_connection(index)?;
+        ReaderRank::new(SlowReader::Connection { index, is_probed: true }, &arrears, costly_bytes)
+    }
+
+    /// How far a connection is behind; `None` if its socket has refused none of its queued output.
+    #[inline]
+    fn arrears_of_connection(&self, index: u32) -> Option<Arrears> {
+        let output = &self.slots[index as usize].connection.output;
+        let silence = TICK * self.state.deadlines.now.saturating_sub(output.progressed_at()?);
+        let has_read = output.progressed_at() != output.blocked_at();
+        Some(Arrears { silence, has_read, bytes: output.held(), charged_bytes: output.charged_bytes() })
     }
 }

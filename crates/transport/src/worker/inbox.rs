@@ -292,24 +292,91 @@ impl Inbox {
     fn is_current(&self) -> bool {
         CURRENT_INBOX.get() == self.identity()
     }
+}
 
+/// Methods that post a command. They differ in two cases:
+///
+/// | Method              | In a turn of the same worker | Elsewhere, if the inbox is full |
+/// |---------------------|------------------------------|---------------------------------|
+/// | `post`              | overtakes the inbox          | fails with `Busy`               |
+/// | `post_even_if_full` | overtakes the inbox          | succeeds                        |
+/// | `post_in_order`     | runs after the inbox         | fails if `is_refusable` is set  |
+/// | `post_always`       | goes to the inbox            | succeeds                        |
+impl Inbox {
+    /// Posts a command, unless the inbox is full. This is the usual way.
     pub(crate) fn post(&self, command: Command) -> Result<(), SendError> {
         if self.is_current() {
             post_to_own_worker(command);
             return Ok(());
         }
-        let bytes = match &command {
+        let message_bytes = match &command {
             Command::Send { message, .. } | Command::Reply { message, .. } => message.share_bytes(),
             _ => 0,
         };
-        // Broadcasts are refused once the account is full; see `is_full_for`. The commands here are refused only at
-        // twice that size, so that a flood of broadcasts does not keep out the reply to an unrelated client.
-        let account = self.0.account(COMMAND_BYTES + bytes);
-        let is_full =
-            self.waiting() >= self.0.max_waiting || (account.is_full() && account.bytes() / 2 >= account.max_bytes());
-        if is_full { Err(SendError::Busy) } else { self.push(command, bytes) }
+        if self.is_overfull_for(message_bytes) {
+            return Err(SendError::Busy);
+        }
+        self.enqueue(command, message_bytes)
     }
 
+    /// As [`post`](Self::post), but also works if the inbox is full. Use it for commands without which a connection
+    /// would hang.
+    pub(crate) fn post_even_if_full(&self, command: Command) -> Result<(), SendError> {
+        if self.is_current() {
+            post_to_own_worker(command);
+            return Ok(());
+        }
+        self.enqueue(command, 0)
+    }
+
+    /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
+    /// in the inbox. `bytes` is the memory of the job's messages. Unless `is_refusable` is set, a full inbox takes the
+    /// job, too.
+    pub(crate) fn post_in_order(&self, job: Job, bytes: usize, is_refusable: bool) -> Result<(), SendError> {
+        if self.is_current() {
+            return self.run_after_inbox(job, bytes);
+        }
+        if is_refusable && self.is_full_for(bytes) {
+            return Err(SendError::Busy);
+        }
+        self.enqueue(Command::Run(job), bytes)
+    }
+
+    /// Adds a command to the inbox, even if it is full. Use this only for commands that must not be lost and whose
+    /// number is limited, usually to one per connection. In a turn of the same worker, commands of [`post`](Self::post)
+    /// overtake it, because they do not go through the inbox.
+    pub(crate) fn post_always(&self, command: Command) -> Result<(), SendError> {
+        self.enqueue(command, 0)
+    }
+
+    /// Makes the worker whose turn is running execute the commands in its inbox, and then `job`.
+    #[inline]
+    fn run_after_inbox(&self, job: Job, bytes: usize) -> Result<(), SendError> {
+        // If the caller is a job that `catch_up` is running, append the new job to the inbox. Calling `catch_up` again
+        // would deepen the stack once for each such job.
+        if IS_CATCHING_UP.get() {
+            return self.enqueue(Command::Run(job), bytes);
+        }
+        let has_earlier_commands = self.waiting() > 0 || HAS_TAKEN.get();
+        if has_earlier_commands {
+            self.enqueue(Command::Mark, 0)?;
+            post_to_own_worker(Command::Run(Box::new(catch_up)));
+        }
+        post_to_own_worker(Command::Run(job));
+        Ok(())
+    }
+
+    /// Appends a command to the inbox, and counts it with the memory of its messages. Checks no limit.
+    fn enqueue(&self, command: Command, message_bytes: usize) -> Result<(), SendError> {
+        let bytes = COMMAND_BYTES + message_bytes;
+        self.0.waiting.fetch_add(1, Ordering::Relaxed);
+        self.0.account(bytes).add(bytes);
+        self.0.sender.send((command, bytes)).map_err(|_| SendError::Closed)
+    }
+}
+
+/// Methods that check the limits of the inbox.
+impl Inbox {
     /// As [`Workers::check`](crate::Workers::check).
     pub(super) fn check(&self, max_bytes: usize) -> Result<(), SendError> {
         if self.is_current() {
@@ -324,52 +391,17 @@ impl Inbox {
         }
     }
 
+    /// Whether the inbox refuses a job with messages of this size, such as a broadcast.
     fn is_full_for(&self, message_bytes: usize) -> bool {
         self.waiting() >= self.0.max_waiting || self.0.account(COMMAND_BYTES + message_bytes).is_full()
     }
 
-    /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
-    /// in the inbox. `bytes` is the memory of the job's messages. Unless `is_refusable` is set, a full inbox takes the
-    /// job, too.
-    pub(crate) fn post_in_order(&self, job: Job, bytes: usize, is_refusable: bool) -> Result<(), SendError> {
-        if !self.is_current() {
-            return if is_refusable && self.is_full_for(bytes) {
-                Err(SendError::Busy)
-            } else {
-                self.push(Command::Run(job), bytes)
-            };
-        }
-        // If the caller is a job that `catch_up` is running, append the new job to the inbox. Calling `catch_up` again
-        // would deepen the stack once for each such job.
-        if IS_CATCHING_UP.get() {
-            return self.push(Command::Run(job), bytes);
-        }
-        if self.waiting() > 0 || HAS_TAKEN.get() {
-            self.post_always(Command::Mark)?;
-            post_to_own_worker(Command::Run(Box::new(catch_up)));
-        }
-        post_to_own_worker(Command::Run(job));
-        Ok(())
-    }
-
-    /// As [`post`](Self::post), but also works if the inbox is full. Use it for commands without which a connection
-    /// would hang.
-    pub(crate) fn post_even_if_full(&self, command: Command) -> Result<(), SendError> {
-        if self.is_current() { self.post(command) } else { self.post_always(command) }
-    }
-
-    /// Adds a command to the inbox, even if it is full. Use this only for commands that must not be lost and whose
-    /// number is limited, usually to one per connection. In a turn of the same worker, commands of [`post`](Self::post)
-    /// overtake it, because they do not go through the inbox.
-    pub(crate) fn post_always(&self, command: Command) -> Result<(), SendError> {
-        self.push(command, 0)
-    }
-
-    fn push(&self, command: Command, message_bytes: usize) -> Result<(), SendError> {
-        let bytes = COMMAND_BYTES + message_bytes;
-        self.0.waiting.fetch_add(1, Ordering::Relaxed);
-        self.0.account(bytes).add(bytes);
-        self.0.sender.send((command, bytes)).map_err(|_| SendError::Closed)
+    /// As `is_full_for`, but the account may grow to twice its size. `post` uses this limit, so that a flood of
+    /// broadcasts does not keep out the reply to an unrelated client.
+    #[inline]
+    fn is_overfull_for(&self, message_bytes: usize) -> bool {
+        let account = self.0.account(COMMAND_BYTES + message_bytes);
+        self.waiting() >= self.0.max_waiting || (account.is_full() && account.bytes() / 2 >= account.max_bytes())
     }
 }
 

@@ -60,22 +60,30 @@ impl Context<'_> {
         }
 
         let is_long_poll = connection.stream.is_long_poll();
+        // Forget a message that is complete, so that the next one gets a record of its own.
         self.connection().rare_mut().arrival.take_if(|message| message.state() == MessageState::Complete);
         let claimed_bytes = if counts_rest { rest_bytes } else { 0 };
-        if !self.own_claim().set(claimed_bytes) {
+        let is_granted = self.own_claim().set(claimed_bytes);
+        if !is_granted {
             return self.refuse_input();
         }
 
         if !counts_message {
-            let mut connection = self.connection();
-            connection.rare_mut().arrival = None;
-            connection.rare_mut().input.take_if(|claim| claim.is_unused());
-            connection.trim_rare();
+            self.stop_counting_message();
         } else if is_long_poll {
             self.change_arrival(|message| message.count(progress.buffer_bytes));
         } else {
             self.change_arrival(|message| message.handle_progress(progress));
         }
+    }
+
+    /// Drops the record of the arriving message, and also the connection's claim if that is no longer used.
+    #[inline]
+    fn stop_counting_message(&mut self) {
+        let mut connection = self.connection();
+        connection.rare_mut().arrival = None;
+        connection.rare_mut().input.take_if(|claim| claim.is_unused());
+        connection.trim_rare();
     }
 
     /// Tells the budget that a message of `bytes` is complete. Returns `false` if this message and all later ones must
@@ -84,10 +92,8 @@ impl Context<'_> {
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
         // A message that has come in one read was never counted. Only decompression can make it large.
         let is_counted = self.connection_ref().arrival().is_some();
-        if !is_counted && (bytes <= Claim::UNCOUNTED_BYTES || !self.is_compressed()) {
-            return true;
-        }
-        self.complete_message(bytes)
+        let needs_budget = is_counted || (bytes > Claim::UNCOUNTED_BYTES && self.is_compressed());
+        if needs_budget { self.complete_message(bytes) } else { true }
     }
 
     #[cold]

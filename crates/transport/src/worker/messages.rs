@@ -8,6 +8,7 @@
 //! is the write buffer that all connections share during one turn of the worker's loop.
 
 use std::borrow::Cow;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use wingbeat_websocket::{
@@ -108,7 +109,7 @@ impl Context<'_> {
                     // Execute the pending commands and callbacks before the next run.
                     self.turn.carry_out();
                     self.count_answers(behind_bytes);
-                    // The commands may have removed the connection.
+                    // Return `None` if the commands have removed the connection.
                     self.slot()?;
                 }
                 Some(Ok(RunEnd::Closed(frame))) => {
@@ -145,21 +146,21 @@ impl Context<'_> {
     pub(crate) fn take_payload(&mut self, count: usize) {
         self.turn.watchdog.note(WorkerActivity::Message, self.index);
         let behind_bytes = self.behind_bytes();
-        let run = self.catch(|handler, cx| {
-            match cx.connection().protocol.handle_payload(count) {
-                Ok(Some(received)) => cx.deliver_received(handler, received),
-                Ok(None) => {}
-                Err(error) => return Some(error),
+        let delivered = self.catch(|handler, cx| -> Result<(), ProtocolError> {
+            let complete_message = cx.connection().protocol.handle_payload(count)?;
+            if let Some(message) = complete_message {
+                cx.deliver_received(handler, message);
             }
-            None
+            Ok(())
         });
-        match run {
-            Some(Ok(Some(error))) => {
-                let closed = self.connection().fail(&error);
+        // `delivered` is `None` if the connection has no handler.
+        match delivered {
+            Some(Ok(Ok(()))) | None => {}
+            Some(Ok(Err(protocol_error))) => {
+                let closed = self.connection().fail(&protocol_error);
                 self.finish(closed);
             }
             Some(Err(Panicked)) => self.handle_panic(),
-            Some(Ok(None)) | None => {}
         }
         self.turn.carry_out();
         self.count_answers(behind_bytes);
@@ -231,16 +232,17 @@ impl Context<'_> {
                 break;
             }
             connection.begin_answers();
-            let run = self.deliver_whole(handler, input, used);
+            let fast_path_end = self.deliver_whole(handler, input, used);
             self.connection().end_answers(input);
-            let run = match run {
+            match fast_path_end {
                 FastPathEnd::NotWhole if *used == input.len() => break,
-                FastPathEnd::NotWhole => self.deliver_next(handler, &mut input[*used..], used),
-                FastPathEnd::Interrupted => None,
-                FastPathEnd::Failed(error) => Some(RunEnd::Failed(error)),
-            };
-            if let Some(run) = run {
-                return run;
+                FastPathEnd::NotWhole => {
+                    if let ControlFlow::Break(run_end) = self.deliver_next(handler, &mut input[*used..], used) {
+                        return run_end;
+                    }
+                }
+                FastPathEnd::Interrupted => {}
+                FastPathEnd::Failed(error) => return RunEnd::Failed(error),
             }
             if self.must_pause() {
                 return RunEnd::Interrupted;
@@ -281,11 +283,11 @@ impl Context<'_> {
     }
 
     /// Decodes the next frame of any kind, or as much of it as has arrived, and delivers a message that is then
-    /// complete. Returns `Some` if the delivery must stop: after a Close or an error, or if more input is needed.
+    /// complete. Returns `Break` if the delivery must stop: after a Close or an error, or if more input is needed.
     #[inline(never)]
-    fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Option<RunEnd> {
+    fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> ControlFlow<RunEnd> {
         if self.holds_close(input) {
-            return Some(RunEnd::Over);
+            return ControlFlow::Break(RunEnd::Over);
         }
         let connection = &mut self.turn.slots[self.index as usize].connection;
         let state = &mut self.turn.state;
@@ -298,9 +300,9 @@ impl Context<'_> {
             Some(pool) => connection.protocol.handle_input_with(state.pools.get(pool), input, &mut state.cork),
         };
         let (step, received) = match taken {
-            Ok((0, _)) => return Some(RunEnd::Over),
+            Ok((0, _)) => return ControlFlow::Break(RunEnd::Over),
             Ok(taken) => taken,
-            Err(error) => return Some(RunEnd::Failed(error)),
+            Err(error) => return ControlFlow::Break(RunEnd::Failed(error)),
         };
         *used += step;
         if let Some(Received::Close(Some(frame))) = &received {
@@ -309,11 +311,11 @@ impl Context<'_> {
         // Add the protocol's own output, if there is any: a Pong, or the answer to a Close.
         self.connection().take_corked(start, 0);
         match received {
-            Some(Received::Close(frame)) => return Some(RunEnd::Closed(frame)),
+            Some(Received::Close(frame)) => return ControlFlow::Break(RunEnd::Closed(frame)),
             Some(received) => self.deliver_received(handler, received),
             None => {}
         }
-        None
+        ControlFlow::Continue(())
     }
 
     /// Delivers a message, Ping or Pong. The memory of a large message is kept for later ones, unless memory is short.

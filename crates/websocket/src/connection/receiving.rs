@@ -112,11 +112,12 @@ impl Connection {
     pub fn handle_payload(&mut self, count: usize) -> Result<Option<Received<'static>>, ProtocolError> {
         let Some(assembler) = self.heap.as_mut().and_then(|heap| heap.message.as_mut()) else { return Ok(None) };
         let progress = assembler.take_read(count).map_err(|error| self.record_failure(error))?;
-        let message = if let AssemblyProgress::Message = progress { self.take_message() } else { None };
-        match message.map(Assembler::finish).transpose().map_err(|error| self.record_failure(error))? {
-            Some(AssembledMessage::Whole(received)) => Ok(Some(received)),
-            // `Deflated` cannot occur, because `payload_space` returns no memory for a compressed message.
-            Some(AssembledMessage::Deflated(..)) | None => Ok(None),
+        let AssemblyProgress::Message = progress else { return Ok(None) };
+        let Some(assembler) = self.take_message() else { return Ok(None) };
+        match assembler.finish().map_err(|error| self.record_failure(error))? {
+            AssembledMessage::Whole(received) => Ok(Some(received)),
+            // This cannot occur, because `payload_space` returns no memory for a compressed message.
+            AssembledMessage::Deflated(..) => Ok(None),
         }
     }
 
@@ -253,6 +254,7 @@ impl Connection {
         let total = input.len();
         let mut input = input;
         loop {
+            // First continue a data frame whose header was read earlier.
             if let Some(assembler) = self.heap.as_mut().and_then(|heap| heap.message.as_mut())
                 && assembler.is_inside_frame()
             {
@@ -261,35 +263,48 @@ impl Connection {
                 match progress {
                     AssemblyProgress::Frame => return Ok((total - input.len(), None)),
                     AssemblyProgress::Fragment => {}
-                    AssemblyProgress::Message => {
-                        let message = match self.take_message().map(Assembler::finish).transpose()? {
-                            Some(AssembledMessage::Whole(received)) => Some(received),
-                            Some(AssembledMessage::Deflated(kind, message)) => Some(inflate(self, kind, &message)?),
-                            None => None,
-                        };
-                        return Ok((total - input.len(), message));
-                    }
+                    AssemblyProgress::Message => return Ok((total - input.len(), self.finish_message(inflate)?)),
                 }
             }
+
+            // `input` now begins at a frame boundary.
+            let frame_start = total - input.len();
             let Some(header) = Header::decode(input, self.role, self.has_deflate())? else {
-                return Ok((total - input.len(), None));
+                return Ok((frame_start, None));
             };
-            let whole = self.check_frame(&header)?;
-            let available = input.len() - header.header_bytes;
-            if whole <= available && (header.opcode.is_control() || (header.fin && !self.is_gathering())) {
-                let used = total - input.len() + header.header_bytes + whole;
-                let payload = &mut mem::take(&mut input)[header.header_bytes..][..whole];
+            let payload_bytes = self.check_frame(&header)?;
+            let has_arrived = payload_bytes <= input.len() - header.header_bytes;
+
+            // A control frame, or a message in one frame, is handled where it lies in the input.
+            if has_arrived && (header.opcode.is_control() || (header.fin && !self.is_gathering())) {
+                let frame_end = frame_start + header.header_bytes + payload_bytes;
+                let payload = &mut mem::take(&mut input)[header.header_bytes..][..payload_bytes];
                 let payload = header.mask.apply(payload);
                 if header.is_deflated {
-                    return Ok((used, Some(inflate(self, header.opcode.into(), payload.bytes())?)));
+                    return Ok((frame_end, Some(inflate(self, header.opcode.into(), payload.bytes())?)));
                 }
-                return Ok((used, Some(self.receive_whole(header.opcode, payload, output)?)));
+                return Ok((frame_end, Some(self.receive_whole(header.opcode, payload, output)?)));
             }
+            // The caller keeps an incomplete control frame, and passes it again.
             if header.opcode.is_control() {
-                return Ok((total - input.len(), None));
+                return Ok((frame_start, None));
             }
-            self.begin_frame(&header, whole)?;
+            // The next pass of the loop copies the payload of any other frame.
+            self.begin_frame(&header, payload_bytes)?;
             input = &mut mem::take(&mut input)[header.header_bytes..];
+        }
+    }
+
+    /// Returns the message whose last byte has just been copied. `inflate` decompresses it if necessary.
+    #[inline]
+    fn finish_message(
+        &mut self,
+        inflate: impl FnOnce(&mut Self, MessageKind, &[u8]) -> Result<Received<'static>, ProtocolError>,
+    ) -> Result<Option<Received<'static>>, ProtocolError> {
+        let Some(assembler) = self.take_message() else { return Ok(None) };
+        match assembler.finish()? {
+            AssembledMessage::Whole(received) => Ok(Some(received)),
+            AssembledMessage::Deflated(kind, message) => inflate(self, kind, &message).map(Some),
         }
     }
 

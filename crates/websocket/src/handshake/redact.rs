@@ -40,24 +40,20 @@ const MAX_SUBPROTOCOL_BYTES: usize = 23;
 
 /// Hides the user, the password, the fragment and the query values of a URL or a path. `text` need not be a valid URL.
 pub fn url(text: &str) -> String {
-    let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    let start = match text.split_once("://") {
-        Some((scheme, _)) if is_scheme(scheme) => scheme.len() + 3,
-        _ if text.starts_with("//") => 2,
-        _ => 0,
-    };
-    let (scheme, rest) = text.split_at(start);
+    let (scheme, rest) = split_scheme(text);
     let (authority, resource) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let (user, host) = match authority.rsplit_once('@') {
         Some((_, host)) => ("***@", host),
         None => ("", authority),
     };
+
     // An `@` after the authority may mean that the password contains `/`, `?` or `#`. The end of the password is then
     // unknown, so everything after the scheme is hidden.
-    let is_path = start == 0 && authority.is_empty();
-    if resource.contains('@') && !is_path {
-        let is_plain_host = start > 0 && user.is_empty() && split_authority(host).is_ok();
-        if !is_plain_host {
+    if resource.contains('@') {
+        let is_path = scheme.is_empty() && authority.is_empty();
+        let has_plain_host = !scheme.is_empty() && user.is_empty() && split_authority(host).is_ok();
+        let is_harmless = is_path || has_plain_host;
+        if !is_harmless {
             return [scheme, HIDDEN].concat();
         }
     }
@@ -71,6 +67,18 @@ pub fn url(text: &str) -> String {
     };
     let query: Vec<_> = query.split('&').map(query_pair).collect();
     [scheme, user, host, path, "?", &query.join("&"), fragment].concat()
+}
+
+/// Splits `text` after its leading `scheme://` or `//`. The first part is empty if it begins with neither.
+#[inline]
+fn split_scheme(text: &str) -> (&str, &str) {
+    let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    let end = match text.split_once("://") {
+        Some((scheme, _)) if is_scheme(scheme) => scheme.len() + "://".len(),
+        _ if text.starts_with("//") => "//".len(),
+        _ => 0,
+    };
+    text.split_at(end)
 }
 
 fn query_pair(pair: &str) -> Cow<'_, str> {

@@ -29,6 +29,15 @@ const LIMITS: Limits =
 /// round trip for each response, so it copies four times as much.
 pub(super) const SCARCE_BYTES: usize = 2 << 10;
 
+/// The data that waits in each direction, and the wakers of both ends. Three fields record how the connection ends:
+///
+/// | Event                                                  | Sets                        |
+/// |--------------------------------------------------------|-----------------------------|
+/// | The server's Close arrives                             | `closed`                    |
+/// | The client is dropped                                  | `has_hung_up`               |
+/// | The worker shuts down its side, or breaks the protocol | `has_hung_up`               |
+/// | The worker drops its end                               | `is_over`                   |
+/// | The client aborts                                      | `has_hung_up` and `is_over` |
 #[derive(Debug)]
 pub(super) struct MemoryState {
     pub(super) limits: MemoryLimits,
@@ -38,6 +47,7 @@ pub(super) struct MemoryState {
     pub(super) read: usize,
     /// The beginning of an incomplete frame from the worker.
     pub(super) unfinished: Vec<u8>,
+    /// The messages that the client has yet to take. `waiting_bytes` is their size.
     pub(super) messages: VecDeque<SharedMessage>,
     pub(super) waiting_bytes: usize,
     /// The client receives payloads in pieces, with a line break after each message; see
@@ -61,8 +71,11 @@ pub(super) struct MemoryState {
     pub(super) copies: Option<CopiedOutput>,
     /// The worker's next write waits, because the client [has copied enough](Self::has_copied_enough).
     pub(super) is_held: bool,
+    /// Wakes the worker when it can read or write again.
     pub(super) worker: Option<Waker>,
+    /// Wakes the client's task that waits for a message.
     pub(super) receiver: Option<Waker>,
+    /// Wakes the client's task that waits for space, a Pong or the end of the connection.
     pub(super) sender: Option<Waker>,
 }
 
@@ -102,16 +115,14 @@ pub(super) fn change<R>(
     let mut woken = PendingWakers::default();
     let state = &mut *shared.lock();
     let result = change(state, &mut woken);
-    if let Some(charges) = &mut state.charges {
-        charges.count_input(state.unread.capacity());
-    }
-    let copied_bytes = state.copied_bytes().saturating_sub(SCARCE_BYTES);
-    if let Some(copies) = &mut state.copies {
-        copies.set(copied_bytes);
-    }
+    state.update_budgets();
     if state.is_held && !state.has_copied_enough() {
+        // The worker may write again. Wake it, unless the closure has seen to that already.
         state.is_held = false;
-        woken.worker = woken.worker.take().or(state.worker.take());
+        let waiting_worker = state.worker.take();
+        if woken.worker.is_none() {
+            woken.worker = waiting_worker;
+        }
     }
     result
 }
@@ -146,6 +157,17 @@ impl MemoryState {
             worker: None,
             receiver: None,
             sender: None,
+        }
+    }
+
+    /// Tells the server's budgets how much memory the unread input and the copied output take now.
+    fn update_budgets(&mut self) {
+        if let Some(charges) = &mut self.charges {
+            charges.count_input(self.unread.capacity());
+        }
+        let copied_bytes = self.copied_bytes().saturating_sub(SCARCE_BYTES);
+        if let Some(copies) = &mut self.copies {
+            copies.set(copied_bytes);
         }
     }
 

@@ -85,34 +85,17 @@ impl AsyncWrite for MemoryStream {
             if state.has_hung_up {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
-            // If the client has copied enough output, further output waits in the worker. There are two exceptions.
-            // Control frames pass, because a drain needs the answer to its Close. The rest of a large message passes,
-            // because no budget would count the half that is already here.
-            let may_wait = match state.protocol.announced_bytes() {
-                0 => !state.unfinished.is_empty() || !are_control_frames(bytes),
-                announced => announced < Claim::UNCOUNTED_BYTES,
-            };
-            state.is_held = may_wait && state.has_copied_enough();
+
+            state.is_held = may_hold_back(state, bytes) && state.has_copied_enough();
             if state.is_blocked() {
                 state.worker = Some(cx.waker().clone());
                 woken.sender = state.sender.take();
                 return Poll::Pending;
             }
-            let is_cut = state.takes_lines && state.is_scarce();
-            let bytes = if is_cut { &bytes[..bytes.len().min(SCARCE_BYTES)] } else { bytes };
-            let pongs = state.pongs;
-            state.handle_bytes(bytes);
-            if !state.messages.is_empty() || state.closed.is_some() {
-                woken.receiver = state.receiver.take();
-            }
-            if state.pongs > pongs || state.closed.is_some() {
-                woken.sender = state.sender.take();
-            }
-            // Wake the worker if it has input to read, such as the client's answer to a Ping or a Close.
-            if state.unread_bytes() > 0 {
-                woken.worker = state.worker.take();
-            }
-            Poll::Ready(Ok(bytes.len()))
+
+            let accepted = accepted_part(state, bytes);
+            pass_to_client(state, accepted, woken);
+            Poll::Ready(Ok(accepted.len()))
         })
     }
 
@@ -138,6 +121,44 @@ impl Drop for MemoryStream {
             let MemoryState { receiver, sender, worker, .. } = state;
             *woken = PendingWakers { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
+    }
+}
+
+/// Whether `bytes` may wait in the worker while the client has copied enough output.
+fn may_hold_back(state: &MemoryState, bytes: &[u8]) -> bool {
+    let announced_bytes = state.protocol.announced_bytes();
+    if announced_bytes > 0 {
+        // The rest of a large message must pass, because no budget would count the half that is already here.
+        return announced_bytes < Claim::UNCOUNTED_BYTES;
+    }
+    // Control frames must pass, because a drain needs the answer to its Close.
+    let begins_frame = state.unfinished.is_empty();
+    let is_control = begins_frame && are_control_frames(bytes);
+    !is_control
+}
+
+/// The part of `bytes` that the client accepts in one write. While memory is scarce, a stream of server-sent events
+/// copies only a little at a time.
+fn accepted_part<'b>(state: &MemoryState, bytes: &'b [u8]) -> &'b [u8] {
+    if state.takes_lines && state.is_scarce() { &bytes[..bytes.len().min(SCARCE_BYTES)] } else { bytes }
+}
+
+/// Decodes `bytes` for the client, and wakes each party that can continue afterwards.
+fn pass_to_client(state: &mut MemoryState, bytes: &[u8], woken: &mut PendingWakers) {
+    let earlier_pongs = state.pongs;
+    state.handle_bytes(bytes);
+    let has_new_pong = state.pongs > earlier_pongs;
+    let has_close = state.closed.is_some();
+
+    if !state.messages.is_empty() || has_close {
+        woken.receiver = state.receiver.take();
+    }
+    if has_new_pong || has_close {
+        woken.sender = state.sender.take();
+    }
+    // Wake the worker if it has input to read, such as the client's answer to a Ping or a Close.
+    if state.unread_bytes() > 0 {
+        woken.worker = state.worker.take();
     }
 }
 
