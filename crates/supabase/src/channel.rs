@@ -65,34 +65,9 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Cx<A>) -> Result<Joined<Self>, Refusal> {
         let join = RealtimeJoin::read(payload.parse()?);
-        let limits = &cx.socket().dialect.limits;
         let name = name_of(topic);
         let is_private = is_private(topic);
-
-        // Check the request itself. The client is told only the first reason to refuse it.
-        if join.is_private.is_none() {
-            return Err(refusal("InvalidJoinPayload", "private is neither true nor false"));
-        }
-        if name.is_empty() {
-            return Err(refusal("TopicNameRequired", "You must provide a topic name"));
-        }
-        if unscope(topic).len() > MAX_TOPIC_BYTES {
-            return Err(refusal("TopicNameTooLong", "A topic may have 255 bytes, `realtime:` included"));
-        }
-        if !cx.socket().may_join() {
-            return Err(refusal("ClientJoinRateLimitReached", "Too many joins per second"));
-        }
-        if cx.socket().dialect.is_private_only && !is_private {
-            return Err(refusal("PrivateOnly", "This project only allows private channels"));
-        }
-        let replay = ReplayRequest::of(&join, is_private, cx.socket().dialect.keeps(topic));
-        let replay = replay.map_err(|why| refusal("UnableToReplayMessages", why))?;
-        if join.waits_for_changes && !join.postgres_changes.is_empty() {
-            return Err(refusal("UnableToSubscribeToPostgres", NO_POSTGRES_CHANGES));
-        }
-        if join.presence_key.as_ref().is_some_and(|key| key.len() > limits.max_presence_key_bytes) {
-            return Err(refusal("InvalidJoinPayload", "The presence key is too long"));
-        }
+        let replay = check_request(&join, topic, cx)?;
 
         // Verify the token, and find out what it allows. The token can expire while `authorize` runs.
         let (claims, token_hash) =
@@ -235,6 +210,41 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
         self.expiry = ExpiryTimer::of(&claims, cx);
         Outcome::NoReply
     }
+}
+
+/// Checks a join apart from its token, and returns the replay that it requests. The client is told only the first
+/// reason to refuse it. The join counts towards the client's rate limit once its topic is known to be valid.
+fn check_request<A: Send + Sync + 'static>(
+    join: &RealtimeJoin,
+    topic: &Topic,
+    cx: &Cx<A>,
+) -> Result<Option<ReplayRequest>, Refusal> {
+    let limits = &cx.socket().dialect.limits;
+    let is_private = is_private(topic);
+    if join.is_private.is_none() {
+        return Err(refusal("InvalidJoinPayload", "private is neither true nor false"));
+    }
+    if name_of(topic).is_empty() {
+        return Err(refusal("TopicNameRequired", "You must provide a topic name"));
+    }
+    if unscope(topic).len() > MAX_TOPIC_BYTES {
+        return Err(refusal("TopicNameTooLong", "A topic may have 255 bytes, `realtime:` included"));
+    }
+    if !cx.socket().may_join() {
+        return Err(refusal("ClientJoinRateLimitReached", "Too many joins per second"));
+    }
+    if cx.socket().dialect.is_private_only && !is_private {
+        return Err(refusal("PrivateOnly", "This project only allows private channels"));
+    }
+    let replay = ReplayRequest::of(join, is_private, cx.socket().dialect.keeps(topic));
+    let replay = replay.map_err(|why| refusal("UnableToReplayMessages", why))?;
+    if join.waits_for_changes && !join.postgres_changes.is_empty() {
+        return Err(refusal("UnableToSubscribeToPostgres", NO_POSTGRES_CHANGES));
+    }
+    if join.presence_key.as_ref().is_some_and(|key| key.len() > limits.max_presence_key_bytes) {
+        return Err(refusal("InvalidJoinPayload", "The presence key is too long"));
+    }
+    Ok(replay)
 }
 
 /// Returns the token, unless it is blank or an API key (`sb_..`), which `supabase-js` sends while no user is signed in.

@@ -84,6 +84,24 @@ impl CertificateVerifier {
         verify_server_cert_signed_by_trust_anchor(&certificate, &store, intermediates, now, self.algorithms.all)
     }
 
+    /// As `check_chain`, but only the roots that are valid at `now` count.
+    fn check_chain_to_current_root(
+        &self,
+        roots: &[CertificateDer<'_>],
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let current = Vec::from_iter(roots.iter().filter(|root| !is_out_of_date(root, now)).cloned());
+        let Err(error) = self.check_chain(&current, der, intermediates, now) else { return Ok(()) };
+
+        // Try again with all roots, to find out whether the dates of the root are the only fault.
+        match self.check_chain(roots, der, intermediates, now) {
+            Ok(()) => Err(CertificateError::Other(OtherError(Arc::new(RootOutOfDate))).into()),
+            Err(_) => Err(error),
+        }
+    }
+
     /// Whether one of the `roots` has signed the certificate. This function cannot check name constraints, so a root
     /// that has them does not count.
     fn has_issuer_in(&self, roots: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
@@ -112,16 +130,12 @@ impl ServerCertVerifier for CertificateVerifier {
             && let Ok(certificate) = parse(der)
         {
             check_dates(&certificate.tbs_certificate, now)?;
-        } else if !self.checks_root_dates {
-            self.check_chain(authorities, der, intermediates, now)?;
+        } else if self.checks_root_dates {
+            self.check_chain_to_current_root(authorities, der, intermediates, now)?;
         } else {
-            let current = Vec::from_iter(authorities.iter().filter(|root| !is_out_of_date(root, now)).cloned());
-            if let Err(error) = self.check_chain(&current, der, intermediates, now) {
-                let out_of_date = CertificateError::Other(OtherError(Arc::new(RootOutOfDate)));
-                let has_other_fault = self.check_chain(authorities, der, intermediates, now).is_err();
-                return Err(if has_other_fault { error } else { out_of_date.into() });
-            }
+            self.check_chain(authorities, der, intermediates, now)?;
         }
+
         if self.checks_name {
             // The host may be in the common name only if no root or intermediate has name constraints, because rustls
             // does not apply them to the common name.

@@ -59,6 +59,22 @@ pub fn open(bytes: &[u8], max_inflated_bytes: usize) -> Result<Cow<'_, [u8]>, De
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TermInput<'a>(pub(super) &'a [u8]);
 
+/// The part of a term that follows its head: plain bytes, and then nested terms.
+struct Remainder {
+    bytes: usize,
+    terms: usize,
+}
+
+impl Remainder {
+    fn of_bytes(bytes: usize) -> Self {
+        Self { bytes, terms: 0 }
+    }
+
+    fn of_terms(terms: usize) -> Self {
+        Self { bytes: 0, terms }
+    }
+}
+
 impl<'a> TermInput<'a> {
     pub(super) fn take(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         let (taken, rest) = self.0.split_at_checked(len).ok_or(DecodeError::Truncated)?;
@@ -105,32 +121,32 @@ impl<'a> TermInput<'a> {
         let start = *self;
         let mut pending = 1_usize;
         while pending > 0 {
-            let (bytes, terms) = self.head()?;
+            let Remainder { bytes, terms } = self.head()?;
             self.take(bytes)?;
             pending = (pending - 1).saturating_add(terms);
         }
         Ok(self.since(start))
     }
 
-    /// Reads the beginning of a term. Returns the size of its remainder: a number of plain bytes, and the number of
-    /// nested terms that follow them.
-    fn head(&mut self) -> Result<(usize, usize), DecodeError> {
+    /// Reads the beginning of a term. Returns the size of its remainder.
+    fn head(&mut self) -> Result<Remainder, DecodeError> {
         Ok(match self.u8()? {
-            tag::NIL => (0, 0),
-            tag::SMALL_INTEGER => (1, 0),
-            tag::INTEGER => (4, 0),
-            tag::FLOAT => (8, 0),
-            tag::SMALL_BIG => (1 + usize::from(self.u8()?), 0),
-            tag::LARGE_BIG | tag::BIT_BINARY => (self.count()?.saturating_add(1), 0),
-            tag::BINARY => (self.count()?, 0),
-            tag::STRING => (self.u16()?, 0),
+            tag::NIL => Remainder::of_bytes(0),
+            tag::SMALL_INTEGER => Remainder::of_bytes(1),
+            tag::INTEGER => Remainder::of_bytes(4),
+            tag::FLOAT => Remainder::of_bytes(8),
+            tag::SMALL_BIG => Remainder::of_bytes(1 + usize::from(self.u8()?)),
+            tag::LARGE_BIG | tag::BIT_BINARY => Remainder::of_bytes(self.count()?.saturating_add(1)),
+            tag::BINARY => Remainder::of_bytes(self.count()?),
+            tag::STRING => Remainder::of_bytes(self.u16()?),
             // The size of a function includes the four bytes of the size field itself.
-            tag::FUNCTION => (self.count()?.checked_sub(4).ok_or(DecodeError::Truncated)?, 0),
-            tag::EXPORT => (0, 3),
-            tag::SMALL_TUPLE => (0, self.u8()?.into()),
-            tag::LARGE_TUPLE => (0, self.count()?),
-            tag::LIST => (0, self.count()?.saturating_add(1)),
-            tag::MAP => (0, self.count()?.saturating_mul(2)),
+            tag::FUNCTION => Remainder::of_bytes(self.count()?.checked_sub(4).ok_or(DecodeError::Truncated)?),
+            tag::EXPORT => Remainder::of_terms(3),
+            tag::SMALL_TUPLE => Remainder::of_terms(self.u8()?.into()),
+            tag::LARGE_TUPLE => Remainder::of_terms(self.count()?),
+            tag::LIST => Remainder::of_terms(self.count()?.saturating_add(1)),
+            tag::MAP => Remainder::of_terms(self.count()?.saturating_mul(2)),
+            // The sums are the sizes of the fields after the node name: identifiers, and the node's creation.
             tag::PID => self.node(4 + 4 + 1)?,
             tag::NEW_PID => self.node(4 + 4 + 4)?,
             tag::PORT => self.node(4 + 1)?,
@@ -138,14 +154,19 @@ impl<'a> TermInput<'a> {
             tag::V4_PORT => self.node(8 + 4)?,
             tag::NEW_REFERENCE => self.u16().and_then(|words| self.node(1 + 4 * words))?,
             tag::NEWER_REFERENCE => self.u16().and_then(|words| self.node(4 + 4 * words))?,
-            other => self.name(other).map(|_| (0, 0))?,
+            // Any other term must be an atom, which ends with its name.
+            other => {
+                self.name(other)?;
+                Remainder::of_bytes(0)
+            }
         })
     }
 
     /// Reads the node name with which a process id, port or reference begins. Returns the size of the remainder, which
     /// is `bytes` bytes of numbers and no nested terms.
-    fn node(&mut self, bytes: usize) -> Result<(usize, usize), DecodeError> {
+    fn node(&mut self, bytes: usize) -> Result<Remainder, DecodeError> {
         let tag = self.u8()?;
-        self.name(tag).map(|_| (bytes, 0))
+        self.name(tag)?;
+        Ok(Remainder::of_bytes(bytes))
     }
 }

@@ -111,30 +111,41 @@ impl ArrivingMessage {
     /// says that the server has not read all that the sender has sent.
     pub(crate) fn check(&mut self, received_bytes: usize, is_paused: bool, max_wait: Duration) -> MessageState {
         self.elapsed += Self::CHECK_INTERVAL;
-        let elapsed = self.elapsed;
         if self.state == MessageState::Waiting {
             self.paced_bytes = received_bytes;
-            return self.decide(|ledger, key| {
-                ledger.end_stuck_holders();
-                // In a long queue, each message comes first just before its time is over. It then needs more time to
-                // collect its memory, or only the smallest messages would get through.
-                let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };
-                if elapsed >= max_wait { ledger.end_wait(key) } else { ledger.try_to_admit(key) }
-            });
+            self.check_wait(max_wait);
+        } else {
+            self.check_pace(received_bytes, is_paused);
         }
+        self.state
+    }
 
+    /// Tries again to admit a waiting message. If its time is over, this is the last try.
+    fn check_wait(&mut self, max_wait: Duration) {
+        let waited = self.elapsed;
+        self.decide(|ledger, key| {
+            ledger.end_stuck_holders();
+            // In a long queue, each message comes first just before its time is over. It then needs more time to
+            // collect its memory, or only the smallest messages would get through.
+            let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };
+            if waited >= max_wait { ledger.end_wait(key) } else { ledger.try_to_admit(key) }
+        });
+    }
+
+    /// Starts a new period if the sender has sent enough. Refuses the message if a whole period has passed without
+    /// that, and others need its memory.
+    fn check_pace(&mut self, received_bytes: usize, is_paused: bool) {
         let expected_bytes = PACE_BYTES.min(self.reserved_bytes / PACE_DIVISOR);
         if is_paused || received_bytes >= self.paced_bytes + expected_bytes {
             self.paced_bytes = received_bytes;
             self.elapsed = Duration::ZERO;
-        } else if elapsed >= PACE_PERIOD {
+        } else if self.elapsed >= PACE_PERIOD {
             self.decide(|ledger, key| {
                 if ledger.is_in_the_way(key) {
                     ledger.refuse(key);
                 }
             });
         }
-        self.state
     }
 
     /// Records that the message is complete, with `bytes` after decompression.

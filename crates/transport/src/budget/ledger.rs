@@ -206,7 +206,8 @@ impl InputLedger {
     /// Reserves memory for a message that does not wait. It is refused only if no memory can be freed for it.
     pub(super) fn reserve_small(&mut self, key: usize, bytes: usize) {
         self.count_message(key, bytes);
-        if !self.make_space() {
+        self.make_space();
+        if self.is_overflowing(0) {
             self.refuse(key);
             self.end_stuck_holders();
         }
@@ -226,8 +227,11 @@ impl InputLedger {
         });
         self.waiting.insert(place, key);
         self.try_to_admit(key);
-        while self.waiting.len() > 1 && self.is_queue_too_long() {
-            self.refuse_newest();
+        while self.waiting.len() > 1
+            && self.is_queue_too_long()
+            && let Some(newest) = self.newest_waiter()
+        {
+            self.refuse(newest);
         }
     }
 
@@ -365,11 +369,9 @@ impl InputLedger {
         self.sum.bytes - account.message_bytes - waiting_bytes.min(self.ignored_waiting_bytes())
     }
 
-    /// Refuses the last of the waiting messages. Returns `false` if no message waits.
-    fn refuse_newest(&mut self) -> bool {
-        let Some(&key) = self.waiting.values().next_back() else { return false };
-        self.refuse(key);
-        true
+    /// The key of the account whose message is the last of those that wait.
+    fn newest_waiter(&self) -> Option<usize> {
+        self.waiting.values().next_back().copied()
     }
 
     /// Takes the account's message out of the order of admission.
@@ -403,7 +405,11 @@ impl InputLedger {
         } else if self.accounts[key].is_backlog {
             // Unlike `make_space`, refuse no waiting messages here. A refusal frees the stream's unread input only
             // later, so many messages would be refused where one is enough.
-            while self.is_overflowing(0) && self.end_longest_queue() {}
+            while self.is_overflowing(0)
+                && let Some(holder) = self.holder_of_longest_queue()
+            {
+                self.end(holder);
+            }
         } else {
             self.make_space();
         }
@@ -460,27 +466,26 @@ impl InputLedger {
     }
 
     /// Gets back within the budget: refuses waiting messages, and then ends the holders with the longest queues.
-    /// Returns `false` if that is not enough.
-    fn make_space(&mut self) -> bool {
+    /// The budget still overflows afterwards if that is not enough.
+    fn make_space(&mut self) {
         while self.is_overflowing(0) {
-            if !self.refuse_newest() && !self.end_longest_queue() {
-                return false;
+            if let Some(newest) = self.newest_waiter() {
+                self.refuse(newest);
+            } else if let Some(holder) = self.holder_of_longest_queue() {
+                self.end(holder);
+            } else {
+                break;
             }
         }
-        true
     }
 
-    /// Ends the holder that claims the most memory besides its admitted message. Returns `false` if no holder has such
-    /// a queue.
-    fn end_longest_queue(&mut self) -> bool {
+    /// The key of the holder that claims the most memory besides its admitted message. `None` if no holder has such a
+    /// queue.
+    fn holder_of_longest_queue(&self) -> Option<usize> {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
         let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
-        let Some((queued_bytes, key)) = queues.max() else { return false };
-        if queued_bytes <= CLAIM_OVERHEAD_BYTES {
-            return false;
-        }
-        self.end(key);
-        true
+        let (queued_bytes, key) = queues.max()?;
+        (queued_bytes > CLAIM_OVERHEAD_BYTES).then_some(key)
     }
 
     /// Makes the holder drop all its messages.

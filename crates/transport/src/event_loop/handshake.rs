@@ -5,6 +5,7 @@
 //! The *preamble* is the PROXY header. A *reserve* is a small number of connections beyond the limits, each for one
 //! short request; see `server/reserve.rs`.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ use wingbeat_websocket::handshake::may_complete_head;
 use wingbeat_websocket::hooks::parse_head_lazily;
 
 use crate::budget::Newcomer;
-use crate::connection::Connection;
 use crate::connection::life::{EndAction, OpeningStep};
 use crate::connection::quota::QuotaExceeded;
+use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;
 use crate::event_loop::opening::{handle_answer, respond};
 use crate::http::config::PREFACE;
@@ -63,31 +64,49 @@ impl Handshakes {
         };
         let mut connection = cx.connection();
         connection.life.set_opening_step(OpeningStep::Head);
-        if let Some(client) = header.client {
-            connection.rare_mut().peer_addr = Some(client);
-            // If the address in the PROXY header is another trusted proxy, do not count it: the client's address comes
-            // with the request.
-            let trust = &self.server.listener(connection.listener).trust;
-            let is_another_proxy = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
-            if !is_another_proxy && !self.server.quota.assign(&mut connection.permit, client.ip()) {
-                // The client's address has too many connections. Let this one into the reserve, with a short timeout.
-                // If that is full, too, refuse it. No response is possible before a TLS handshake.
-                let reserve = &self.server.reserves[usize::from(connection.listener)];
-                let Ok(permit) = reserve.take(QuotaExceeded::Address) else {
-                    let is_told = !connection.stream.is_encrypted()
-                        && connection.stream.write(too_many_response().as_bytes()).is_ok();
-                    cx.end(if is_told { EndAction::Finish } else { EndAction::Lose });
-                    return Some(input.len());
-                };
-                connection.permit = permit;
-                let timeout = RESERVE_TIME.min(self.server.config.handshake_timeout);
-                connection.change_life(|life| life.begin_handshake(OpeningStep::Head, timeout));
-            }
+        if let Some(client) = header.client
+            && self.admit_proxied_client(&mut connection, client).is_err()
+        {
+            // No response is possible before a TLS handshake.
+            let is_told =
+                !connection.stream.is_encrypted() && connection.stream.write(too_many_response().as_bytes()).is_ok();
+            cx.end(if is_told { EndAction::Finish } else { EndAction::Lose });
+            return Some(input.len());
         }
+
         // With TLS, the session begins with the bytes after the header.
         let has_tls_taken_rest = connection.stream.end_preamble(&input[header.bytes..]);
         connection.readable |= has_tls_taken_rest;
         Some(if has_tls_taken_rest { input.len() } else { header.bytes })
+    }
+
+    /// Records the client's address from a PROXY header, and counts the connection for it. Fails if that address has
+    /// too many connections and the reserve is full, too.
+    #[inline]
+    fn admit_proxied_client(
+        &self,
+        connection: &mut ConnectionMut<'_>,
+        client: SocketAddr,
+    ) -> Result<(), QuotaExceeded> {
+        connection.rare_mut().peer_addr = Some(client);
+
+        // Another trusted proxy is not counted: the client's address comes with the request.
+        let trust = &self.server.listener(connection.listener).trust;
+        if trust.as_ref().is_some_and(|trust| trust.includes(Some(client))) {
+            return Ok(());
+        }
+        let is_within_limit = self.server.quota.assign(&mut connection.permit, client.ip());
+        if is_within_limit {
+            return Ok(());
+        }
+
+        // The address has too many connections. Let this one into the reserve, with a short timeout.
+        let reserve = &self.server.reserves[usize::from(connection.listener)];
+        let Ok(permit) = reserve.take(QuotaExceeded::Address) else { return Err(QuotaExceeded::Address) };
+        connection.permit = permit;
+        let timeout = RESERVE_TIME.min(self.server.config.handshake_timeout);
+        connection.change_life(|life| life.begin_handshake(OpeningStep::Head, timeout));
+        Ok(())
     }
 
     /// Like [`take_preamble`](Self::take_preamble), for the request head. The first `seen` bytes were checked before.

@@ -30,10 +30,10 @@ use tokio::time::Sleep;
 use crate::clock;
 use crate::closed::Cause;
 use crate::config::MAX_SPIN;
-use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::life::{EndAction, OpeningStep, Phase};
 use crate::connection::turn_state::TurnState;
+use crate::connection::{ConnectionMut, InputVolume};
 use crate::event_loop::handshake::Handshakes;
 use crate::event_loop::pauses::Pauses;
 use crate::event_loop::publisher::StatsPublisher;
@@ -61,6 +61,14 @@ const WRITES_PER_TURN: usize = 128;
 const POLLS_PER_YIELD: usize = 16;
 /// The connection index that the watchdog gets for work that belongs to no connection.
 const NO_CONNECTION: u32 = 0;
+
+/// When the worker should try to read a connection again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextRead {
+    AtOnce,
+    /// After the next event, or in a later turn.
+    Later,
+}
 
 pub(crate) struct EventLoop {
     turn: Turn,
@@ -396,40 +404,34 @@ impl EventLoop {
     fn serve_connection(&mut self, index: u32) {
         // What a pending `handle_drained` sends must not count as the answer to this input.
         self.turn.carry_out();
-        while self.read(index) {}
+        while self.read(index) == NextRead::AtOnce {}
         self.turn.count_waiting_input(index);
         self.turn.carry_out();
         self.turn.flush_one(index);
     }
 
-    /// Reads once from the connection. Returns whether the caller should try another read at once. If the peer has
-    /// closed its side, that read finds the end of the stream.
-    fn read(&mut self, index: u32) -> bool {
+    /// Reads once from the connection, and handles the input.
+    fn read(&mut self, index: u32) -> NextRead {
         self.take_left_over(index);
-        let Some(mut connection) = self.turn.connection(index) else { return false };
+        let Some(mut connection) = self.turn.connection(index) else { return NextRead::Later };
         // After a failed write, even a paused connection is read once. It ends at once if no input is left.
         let may_read = connection.may_read() || connection.life.is_output_lost();
         if !may_read || !connection.readable || connection.left_over || connection.waits_for_memory() {
-            return false;
+            return NextRead::Later;
         }
 
         let was_quiet = connection.volume == InputVolume::Small;
         let kept = connection.rest.len();
+        // The rest of a large message goes directly into its own memory, and all other input into the shared buffer.
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
         let read = payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer));
         let input = match read {
             Ok(input) if input.count > 0 => input,
-            Err(error) if error.kind() == ErrorKind::Interrupted => return true,
+            Err(error) if error.kind() == ErrorKind::Interrupted => return NextRead::AtOnce,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                connection.readable = false;
-                // The output is lost and no input is left, so the connection is over. But a stream of tokio also
-                // reports `WouldBlock` when the task has used up its cooperative budget, although input may have
-                // arrived.
-                if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
-                    connection.give_up(Cause::Lost, None);
-                }
-                return false;
+                Self::handle_empty_socket(&mut connection);
+                return NextRead::Later;
             }
             // The stream has ended, or the read has failed.
             read => {
@@ -438,32 +440,63 @@ impl EventLoop {
                 {
                     cx.end(end);
                 }
-                return false;
+                return NextRead::Later;
             }
         };
         connection.note_read(input);
 
         let ReadOutcome { count, is_drained } = input;
         if is_payload {
-            if let Some(mut cx) = self.turn.context(index) {
-                cx.take_payload(count);
-            }
-            self.keep_input(index, &[]);
+            self.take_payload(index, count);
         } else {
-            let mut buffer = std::mem::take(&mut self.buffer);
-            let used = self.take_input(index, &mut buffer[..kept + count]);
-            self.keep_input(index, &buffer[used..kept + count]);
-            self.buffer = buffer;
+            self.take_shared_input(index, kept + count);
         }
 
-        if !is_drained && let Some(mut connection) = self.turn.connection(index) {
-            // The rest of a quiet client's small message should not wait behind all uploads.
-            if was_quiet && connection.arrival().is_some_and(|message| !message.is_large()) {
-                return true;
-            }
-            connection.read_again();
+        // If the peer has closed its side, the next read finds the end of the stream. Otherwise the connection is no
+        // longer `readable`, and the next call returns without a read.
+        if is_drained { NextRead::AtOnce } else { self.plan_next_read(index, was_quiet) }
+    }
+
+    /// Handles a read that would block.
+    #[inline]
+    fn handle_empty_socket(connection: &mut ConnectionMut<'_>) {
+        connection.readable = false;
+        // The output is lost and no input is left, so the connection is over. But a stream of tokio also reports
+        // `WouldBlock` when the task has used up its cooperative budget, although input may have arrived.
+        if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
+            connection.give_up(Cause::Lost, None);
         }
-        is_drained
+    }
+
+    /// Handles `bytes` that were read directly into the memory of a large message.
+    #[inline]
+    fn take_payload(&mut self, index: u32, bytes: usize) {
+        if let Some(mut cx) = self.turn.context(index) {
+            cx.take_payload(bytes);
+        }
+        self.keep_input(index, &[]);
+    }
+
+    /// Handles the first `bytes` of the shared buffer. The connection keeps the part that cannot be handled yet.
+    #[inline]
+    fn take_shared_input(&mut self, index: u32, bytes: usize) {
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let used = self.take_input(index, &mut buffer[..bytes]);
+        self.keep_input(index, &buffer[used..bytes]);
+        self.buffer = buffer;
+    }
+
+    /// Decides when to read the input that the last read has left in the socket. `was_quiet` says that the client had
+    /// sent little before that read.
+    #[inline]
+    fn plan_next_read(&mut self, index: u32, was_quiet: bool) -> NextRead {
+        let Some(mut connection) = self.turn.connection(index) else { return NextRead::Later };
+        // The rest of a quiet client's small message should not wait behind all uploads.
+        if was_quiet && connection.arrival().is_some_and(|message| !message.is_large()) {
+            return NextRead::AtOnce;
+        }
+        connection.read_again();
+        NextRead::Later
     }
 
     /// Stores the undecoded `rest` in the connection, and counts it in the input budget if necessary.

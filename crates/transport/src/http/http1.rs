@@ -9,7 +9,7 @@ use std::future::{pending, poll_fn};
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 
 use http::header::{CONNECTION, HeaderValue};
 use http_body_util::Either;
@@ -64,40 +64,61 @@ impl HttpContext {
 }
 
 impl Http1Connection {
+    /// Runs hyper's connection until it ends, or until a request has a streamed response. When the server stops, hyper
+    /// first finishes the current request.
     async fn serve(self: Arc<Self>, builder: Builder, io: RewoundStream) {
         let shared = self.clone();
         let service = service_fn(move |request| shared.clone().answer(request));
         let mut connection = builder.serve_connection(TokioIo::new(io), service).with_upgrades();
         let mut stop = self.context.stop.clone();
         // The first poll must register the waker, even if hyper has used up the task's budget in tokio.
-        let mut stopping = pin!(Some(unconstrained(stopped(&mut stop))));
+        let mut stop_signal = pin!(Some(unconstrained(stopped(&mut stop))));
         let mut is_first_poll = true;
-        let result = poll_fn(|cx| {
+
+        let serving = poll_fn(|cx| {
             loop {
-                match Pin::new(&mut connection).poll(cx) {
-                    Poll::Pending if self.fed.lock().is_some() => return Poll::Ready(Ok(())),
-                    Poll::Pending => {}
-                    ended => return ended,
+                if let Poll::Ready(result) = Pin::new(&mut connection).poll(cx) {
+                    return Poll::Ready(result);
                 }
-                // Avoid needless polls of `stopping`, because each takes a lock that all workers share.
-                let may_stop = std::mem::take(&mut is_first_poll) || self.context.stop.has_changed().unwrap_or(true);
-                if !may_stop {
-                    return Poll::Pending;
+                if self.fed.lock().is_some() {
+                    return Poll::Ready(Ok(()));
                 }
-                // `stopping` is `None` once the graceful shutdown has begun.
-                let Some(stop_signal) = stopping.as_mut().as_pin_mut() else { return Poll::Pending };
-                ready!(stop_signal.poll(cx));
-                stopping.set(None);
+                ready!(self.poll_stop(stop_signal.as_mut(), &mut is_first_poll, cx));
+                // The next pass of the loop lets hyper act on the shutdown.
                 Pin::new(&mut connection).graceful_shutdown();
             }
         });
-        log_end(result.await);
+        log_end(serving.await);
+
+        // The server writes a streamed response itself, so it takes the stream out of hyper.
         if let Some(fed) = self.fed.lock().take()
             && let Some(permit) = self.permit.lock().take()
             && let Some(parts) = connection.into_parts()
         {
             fed.spawn(parts.io.into_inner(), permit, self.context.server.config.half_close);
         }
+    }
+
+    /// Ready exactly once, when the server stops. `signal` is `None` from then on.
+    #[inline]
+    fn poll_stop(
+        &self,
+        mut signal: Pin<&mut Option<impl Future<Output = ()>>>,
+        is_first_poll: &mut bool,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        // Each poll of `signal` takes a lock that all workers share. So poll it once to register the waker, and after
+        // that only if the channel has changed or is closed.
+        let must_poll = *is_first_poll || self.context.stop.has_changed().unwrap_or(true);
+        *is_first_poll = false;
+        if !must_poll {
+            return Poll::Pending;
+        }
+
+        let Some(stopped) = signal.as_mut().as_pin_mut() else { return Poll::Pending };
+        ready!(stopped.poll(cx));
+        signal.set(None);
+        Poll::Ready(())
     }
 
     /// Passes a request to the mount whose route matches its path, or else to the application.
@@ -126,15 +147,8 @@ impl Http1Connection {
         async move {
             match answer {
                 Either::Left((of_application, routed)) => {
-                    let mut response = of_application.await;
-                    let place = |counted_for| self.place(counted_for);
-                    // If a handler of the application has accepted a WebSocket, the server can still refuse it.
-                    if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
-                        return Ok(refusal.map(Either::Right));
-                    }
-                    let server = self.context.server.clone();
-                    self.close_if_full(&mut response);
-                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
+                    let response = of_application.await;
+                    return Ok(self.finish_application_response(response, routed));
                 }
                 Either::Right(of_mount) => {
                     let mut response = of_mount.await;
@@ -153,6 +167,23 @@ impl Http1Connection {
             // hyper gets no response: `serve` sees `fed`, and takes the connection out of hyper.
             pending().await
         }
+    }
+
+    /// Prepares the application's response for hyper. If a handler has accepted a WebSocket, this opens it, or replaces
+    /// the response with the server's refusal.
+    #[inline]
+    fn finish_application_response(
+        &self,
+        mut response: http::Response<ApplicationBody>,
+        routed: Option<Arc<RoutedUpgrade>>,
+    ) -> AnyResponse {
+        let place = |counted_for| self.place(counted_for);
+        if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
+            return refusal.map(Either::Right);
+        }
+        let server = self.context.server.clone();
+        self.close_if_full(&mut response);
+        response.map(|body| Either::Left(MaybeEndless::new(body, server)))
     }
 
     /// Ends the connection after `response` if the server has no memory for idle ones. An upgrade keeps its header.

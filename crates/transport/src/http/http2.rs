@@ -4,6 +4,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -20,6 +21,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::ReadBuf;
 
 use crate::budget::InputBudget;
+use crate::connection::quota::QuotaExceeded;
 use crate::http::application::{ApplicationBody, ErasedService};
 use crate::http::config::Http2Config;
 use crate::http::endless::MaybeEndless;
@@ -46,6 +48,9 @@ pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
 /// The idle timeout of a connection that opens while the server has no memory for idle ones.
 const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The response of the application (left), or of Wingbeat and its mounts (right).
+type Http2Response = http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>;
 
 impl HttpContext {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
@@ -103,7 +108,7 @@ fn answer(
     request: http::Request<Incoming>,
     open_stream: OpenStreamGuard,
     mut reader: Option<StreamReader>,
-) -> impl Future<Output = Result<http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>, h2::Error>> {
+) -> impl Future<Output = Result<Http2Response, h2::Error>> {
     async move {
         let (mut head, body) = request.into_parts();
         upgrade::join_cookies(&mut head);
@@ -115,19 +120,15 @@ fn answer(
         // The route decides in which input budget the stream counts.
         let found = server.find_route(request.uri().path(), source.listener);
         if let Some(reader) = &reader {
-            keep_with_request(reader.count_in(upgrade::budget_of(&server, found.as_ref().map(|(route, _)| *route))));
+            let route = found.as_ref().map(|(route, _)| *route);
+            keep_with_request(reader.count_in(upgrade::budget_of(&server, route)));
         }
+        // The input of a CONNECT is for its WebSocket, and that of any other request for its body.
         let body_reader = if request.method() == Method::CONNECT { None } else { reader.take() };
 
-        // `place` runs only if the request becomes a WebSocket, which then counts as a connection of its own.
+        // `place` runs only if the request becomes a WebSocket.
         let mut open_stream = Some(open_stream);
-        let place = |counted_for| {
-            let permit = server.quota.take_for(counted_for)?;
-            let guard = reader.take().map(|reader| -> Box<dyn Http2Input> {
-                Box::new(WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() })
-            });
-            Ok(Placement { worker, permit, served: None, guard })
-        };
+        let place = |counted_for| place_websocket(&server, worker, counted_for, &mut reader, &mut open_stream);
 
         let Some((route, params)) = found else {
             // No mount has this path, so the application answers.
@@ -136,17 +137,7 @@ fn answer(
             if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
                 return Ok(refusal.map(Either::Right));
             }
-            // axum's extractors answer 400 for any body that fails. If the input budget has refused the stream, the
-            // client is not at fault, so tell it to try again later.
-            if (response.status() == StatusCode::BAD_REQUEST || reader.is_some()) && is_request_refused() {
-                note_limit("input_budget", None);
-                return Ok(refuse_for_now(&BodyError::Busy.to_string()).map(ResponseBody::new).map(Either::Right));
-            }
-            // The application may have accepted the CONNECT without Wingbeat.
-            if let Some(reader) = reader {
-                reader.leave_to_h2();
-            }
-            return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server.clone()))));
+            return Ok(finish_application_response(response, &mut reader, &server));
         };
 
         // The mount answers. A streamed response (a `feed`) keeps the request counted as open until it ends.
@@ -160,6 +151,46 @@ fn answer(
         }
         Ok(response.map(Either::Right))
     }
+}
+
+/// Places a new WebSocket on `worker`, where it counts as a connection of its own. If the limits allow that, the
+/// WebSocket takes over `reader` and `open_stream`.
+#[inline]
+fn place_websocket(
+    server: &ServerState,
+    worker: WorkerId,
+    counted_for: Option<IpAddr>,
+    reader: &mut Option<StreamReader>,
+    open_stream: &mut Option<OpenStreamGuard>,
+) -> Result<Placement, QuotaExceeded> {
+    let permit = server.quota.take_for(counted_for)?;
+    let guard = reader.take().map(|reader| -> Box<dyn Http2Input> {
+        Box::new(WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() })
+    });
+    Ok(Placement { worker, permit, served: None, guard })
+}
+
+/// Prepares the application's response for hyper. `connect_reader` is the reader of a CONNECT that no WebSocket of
+/// Wingbeat has taken over.
+#[inline]
+fn finish_application_response(
+    response: http::Response<ApplicationBody>,
+    connect_reader: &mut Option<StreamReader>,
+    server: &Arc<ServerState>,
+) -> Http2Response {
+    // axum's extractors answer 400 for any body that fails. If the input budget has refused the stream, the client is
+    // not at fault, so tell it to try again later.
+    let may_need_input = response.status() == StatusCode::BAD_REQUEST || connect_reader.is_some();
+    if may_need_input && is_request_refused() {
+        note_limit("input_budget", None);
+        return refuse_for_now(&BodyError::Busy.to_string()).map(ResponseBody::new).map(Either::Right);
+    }
+
+    // The application may have accepted the CONNECT without Wingbeat.
+    if let Some(reader) = connect_reader.take() {
+        reader.leave_to_h2();
+    }
+    response.map(|body| Either::Left(MaybeEndless::new(body, server.clone())))
 }
 
 /// Keeps `guard` until the connection of `feed` has ended. That needs a task, because hyper does not poll a body while

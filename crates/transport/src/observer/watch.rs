@@ -26,7 +26,7 @@ struct ReporterState {
     /// When the current input arrived. The clock is read once for each read of a socket, not for each frame.
     came_at: Instant,
     /// Whether all input that arrived at `came_at` was decoded. The next frame then gets a new time.
-    is_taken: bool,
+    needs_new_time: bool,
     /// A buffer for unmasked payloads.
     unmasked: Vec<u8>,
     /// A buffer for the bytes that are offered to a socket.
@@ -39,7 +39,7 @@ struct WatchedConnection {
     received: FrameFinder,
     /// The length of the frame at the front of the input, if it was reported but not decoded yet. It must not be
     /// reported twice.
-    untaken: Option<usize>,
+    reported_bytes: Option<usize>,
     sent: FrameFinder,
     /// The number of bytes of the handshake response that are still to be written.
     head_bytes: usize,
@@ -58,7 +58,7 @@ impl FrameReporter {
                 observer,
                 open: Vec::new(),
                 came_at: Instant::now(),
-                is_taken: true,
+                needs_new_time: true,
                 unmasked: Vec::new(),
                 offered: Vec::new(),
             })
@@ -95,7 +95,7 @@ impl FrameReporter {
             watch.open[index] = Some(Box::new(WatchedConnection {
                 id,
                 received: FrameFinder::default(),
-                untaken: None,
+                reported_bytes: None,
                 sent: FrameFinder::default(),
                 head_bytes,
             }));
@@ -108,7 +108,7 @@ impl FrameReporter {
     #[inline]
     pub(crate) fn begin_input(&mut self) {
         if let Some(watch) = &mut self.0 {
-            watch.is_taken = true;
+            watch.needs_new_time = true;
         }
     }
 
@@ -117,13 +117,13 @@ impl FrameReporter {
     pub(crate) fn find_received(&mut self, index: u32, input: &mut [u8]) -> usize {
         let mut end = input.len();
         self.with(|watch| {
-            let ReporterState { observer, open, came_at, is_taken, unmasked, .. } = watch;
-            let Some(WatchedConnection { id, received, untaken, .. }) =
+            let ReporterState { observer, open, came_at, needs_new_time, unmasked, .. } = watch;
+            let Some(WatchedConnection { id, received, reported_bytes, .. }) =
                 open.get_mut(index as usize).and_then(Option::as_deref_mut)
             else {
                 return;
             };
-            if *is_taken {
+            if *needs_new_time {
                 *came_at = Instant::now();
             }
             let tell = |frame: RawFrame<'_>| {
@@ -131,15 +131,20 @@ impl FrameReporter {
             };
             // All connections share one buffer, which the finder borrows for this frame.
             received.exchange_buffer(unmasked);
-            let found = untaken.take().or_else(|| received.find_in_place(input, tell));
+            let frame_bytes = match reported_bytes.take() {
+                // An earlier call has reported this frame.
+                Some(bytes) => Some(bytes),
+                None => received.find_in_place(input, tell),
+            };
             received.exchange_buffer(unmasked);
             if unmasked.capacity() > MAX_KEPT_BYTES {
                 *unmasked = Vec::new();
             }
 
-            *is_taken = found.is_none_or(|found| found == input.len());
-            end = found.unwrap_or(end);
-            *untaken = found;
+            // Without the end of a frame, all of `input` may be decoded.
+            end = frame_bytes.unwrap_or(input.len());
+            *needs_new_time = end == input.len();
+            *reported_bytes = frame_bytes;
         });
         end
     }
@@ -147,7 +152,7 @@ impl FrameReporter {
     /// Records that the worker has decoded the received frame that was last reported to the observer.
     pub(crate) fn note_taken(&mut self, index: u32) {
         if let Some((_, watched)) = self.0.as_mut().and_then(|watch| watch.watched(index)) {
-            watched.untaken = None;
+            watched.reported_bytes = None;
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use wingbeat_websocket::CloseCode;
 
+use super::liveness::{Liveness, ReadActivity};
 use super::phase::{Ending, OutputState};
 use super::{Action, EndAction, Life, LifeMut, PauseReason, PeerProgress, Phase, Queues, Recipient};
 use crate::closed::{Cause, EndLimit};
@@ -39,6 +40,13 @@ pub(super) enum CloseWait {
     ForInput,
     /// Only for a peer that is reading.
     Short,
+}
+
+/// Whether the server has a reason to wait for another close timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WaitVerdict {
+    GoOn,
+    Stop,
 }
 
 impl Life {
@@ -92,33 +100,64 @@ impl LifeMut<'_> {
             self.resume(PauseReason::Application);
             return None;
         }
-        let timeout = self.options.close_timeout;
-        let is_kept_waiting = self.life.keeps_input_waiting(queues);
+
         let wait = self.close_wait(ending);
-        let has_reason_to_wait = match wait {
-            CloseWait::Patient => {
-                let is_delivered = ending.output == OutputState::Shut && peer.sent.unacknowledged == 0;
-                !is_delivered && !self.is_dead(timeout, queues, peer)
+        if self.check_reason_to_wait(wait, ending, queues, peer) == WaitVerdict::GoOn {
+            self.prolong_closing();
+            if self.has_delivery_time_left() {
+                return None;
             }
-            CloseWait::ForInput => is_kept_waiting || self.is_reading(ticks(timeout), peer),
-            CloseWait::Short => self.is_reading(ticks(timeout), peer),
-        };
-        if has_reason_to_wait && self.prolong_closing() {
-            return None;
+            self.note_end_limit(EndLimit::DeliveryTimeout);
+        } else {
+            self.note_losses(wait, queues);
         }
 
-        // The wait ends. `note_end_limit` also logs a warning, so call it only if input or output is lost. In the other
-        // cases, the limit is only recorded for the handler, below.
-        if has_reason_to_wait {
-            self.note_end_limit(EndLimit::DeliveryTimeout);
-        } else if is_kept_waiting || queues.has_undelivered_input {
-            self.note_dropped_input();
-        } else if wait == CloseWait::Patient && queues.has_output && self.life.end_limit.is_none() {
-            self.note_end_limit(EndLimit::IdleTimeout);
-        }
-        let limit = if wait == CloseWait::Patient { EndLimit::IdleTimeout } else { EndLimit::CloseTimeout };
+        // If no limit was noted, nothing is lost. The handler still learns which timeout has ended the wait, but the
+        // log gets no warning.
+        let limit = match wait {
+            CloseWait::Patient => EndLimit::IdleTimeout,
+            CloseWait::ForInput | CloseWait::Short => EndLimit::CloseTimeout,
+        };
         self.life.end_limit.get_or_insert(limit);
         Some(if self.life.is_closing() { EndAction::Finish } else { EndAction::Lose })
+    }
+
+    /// Finds out whether the server still has the reason to wait that `wait` describes. This records the peer's
+    /// progress for the next check.
+    #[inline]
+    fn check_reason_to_wait(
+        &mut self,
+        wait: CloseWait,
+        ending: Ending,
+        queues: &Queues,
+        peer: &PeerProgress,
+    ) -> WaitVerdict {
+        let timeout = self.options.close_timeout;
+        let is_delivered = ending.output == OutputState::Shut && peer.sent.unacknowledged == 0;
+        match wait {
+            CloseWait::Patient if is_delivered => WaitVerdict::Stop,
+            CloseWait::Patient => match self.check_liveness(timeout, queues, peer) {
+                Liveness::Alive => WaitVerdict::GoOn,
+                Liveness::Dead => WaitVerdict::Stop,
+            },
+            CloseWait::ForInput if self.life.keeps_input_waiting(queues) => WaitVerdict::GoOn,
+            CloseWait::ForInput | CloseWait::Short => match self.check_reading(ticks(timeout), peer) {
+                ReadActivity::Reading => WaitVerdict::GoOn,
+                ReadActivity::NotReading => WaitVerdict::Stop,
+            },
+        }
+    }
+
+    /// Notes a limit, which also logs a warning, if the end of the wait loses input or output.
+    #[inline]
+    fn note_losses(&mut self, wait: CloseWait, queues: &Queues) {
+        let loses_input = self.life.keeps_input_waiting(queues) || queues.has_undelivered_input;
+        let loses_awaited_output = wait == CloseWait::Patient && queues.has_output;
+        if loses_input {
+            self.note_dropped_input();
+        } else if loses_awaited_output && self.life.end_limit.is_none() {
+            self.note_end_limit(EndLimit::IdleTimeout);
+        }
     }
 
     /// The time until the first check in the phase `Lingering`.
@@ -144,14 +183,21 @@ impl LifeMut<'_> {
         self.resume(PauseReason::LoopFull);
     }
 
-    /// Starts the close timeout again. Returns `false` if the delivery timeout is over, which the first call starts.
-    pub(super) fn prolong_closing(&mut self) -> bool {
+    /// Starts the close timeout again, but not beyond the delivery timeout, which the first call starts.
+    pub(super) fn prolong_closing(&mut self) {
         let latest = self.options.delivery_timeout.map_or(NEVER, |timeout| self.after(timeout));
         let delivered_by = *self.life.timers_mut().delivered_by.get_or_insert(latest);
         self.check_close_at(self.after(self.options.close_timeout).min(delivered_by));
-        delivered_by > self.now
     }
 
+    /// Whether the delivery timeout has started, and is not over yet.
+    #[inline]
+    fn has_delivery_time_left(&self) -> bool {
+        let delivered_by = self.life.timers.as_ref().and_then(|timers| timers.delivered_by);
+        delivered_by.is_some_and(|at| at > self.now)
+    }
+
+    /// Chooses what the server waits for, by the way in which the connection ends.
     pub(super) fn close_wait(&self, ending: Ending) -> CloseWait {
         let is_orderly = match ending.cause {
             Cause::Peer => true,

@@ -6,6 +6,14 @@
 //! Each connection has one `SilenceRule`. When the peer has been silent for the rule's time, a *check* calls
 //! `handle_silence`. The peer's *system* is its operating system, whose TCP acknowledgements show how much output has
 //! arrived.
+//!
+//! A check judges the peer in one of two ways. Both compare its progress with that at the last check, and record it for
+//! the next one. `close_wait.rs` uses them, too.
+//!
+//! | Method           | Used with               | Question                                          |
+//! |------------------|-------------------------|---------------------------------------------------|
+//! | `check_liveness` | the default timeouts    | Has the peer sent or read anything recently?      |
+//! | `check_reading`  | all other timeouts      | Has it taken waiting output since the last check? |
 
 use std::time::Duration;
 
@@ -44,9 +52,9 @@ const MAX_STALL: Duration = Duration::from_secs(600);
 /// What the server does about a silent peer of an open connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SilenceRule {
-    /// The application has set nothing. The peer gets a Ping after each 30 s, until it [is dead](LifeMut::is_dead).
+    /// The application has set nothing. The peer gets a Ping after each 30 s, until it counts as dead.
     Default,
-    /// The peer gets no Ping, and a Close after this time, unless it [is reading](LifeMut::is_reading).
+    /// The peer gets no Ping, and a Close after this time, unless it is reading.
     Idle(Tick),
     /// The default of channels, whose clients send heartbeats: like `Idle` with 60 s, but a lost link counts, too.
     Heartbeats,
@@ -62,6 +70,21 @@ impl SilenceRule {
     }
 }
 
+/// The result of `check_liveness`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Liveness {
+    Alive,
+    Dead,
+}
+
+/// The result of `check_reading`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadActivity {
+    /// The peer is taking output, or may still be reading what it has taken.
+    Reading,
+    NotReading,
+}
+
 /// What the last check has found out about a peer that sends nothing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
@@ -74,9 +97,10 @@ pub(super) struct Silence {
 
 impl Silence {
     fn has_read_since(self, sent: SentBytes) -> bool {
-        let least = if self.sent.unacknowledged > 0 { 1 } else { MIN_READ_BYTES };
+        let had_waiting_output = self.sent.unacknowledged > 0;
+        let min_bytes = if had_waiting_output { 1 } else { MIN_READ_BYTES };
         let read_bytes = sent.acknowledged().wrapping_sub(self.sent.acknowledged()).cast_signed();
-        read_bytes >= least
+        read_bytes >= min_bytes
     }
 }
 
@@ -187,26 +211,25 @@ impl LifeMut<'_> {
         };
     }
 
+    /// Applies the connection's rule to a peer that has been silent for the rule's time.
     pub(super) fn handle_silence(&mut self, queues: &Queues, peer: &PeerProgress) -> Option<EndAction> {
         let is_kept_waiting = self.life.keeps_input_waiting(queues);
         match self.life.silence_rule {
-            SilenceRule::Default => {
-                if self.is_dead(PING_INTERVAL, queues, peer) {
-                    return Some(self.give_up_on_pings());
-                }
-                if !is_kept_waiting {
-                    self.actions.push(Action::SendPing);
-                }
-            }
+            SilenceRule::Default => match self.check_liveness(PING_INTERVAL, queues, peer) {
+                Liveness::Dead => return Some(self.give_up_on_pings()),
+                // The server would not read the Pong. `ping_while_busy` takes care of this peer.
+                Liveness::Alive if is_kept_waiting => {}
+                Liveness::Alive => self.actions.push(Action::SendPing),
+            },
+            // The peer only seems silent, because the server leaves its input unread.
+            SilenceRule::Idle(_) | SilenceRule::Heartbeats if is_kept_waiting => {}
             SilenceRule::Idle(_) | SilenceRule::Heartbeats => {
-                if !is_kept_waiting {
-                    self.handle_idleness(peer);
-                    return None;
-                }
+                self.handle_idleness(peer);
+                return None;
             }
             SilenceRule::KeepAlive => {
                 let timeout = self.life.keep_alive()?.timeout;
-                if !is_kept_waiting && !self.is_reading(timeout, peer) {
+                if !is_kept_waiting && self.check_reading(timeout, peer) == ReadActivity::NotReading {
                     return Some(self.give_up_on_pings());
                 }
             }
@@ -216,12 +239,15 @@ impl LifeMut<'_> {
         None
     }
 
-    /// Closes the connection at its idle timeout, unless the peer may be reading.
+    /// Closes the connection at its idle timeout. If the peer may be reading, restarts the silence timer instead.
     fn handle_idleness(&mut self, peer: &PeerProgress) {
         let timeout = self.life.max_silence();
-        if !self.is_reading(timeout, peer) {
-            return self.close_as_idle(if self.options.is_for_channels { "" } else { "idle timeout" });
+        if self.check_reading(timeout, peer) == ReadActivity::NotReading {
+            let reason = if self.options.is_for_channels { "" } else { "idle timeout" };
+            self.close_as_idle(reason);
+            return;
         }
+
         // A system with an open window acknowledges output at once. If output waits nevertheless, the peer was last
         // there at its last acknowledgement, and gets only the rest of its time.
         let silent_for = match peer.delivery {
@@ -247,7 +273,12 @@ impl LifeMut<'_> {
         if !queues.has_unread_input {
             *ping_at = None;
             self.life.trim_timers();
-        } else if *ping_at.get_or_insert(next) <= self.now {
+            return;
+        }
+
+        // The first check that finds unread input starts the interval.
+        let due_at = *ping_at.get_or_insert(next);
+        if due_at <= self.now {
             *ping_at = Some(next);
             self.actions.push(Action::SendPing);
         }
@@ -266,44 +297,68 @@ impl LifeMut<'_> {
 
     /// The rule for default timeouts: a peer is dead if it has sent nothing and read nothing for 60 s, or for
     /// [`READER_TIMEOUT`] once it has been behind. The first check since its last input counts `silent_for` as over.
-    pub(super) fn is_dead(&mut self, silent_for: Duration, queues: &Queues, peer: &PeerProgress) -> bool {
+    pub(super) fn check_liveness(&mut self, silent_for: Duration, queues: &Queues, peer: &PeerProgress) -> Liveness {
         let sent = peer.sent;
+        let last_check = self.life.timers_mut().silence;
+        let alive_at = self.last_sign_of_life(last_check, silent_for, queues, sent);
+        let is_behind = queues.is_blocked || sent.unacknowledged.cast_signed() >= MIN_READ_BYTES;
+        let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
+        self.life.timers_mut().silence = Some(Silence { alive_at, sent, was_behind });
+
+        let timeout = if was_behind { READER_TIMEOUT } else { DEFAULT_IDLE_TIMEOUT };
+        if self.now.saturating_sub(alive_at) >= ticks(timeout) { Liveness::Dead } else { Liveness::Alive }
+    }
+
+    /// The latest time at which the peer may have shown that it is alive.
+    #[inline]
+    fn last_sign_of_life(
+        &self,
+        last_check: Option<Silence>,
+        silent_for: Duration,
+        queues: &Queues,
+        sent: SentBytes,
+    ) -> Tick {
         // Silence is not the peer's fault while the server leaves its input unread. The exception is a full output
         // queue: the server then waits for the peer to read.
-        let is_excused = self.life.keeps_input_waiting(queues) && !queues.is_full;
-        let last_check = &mut self.life.timers_mut().silence;
-        let alive_at = match *last_check {
-            _ if is_excused => self.now,
+        if self.life.keeps_input_waiting(queues) && !queues.is_full {
+            return self.now;
+        }
+        match last_check {
             Some(silence) if silence.has_read_since(sent) => self.now,
             Some(silence) => silence.alive_at,
             // Only the next check shows whether this output moves.
             None if sent.unacknowledged > 0 => self.now,
             None => self.now.saturating_sub(ticks(silent_for)),
-        };
-        let is_behind = queues.is_blocked || sent.unacknowledged.cast_signed() >= MIN_READ_BYTES;
-        let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
-        *last_check = Some(Silence { alive_at, sent, was_behind });
-        let timeout = if was_behind { READER_TIMEOUT } else { DEFAULT_IDLE_TIMEOUT };
-        self.now.saturating_sub(alive_at) >= ticks(timeout)
+        }
     }
 
     /// The rule for fixed timeouts: whether the peer has taken waiting output since the last check. The first check
     /// that finds waiting output assumes so, unless the peer's system has acknowledged nothing for `timeout`.
-    pub(super) fn is_reading(&mut self, timeout: Tick, peer: &PeerProgress) -> bool {
+    pub(super) fn check_reading(&mut self, timeout: Tick, peer: &PeerProgress) -> ReadActivity {
         if peer.is_taking_output {
-            return true;
+            return ReadActivity::Reading;
         }
-        let Some(delivery) = peer.delivery else { return false };
+        let Some(delivery) = peer.delivery else { return ReadActivity::NotReading };
         if self.life.is_output_lost() || delivery.silence > TICK * timeout {
-            return false;
+            return ReadActivity::NotReading;
         }
-        let last_check = &mut self.life.timers_mut().acknowledged;
-        if delivery.waiting == 0 {
-            // If the last part has arrived since the last check, the peer may still be reading it from its own buffer.
-            return last_check.take().is_some();
+
+        // A check records the acknowledged bytes only while more output waits.
+        let has_waiting_output = delivery.waiting > 0;
+        let timers = self.life.timers_mut();
+        let at_last_check = timers.acknowledged;
+        timers.acknowledged = has_waiting_output.then_some(delivery.acknowledged);
+
+        match at_last_check {
+            // Only the next check shows whether this output moves.
+            None if has_waiting_output => ReadActivity::Reading,
+            // There was nothing to read.
+            None => ReadActivity::NotReading,
+            // The output has not moved.
+            Some(before) if has_waiting_output && before == delivery.acknowledged => ReadActivity::NotReading,
+            // More output has arrived. If that was the last part, the peer may still be reading it from its own buffer.
+            Some(_) => ReadActivity::Reading,
         }
-        let acknowledged_before = last_check.replace(delivery.acknowledged);
-        acknowledged_before != Some(delivery.acknowledged)
     }
 
     /// A peer that ignores Pings will not answer a Close either, so the connection ends without that answer.

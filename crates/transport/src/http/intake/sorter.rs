@@ -13,7 +13,7 @@ use super::frame::{
     ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, MAX_PAYLOAD_BYTES, RST_STREAM,
     SETTINGS,
 };
-use super::streams::StreamTable;
+use super::streams::{DataOutcome, StreamTable, TrailersOutcome};
 use crate::http::config::PREFACE;
 
 /// The input on its way from the socket to `h2`. An idle connection has none.
@@ -103,8 +103,7 @@ impl FrameSorter {
                 // `h2` keeps nothing of an empty frame, and limits their number.
                 DATA if payload.is_empty() && !head.has(END_STREAM) => {}
                 DATA => {
-                    let is_taken = streams.handle_data(head, payload)?;
-                    if is_taken {
+                    if streams.handle_data(head, payload)? == DataOutcome::Taken {
                         transit.unsorted.advance(frame_bytes);
                         continue;
                     }
@@ -115,8 +114,7 @@ impl FrameSorter {
                 }
                 // HEADERS on an earlier stream are trailers.
                 HEADERS => {
-                    let has_all_data = streams.handle_trailers(head.stream, &mut transit.for_h2)?;
-                    if !has_all_data {
+                    if streams.handle_trailers(head.stream, &mut transit.for_h2)? == TrailersOutcome::WaitForData {
                         return Ok(NextStep::ReadAhead(head.stream));
                     }
                 }

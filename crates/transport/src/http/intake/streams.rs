@@ -60,6 +60,23 @@ struct Credit {
     bytes: u32,
 }
 
+/// What the table has done with a DATA frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DataOutcome {
+    /// Its data is in a backlog, or was dropped.
+    Taken,
+    /// Nothing: the frame must go on to `h2`.
+    LeftToH2,
+}
+
+/// Whether the trailers of a stream may go on to `h2`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TrailersOutcome {
+    Ready,
+    /// `h2` has no window yet for all the data before them.
+    WaitForData,
+}
+
 /// Methods for the connection's task.
 impl StreamTable {
     pub(super) fn shared(limits: IntakeLimits) -> SharedStreams {
@@ -89,21 +106,21 @@ impl StreamTable {
         Some(id)
     }
 
-    /// Takes a DATA frame. Returns `false` if the frame must go on to `h2` instead.
-    pub(super) fn handle_data(&mut self, head: FrameHead, payload: &[u8]) -> Result<bool, Reason> {
+    /// Takes a DATA frame, unless it must go on to `h2`.
+    pub(super) fn handle_data(&mut self, head: FrameHead, payload: &[u8]) -> Result<DataOutcome, Reason> {
         let limits = self.limits;
         let Some(entry) = self.entry(head.stream) else {
-            // Drop the data of an abandoned stream, and give its share of the connection's window back.
-            let is_abandoned = self.abandoned.contains(&head.stream);
-            if is_abandoned {
-                self.credit(CONNECTION, payload.len());
+            if !self.abandoned.contains(&head.stream) {
+                return Ok(DataOutcome::LeftToH2);
             }
-            return Ok(is_abandoned);
+            // Drop the data of an abandoned stream, and give its share of the connection's window back.
+            self.credit(CONNECTION, payload.len());
+            return Ok(DataOutcome::Taken);
         };
         match entry.sender {
             SenderState::Open => {}
             SenderState::Ending => return Err(Reason::STREAM_CLOSED),
-            SenderState::Ended => return Ok(false),
+            SenderState::Ended => return Ok(DataOutcome::LeftToH2),
         }
         let data = head.data(payload)?;
         if head.has(END_STREAM) {
@@ -131,20 +148,23 @@ impl StreamTable {
         if self.credits.len() > self.entries.len() + MAX_STALE_CREDITS {
             return Err(Reason::ENHANCE_YOUR_CALM);
         }
-        Ok(true)
+        Ok(DataOutcome::Taken)
     }
 
-    /// Gives `h2` the data that precedes the trailers, and returns whether that was all. Trailers cannot wait with the
-    /// data, because `h2` must decode the fields of all streams in their order.
-    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<bool, Reason> {
-        let Some(entry) = self.entry(id) else { return Ok(true) };
+    /// Gives `h2` the data that precedes the trailers. Trailers cannot wait in the backlog with the data, because `h2`
+    /// must decode the fields of all streams in their order.
+    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<TrailersOutcome, Reason> {
+        let Some(entry) = self.entry(id) else { return Ok(TrailersOutcome::Ready) };
         entry.catch_up(for_h2);
         if entry.backlog_bytes() == 0 {
             entry.sender = SenderState::Ended;
         } else if !entry.has_grown {
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        Ok(entry.sender == SenderState::Ended)
+        match entry.sender {
+            SenderState::Ended => Ok(TrailersOutcome::Ready),
+            SenderState::Open | SenderState::Ending => Ok(TrailersOutcome::WaitForData),
+        }
     }
 
     /// Handles the client's RST_STREAM: gives `h2` as much of the backlog as it may get, and ends the stream's input.
