@@ -55,14 +55,7 @@ impl Listen {
     /// Adds the listeners to `config`, and describes them in `rules`, the summary of the settings.
     pub(crate) fn apply(&self, mut config: Config, rules: &mut Vec<String>) -> Result<Config, BoxError> {
         let networks = self.networks().map_err(|why| format!("--trusted-proxy or WINGBEAT_TRUSTED_PROXY: {why}"))?;
-        let address = match &self.listen {
-            Some(listen) => Some(listen.parse::<SocketAddr>().map_err(|_| {
-                format!("--listen is {listen:?}, expected an address and a port such as 127.0.0.1:4000")
-            })?),
-            None if self.unix.is_none() || self.has_both_in_variables() => Some(config.transport.listen),
-            None => None,
-        };
-        if let Some(address) = address {
+        if let Some(address) = self.tcp_address(config.transport.listen)? {
             config.transport.listen = address;
             let listener = self.with_proxies(Listener::tcp(address), &networks);
             let listener = match self.tls()? {
@@ -79,19 +72,37 @@ impl Listen {
             rules.push(format!("address: unix:{}", path.display()));
         }
 
-        let proxies = match &networks[..] {
-            [] if self.proxy_protocol => "this machine".into(),
-            [] => "none".into(),
-            networks => Vec::from_iter(networks.iter().map(Network::to_string)).join(" "),
-        };
-        let protocol = if self.proxy_protocol { ", with the PROXY protocol" } else { "" };
-        rules.push(format!("trusted proxies: {proxies}{protocol}"));
+        rules.push(self.proxy_rule(&networks));
         config.transport = config.transport.with_shared_port(self.shared_port);
         config.transport.http2.has_websockets = !self.no_http2_websockets;
         Ok(match self.max_connections_per_address {
             Some(most) => config.with_max_connections_per_address(Some(most)),
             None => config,
         })
+    }
+
+    /// The TCP address to listen on, which is `default` without `--listen`. `None` if the server listens only on a Unix
+    /// socket.
+    fn tcp_address(&self, default: SocketAddr) -> Result<Option<SocketAddr>, String> {
+        match &self.listen {
+            Some(listen) => match listen.parse() {
+                Ok(address) => Ok(Some(address)),
+                Err(_) => Err(format!("--listen is {listen:?}, expected an address and a port such as 127.0.0.1:4000")),
+            },
+            None if self.unix.is_none() || self.has_both_in_variables() => Ok(Some(default)),
+            None => Ok(None),
+        }
+    }
+
+    /// Describes the trusted proxies for the summary of the settings.
+    fn proxy_rule(&self, networks: &[Network]) -> String {
+        let proxies = match networks {
+            [] if self.proxy_protocol => "this machine".into(),
+            [] => "none".into(),
+            networks => Vec::from_iter(networks.iter().map(Network::to_string)).join(" "),
+        };
+        let protocol = if self.proxy_protocol { ", with the PROXY protocol" } else { "" };
+        format!("trusted proxies: {proxies}{protocol}")
     }
 
     /// Lets `listener` trust the proxies in `networks`, and expect the PROXY protocol if that is turned on.

@@ -262,17 +262,33 @@ fn parse(data: &str) -> Result<Value, BoxError> {
 
 /// Finds the numbers in valid JSON: everything outside of strings that looks like a number.
 fn numbers(json: &str) -> impl Iterator<Item = &str> {
-    let mut is_escaped = false;
-    let mut is_string = false;
-    json.split(move |letter: char| {
-        let is_quote = letter == '"' && !is_escaped;
-        is_escaped = is_string && letter == '\\' && !is_escaped;
-        if is_quote {
-            is_string = !is_string;
+    let mut place = JsonPlace::Outside;
+    let is_separator = move |letter: char| {
+        place = place.after(letter);
+        place != JsonPlace::Outside || !matches!(letter, '0'..='9' | '-' | '+' | '.' | 'e' | 'E')
+    };
+    // The `e` of `true` and `false` also lies between separators, so check the first character.
+    json.split(is_separator).filter(|number| number.starts_with(|first: char| first == '-' || first.is_ascii_digit()))
+}
+
+/// A position in JSON text, in relation to its strings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JsonPlace {
+    Outside,
+    InString,
+    /// In a string, after a backslash that escapes the next character.
+    AfterBackslash,
+}
+
+impl JsonPlace {
+    fn after(self, letter: char) -> Self {
+        match (self, letter) {
+            (Self::Outside, '"') => Self::InString,
+            (Self::Outside, _) | (Self::InString, '"') => Self::Outside,
+            (Self::InString, '\\') => Self::AfterBackslash,
+            (Self::InString | Self::AfterBackslash, _) => Self::InString,
         }
-        is_string || is_quote || !matches!(letter, '0'..='9' | '-' | '+' | '.' | 'e' | 'E')
-    })
-    .filter(|number| number.starts_with(|first: char| first == '-' || first.is_ascii_digit()))
+    }
 }
 
 fn is_integral(byte: u8) -> bool {

@@ -139,27 +139,17 @@ impl Subscriptions {
             } else {
                 if Instant::now() >= log_at {
                     log_at = Instant::now() + LOG_INTERVAL;
-                    tracing::error!(
-                        refusals,
-                        "{} refuses subscriptions: joins of new topics fail, and refused topics miss the broadcasts \
-                         of other nodes; raise its limit of subscriptions",
-                        E::NAME
-                    );
+                    log_refusals::<E>(refusals);
                 }
+                // Wait for a change, but only until the refused topics are due for another attempt.
                 let due = *retry_at.get_or_insert_with(|| Instant::now() + RETRY_DELAY);
                 let _ = timeout_at(due, self.changed.notified()).await;
                 if retry_at.take_if(|due| Instant::now() >= *due).is_some() {
                     self.interest.lock().retry_refused();
                 }
             }
-            let topics = self.interest.lock().take_lost();
-            if topics > 0 {
-                tracing::warn!(
-                    topics,
-                    "{} has ended subscriptions; broadcasts may be lost, subscribing again",
-                    E::NAME
-                );
-            }
+            self.log_lost::<E>();
+
             let changes = self.interest.lock().begin_round();
             if changes != TopicChanges::default()
                 && let Err(error) = engine.subscribe(connection, &changes).await
@@ -167,6 +157,14 @@ impl Subscriptions {
                 return error;
             }
             self.end_round(TopicInterest::end_round);
+        }
+    }
+
+    /// Logs how many subscriptions the broker has ended by itself since the last call, if any.
+    fn log_lost<E: Engine>(&self) {
+        let topics = self.interest.lock().take_lost();
+        if topics > 0 {
+            tracing::warn!(topics, "{} has ended subscriptions; broadcasts may be lost, subscribing again", E::NAME);
         }
     }
 
@@ -201,4 +199,13 @@ impl Subscriptions {
             let _ = ended.wait_for(|ended| *ended >= round).await;
         })
     }
+}
+
+fn log_refusals<E: Engine>(refusals: usize) {
+    tracing::error!(
+        refusals,
+        "{} refuses subscriptions: joins of new topics fail, and refused topics miss the broadcasts of other nodes; \
+         raise its limit of subscriptions",
+        E::NAME
+    );
 }

@@ -50,6 +50,13 @@ enum ResponseStage {
     Failed(RequestError),
 }
 
+/// What has become of a piece of the request's body.
+enum PieceOutcome {
+    Queued,
+    /// The connection no longer takes pieces of the body.
+    QueueClosed,
+}
+
 /// A part of a response, in the order in which they arrive.
 #[derive(Clone)]
 pub enum Part {
@@ -167,16 +174,7 @@ impl Exchange {
     /// was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
         if self.framing.is_complete() {
-            // The body has reached its `Content-Length`, so queue its end. Do not wait until the end is sent: the
-            // server may refuse the body, or may read more of it only after the client has read the response. If the
-            // end cannot be sent, `recv` returns the error.
-            let end = (UploadPiece::End(None), oneshot::channel().0);
-            if let Some(pieces) = &self.pieces {
-                let is_queue_full = matches!(pieces.try_send(end), Err(TrySendError::Full(_)));
-                if !is_queue_full {
-                    self.pieces = None;
-                }
-            }
+            self.try_queue_end();
         }
         let mut body = BytesMut::new();
         let max_bytes = self.ticket.inner.options.max_body_bytes;
@@ -193,6 +191,19 @@ impl Exchange {
             return Err(error);
         }
         Ok(self.head.ok_or_else(cut)?.map(|()| body.freeze()))
+    }
+
+    /// Queues the end of a body that has reached its `Content-Length`, if the queue has space.
+    ///
+    /// It does not wait until the end is sent: the server may refuse the body, or may read more of it only after the
+    /// client has read the response. If the end cannot be sent, `recv` returns the error.
+    fn try_queue_end(&mut self) {
+        let Some(pieces) = &self.pieces else { return };
+        let (receipt, _) = oneshot::channel();
+        let is_queue_full = matches!(pieces.try_send((UploadPiece::End(None), receipt)), Err(TrySendError::Full(_)));
+        if !is_queue_full {
+            self.pieces = None;
+        }
     }
 
     /// Sends a piece of the body, and waits until the connection has space for it. This also works after the end
@@ -232,16 +243,15 @@ impl Exchange {
             if let UploadPiece::Data(data) = &piece {
                 self.framing.add_piece(data.len())?;
             }
-            let is_queued = permit.is_ok();
+            let outcome = if permit.is_ok() { PieceOutcome::Queued } else { PieceOutcome::QueueClosed };
             match permit {
                 Ok(permit) => permit.send((piece, receipt)),
                 // Without its sender, `passed_on` returns at once.
                 Err(_) => drop((piece, receipt)),
             }
             let _ = passed_on.await;
-            Ok(is_queued)
+            Ok(outcome)
         };
-        // `sent` is `Ok(true)` if the piece was queued, and `Ok(false)` if the queue was closed.
         let sent = self.ticket.run(sending).await.and_then(|sent| sent);
         if is_end {
             self.pieces = None;
@@ -252,11 +262,10 @@ impl Exchange {
             None => sent,
         };
         let sent = match sent {
-            Ok(true) => Ok(()),
-            // The connection no longer takes pieces of the body. hyper drops their receiver when the body has reached
-            // its `Content-Length`, and when the connection ends. `written` succeeds in the first case, and fails in
-            // the second.
-            Ok(false) => self.ticket.written().await,
+            Ok(PieceOutcome::Queued) => Ok(()),
+            // hyper drops the receiver of the pieces when the body has reached its `Content-Length`, and when the
+            // connection ends. `written` succeeds in the first case, and fails in the second.
+            Ok(PieceOutcome::QueueClosed) => self.ticket.written().await,
             Err(error) => Err(error),
         };
         sent.map_err(|error| self.handle_upload_error(error))

@@ -28,6 +28,14 @@ pub(super) enum RequestKind {
     WebSocket(Option<Box<Request<()>>>),
 }
 
+/// The authority in the URI of a request.
+struct UriAuthority {
+    /// The host, with its port if the URI has one.
+    host: String,
+    /// The `Authorization` header for the user and password in the URI.
+    authorization: Option<HeaderValue>,
+}
+
 impl PendingHead {
     /// Builds the request that is sent. Adds cookies and default headers, and sets the host, the URI and the body's
     /// length as `protocol` requires.
@@ -48,8 +56,11 @@ impl PendingHead {
             }
             _ => self.request.clone(),
         };
-        let (host, authorization) = self.authority().unzip();
-        let mut authorization = authorization.flatten();
+        let (host, mut authorization) = match self.authority() {
+            Some(UriAuthority { host, authorization }) => (Some(host), authorization),
+            None => (None, None),
+        };
+        // Credentials in the request's URI take precedence over those of the connection.
         if authorization.is_none() && inner.authorization.is_some() && self.is_own(inner) {
             authorization = inner.authorization.clone();
         }
@@ -81,6 +92,7 @@ impl PendingHead {
         // Over HTTP/2 the host is a part of the URI (`:authority`), so a Host header moves there.
         let header = if is_http2 { request.headers_mut().remove(HOST) } else { None };
         let host_in_header = || Some(header?.to_str().ok()?.to_owned());
+        // The host in the URI takes precedence over the header, and the header over the host of the connection.
         let host = host.or_else(host_in_header).unwrap_or_else(|| origin.host_header());
         if !is_http2 {
             request.headers_mut().entry(HOST).or_insert(HeaderValue::try_from(&host)?);
@@ -101,11 +113,11 @@ impl PendingHead {
 
     /// The host of the URI, if it has one. User and password become an `Authorization` header: they must not be sent as
     /// part of the URI (RFC 9112 §3.2, RFC 9113 §8.3.1).
-    fn authority(&self) -> Option<(String, Option<HeaderValue>)> {
+    fn authority(&self) -> Option<UriAuthority> {
         // `take_credentials` needs a URL, so add a scheme and remove it afterwards.
         let url = format!("http://{}", self.request.uri().authority()?);
         let (url, authorization) = take_credentials(&url);
-        Some((url["http://".len()..].to_owned(), authorization))
+        Some(UriAuthority { host: url["http://".len()..].to_owned(), authorization })
     }
 
     /// Whether URI and Host header name no other authority than that of the connection. Only such a request gets the
@@ -113,7 +125,7 @@ impl PendingHead {
     fn is_own(&self, inner: &ConnectionInner) -> bool {
         let scheme = if inner.origin.is_secure() { "wss" } else { "ws" };
         let is_origin = |host: &str| WebSocketUri::parse(&format!("{scheme}://{host}")).as_ref() == Ok(&inner.origin);
-        self.authority().is_none_or(|(host, _)| is_origin(&host))
+        self.authority().is_none_or(|authority| is_origin(&authority.host))
             && self.request.headers().get_all(HOST).iter().all(|host| host.to_str().is_ok_and(is_origin))
     }
 

@@ -42,8 +42,16 @@ pub struct ReconnectingWebSocket {
 
 /// The application's function that gets each reopened WebSocket, and how the previous one ended.
 pub(super) type ResumeCallback = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
-/// The future that reopens the WebSocket. It returns the result, and the new values of `attempts` and `failures`.
-type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, ConnectAttempts, u32)> + Send>>;
+/// The future that reopens the WebSocket.
+type Reopening = Pin<Box<dyn Future<Output = ReopenOutcome> + Send>>;
+
+/// The result of the attempts to reopen, and the new values for the fields of the same names in
+/// `ReconnectingWebSocket`.
+struct ReopenOutcome {
+    reopened: Result<WebSocket, ConnectError>,
+    attempts: ConnectAttempts,
+    failures: u32,
+}
 
 impl ReconnectingWebSocket {
     pub(super) async fn open(
@@ -75,7 +83,7 @@ impl ReconnectingWebSocket {
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         loop {
             if let Some(reopening) = &mut self.reopening {
-                let (reopened, attempts, failures) = reopening.await;
+                let ReopenOutcome { reopened, attempts, failures } = reopening.await;
                 self.reopening = None;
                 self.attempts = attempts;
                 self.failures = failures;
@@ -95,8 +103,7 @@ impl ReconnectingWebSocket {
                 self.failures = 0;
                 return Some(message);
             }
-            let is_over = self.is_closed || self.error.is_some() || self.inner.closing.is_cancelled();
-            if is_over || !self.socket.outcome().is_some_and(is_lost) {
+            if !self.should_reopen() {
                 return None;
             }
             let inner = self.inner.clone();
@@ -104,6 +111,12 @@ impl ReconnectingWebSocket {
             let options = self.options.clone();
             self.reopening = Some(Box::pin(reopen(inner, path, options, self.attempts, self.failures)));
         }
+    }
+
+    /// Whether another WebSocket follows the one that has just ended.
+    fn should_reopen(&self) -> bool {
+        let is_over = self.is_closed || self.error.is_some() || self.inner.closing.is_cancelled();
+        !is_over && self.socket.outcome().is_some_and(is_lost)
     }
 
     /// Sends a message, and waits until it is written, like [`WebSocket::send`].
@@ -151,13 +164,14 @@ fn is_lost(closed: &WebSocketEnd) -> bool {
     }
 }
 
+/// Tries to open a new WebSocket, with a delay before each attempt, until one succeeds or no more are allowed.
 async fn reopen(
     inner: Arc<ConnectionInner>,
     path: String,
     options: WebSocketOptions,
     mut attempts: ConnectAttempts,
     mut failures: u32,
-) -> (Result<WebSocket, ConnectError>, ConnectAttempts, u32) {
+) -> ReopenOutcome {
     let retry = &inner.options.retry;
     // The error of the latest attempt to reopen.
     let mut error = None;
@@ -188,7 +202,7 @@ async fn reopen(
         }
     };
     attempts.handle_open();
-    (reopened, attempts, failures)
+    ReopenOutcome { reopened, attempts, failures }
 }
 
 impl fmt::Debug for ReconnectingWebSocket {

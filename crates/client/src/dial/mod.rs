@@ -232,18 +232,14 @@ async fn run_steps(
 ) -> Result<Dialed, ConnectError> {
     let from_environment = proxy_from_environment(uri, options)?;
     let proxies = from_environment.as_slice().iter().chain(&options.proxies).collect::<Vec<_>>();
-    let (mut stream, tcp, address_lock) = first_hop(uri, proxies.first().copied(), options, on_step).await?;
+    let FirstHop { mut stream, tcp, address_lock } = first_hop(uri, proxies.first().copied(), options, on_step).await?;
     for (index, proxy) in proxies.iter().enumerate() {
         if proxy.is_secure() {
             // The configured server name is for the server, not for the proxy (RFC 6066 §3).
             let tls = options.tls.clone().without_server_name();
             stream = Box::new(secure(stream, proxy.host(), &tls, options.tls_timeout, &[HTTP_11], on_step).await?);
         }
-        let (host, port) = match (proxies.get(index + 1), options.addresses.first()) {
-            (Some(next), _) => (next.host().to_owned(), next.port()),
-            (None, Some(address)) if options.connector.is_none() => (address.ip().to_string(), address.port()),
-            (None, _) => (uri.host().to_owned(), uri.port()),
-        };
+        let (host, port) = proxy_target(proxies.get(index + 1).copied(), uri, options);
         on_step(Step::Proxy);
         stream = within(Step::Proxy, options.proxy_timeout, proxy.connect_to(stream, &host, port)).await?;
     }
@@ -253,6 +249,18 @@ async fn run_steps(
     let stream = secure(stream, uri.host(), &options.tls, options.tls_timeout, protocols, on_step).await?;
     let protocol = stream.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
     Ok(Dialed { stream: Box::new(stream), tcp, protocol, address_lock })
+}
+
+/// The host and port that a proxy is asked to connect to: those of the next proxy, or else of the server.
+fn proxy_target(next_proxy: Option<&Proxy>, uri: &WebSocketUri, options: &DialOptions) -> (String, u16) {
+    if let Some(next) = next_proxy {
+        return (next.host().to_owned(), next.port());
+    }
+    match options.addresses.first() {
+        // With a connector, the configured addresses are ignored.
+        Some(address) if options.connector.is_none() => (address.ip().to_string(), address.port()),
+        _ => (uri.host().to_owned(), uri.port()),
+    }
 }
 
 /// The proxy in environment variables, if the options enable it and set no other route.
@@ -265,7 +273,12 @@ fn proxy_from_environment(uri: &WebSocketUri, options: &DialOptions) -> Result<O
     Proxy::for_server(uri).map_err(|error| ConnectError::Io { step: Step::Proxy, source: invalid(error) })
 }
 
-type FirstHop = (Box<dyn Io>, Option<TcpAddresses>, Option<AddressLock>);
+/// The connection to the first proxy, or to the server, before any TLS. The fields are those of `Dialed`.
+struct FirstHop {
+    stream: Box<dyn Io>,
+    tcp: Option<TcpAddresses>,
+    address_lock: Option<AddressLock>,
+}
 
 /// Connects to the first proxy, or to the server if there is none.
 async fn first_hop(
@@ -277,12 +290,13 @@ async fn first_hop(
     if let Some(connector) = &options.connector {
         on_step(Step::Connect);
         let connect = io_step(Step::Connect, connector.connect());
-        return Ok((within(Step::Connect, options.connect_timeout, connect).await?, None, None));
+        let stream = within(Step::Connect, options.connect_timeout, connect).await?;
+        return Ok(FirstHop { stream, tcp: None, address_lock: None });
     }
     if let Some(path) = &options.unix_socket {
         on_step(Step::Connect);
         let stream = within(Step::Connect, options.connect_timeout, io_step(Step::Connect, system::unix(path))).await?;
-        return Ok((Box::new(stream), None, None));
+        return Ok(FirstHop { stream: Box::new(stream), tcp: None, address_lock: None });
     }
     let (host, port) = proxy.map_or((uri.host(), uri.port()), |proxy| (proxy.host(), proxy.port()));
     let addresses = if proxy.is_some() || options.addresses.is_empty() {
@@ -309,7 +323,7 @@ async fn first_hop(
     let _ = stream.set_nodelay(true);
     system::limit_unsent(&stream);
     let tcp = TcpAddresses::of(&stream);
-    Ok((Box::new(stream), tcp, address_lock))
+    Ok(FirstHop { stream: Box::new(stream), tcp, address_lock })
 }
 
 async fn secure(

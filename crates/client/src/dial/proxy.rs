@@ -5,6 +5,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http::uri::Authority;
 use http::{StatusCode, Uri};
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -55,7 +56,7 @@ impl Proxy {
     /// The text is not such a URL, or has a path or an invalid port.
     pub fn parse(text: &str) -> Result<Self, InvalidProxy> {
         let uri: Uri = text.parse().map_err(|_| InvalidProxy("something that is not a URL"))?;
-        let (kind, port) = match uri.scheme_str() {
+        let (kind, default_port) = match uri.scheme_str() {
             Some("http") => (ProxyKind::Http, 80),
             Some("https") => (ProxyKind::Https, 443),
             Some("socks5" | "socks5h") => (ProxyKind::Socks5, 1080),
@@ -71,16 +72,8 @@ impl Proxy {
         }
         let authority =
             uri.authority().filter(|authority| !authority.host().is_empty()).ok_or(InvalidProxy("no host"))?;
-        // `Uri` returns `None` both for an invalid port and for a missing port, so check the text itself for a port.
-        let host_and_port = authority.as_str().rsplit('@').next().unwrap_or_default();
-        let has_port = host_and_port.trim_end_matches(':') != authority.host();
-        let port = if has_port { authority.port_u16().filter(|port| *port > 0) } else { Some(port) };
-        let port = port.ok_or(InvalidProxy("a port that is not a number from 1 to 65535"))?;
-        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let credentials = authority.as_str().rsplit_once('@').map(|(user, _)| {
-            let (name, password) = user.split_once(':').unwrap_or((user, ""));
-            (decoded(name), decoded(password))
-        });
+        let port = parse_port(authority, default_port)?;
+        let credentials = parse_credentials(authority);
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
         Ok(Self { kind, host, port, credentials })
     }
@@ -174,6 +167,27 @@ impl Proxy {
             }
         }
     }
+}
+
+/// The port in `authority`, or `default_port` if it names none.
+fn parse_port(authority: &Authority, default_port: u16) -> Result<u16, InvalidProxy> {
+    // `port_u16` returns `None` both for an invalid port and for a missing port, so check the text itself for a port.
+    let host_and_port = authority.as_str().rsplit('@').next().unwrap_or_default();
+    if host_and_port.trim_end_matches(':') == authority.host() {
+        return Ok(default_port);
+    }
+    match authority.port_u16() {
+        None | Some(0) => Err(InvalidProxy("a port that is not a number from 1 to 65535")),
+        Some(port) => Ok(port),
+    }
+}
+
+/// The percent-decoded user name and password in `authority`. A missing password is empty.
+fn parse_credentials(authority: &Authority) -> Option<(String, String)> {
+    let (user_info, _host) = authority.as_str().rsplit_once('@')?;
+    let (name, password) = user_info.split_once(':').unwrap_or((user_info, ""));
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    Some((decoded(name), decoded(password)))
 }
 
 /// The status of the response at the start of `answer`, and the length of its head; `None` if the head is incomplete.

@@ -48,13 +48,7 @@ impl InputBuffer {
     /// frame. Returns the number of bytes read, or 0 at the end of the stream.
     pub(super) fn poll_read(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.processed > 0 {
-            // Move the unprocessed bytes towards the front, so that they end at an aligned address. The read starts
-            // there.
-            let unread = self.filled - self.processed;
-            let start = self.bytes.as_ptr().wrapping_add(unread).align_offset(ALIGNMENT).min(ALIGNMENT);
-            self.bytes.copy_within(self.processed..self.filled, start);
-            self.processed = start;
-            self.filled = start + unread;
+            self.move_unread_to_front();
         }
         let mut buffer = ReadBuf::new(&mut self.bytes[self.filled..]);
         ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;
@@ -68,6 +62,18 @@ impl InputBuffer {
             self.bytes.resize(self.bytes.len() * 2, 0);
         }
         Poll::Ready(Ok(count))
+    }
+
+    /// Moves the unprocessed bytes towards the front, so that they end at an aligned address. The next read starts
+    /// there.
+    #[inline]
+    fn move_unread_to_front(&mut self) {
+        let unread = self.filled - self.processed;
+        // `align_offset` may return `usize::MAX`. The read is then not aligned, but still correct.
+        let start = self.bytes.as_ptr().wrapping_add(unread).align_offset(ALIGNMENT).min(ALIGNMENT);
+        self.bytes.copy_within(self.processed..self.filled, start);
+        self.processed = start;
+        self.filled = start + unread;
     }
 }
 

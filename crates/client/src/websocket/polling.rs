@@ -30,6 +30,15 @@ const MAX_ANSWER_BYTES: usize = 64 << 10;
 /// a server that sends without a pause could keep the flush from returning.
 const MAX_READS_AHEAD: usize = 16;
 
+/// The result of one attempt to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReadOutcome {
+    /// Input has arrived, or has ended.
+    Advanced,
+    /// Nothing was read: no input waits, or too many Pongs must be written first.
+    Waiting,
+}
+
 impl WebSocket {
     pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
         // Send a Ping if one is due. A slow application can take minutes to receive the messages of one read, and the
@@ -75,19 +84,24 @@ impl WebSocket {
                 self.end(Ending::EndOfStream);
                 continue;
             }
-            if !self.state.phase.has_input_ended() && self.read(cx) {
+            if !self.state.phase.has_input_ended() && self.read(cx) == ReadOutcome::Advanced {
                 continue;
             }
-            // If this WebSocket runs on a `Connection` that is closing, start the closing handshake. A handshake that
-            // has already begun keeps its deadlines; the `Connection` limits it with timeouts of its own.
-            if let Some(shared_connection) = &mut self.shared_connection
-                && self.state.phase.is_open()
-                && shared_connection.poll_closing(cx).is_ready()
-            {
+            if self.poll_connection_closing(cx).is_ready() {
                 self.close(CloseCode::GOING_AWAY, "");
                 continue;
             }
             ready!(self.poll_deadlines(cx));
+        }
+    }
+
+    /// Ready if this WebSocket must start its closing handshake, because it runs on a `Connection` that is closing. A
+    /// handshake that has already begun keeps its deadlines; the `Connection` limits it with timeouts of its own.
+    #[inline]
+    fn poll_connection_closing(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match &mut self.shared_connection {
+            Some(shared_connection) if self.state.phase.is_open() => shared_connection.poll_closing(cx),
+            _ => Poll::Pending,
         }
     }
 
@@ -148,7 +162,7 @@ impl WebSocket {
             // Stop reading once the closing handshake has begun. A later call, such as `recv`, then finds the end of
             // the stream and reports it.
             let may_read = self.input.needs_more && self.state.can_send();
-            if !may_read || !self.read(cx) {
+            if !may_read || self.read(cx) == ReadOutcome::Waiting {
                 break;
             }
             self.keep_input();
@@ -181,12 +195,12 @@ impl WebSocket {
         }
     }
 
-    /// Reads once. Returns whether input has arrived or the connection has ended.
-    fn read(&mut self, cx: &mut Context<'_>) -> bool {
+    /// Reads once, and handles the input or its end.
+    fn read(&mut self, cx: &mut Context<'_>) -> ReadOutcome {
         if self.state.output.answer_bytes > MAX_ANSWER_BYTES {
-            return false;
+            return ReadOutcome::Waiting;
         }
-        let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return false };
+        let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return ReadOutcome::Waiting };
         match read {
             Ok(0) => self.handle_end_of_input(),
             Ok(_) => self.handle_input(),
@@ -195,7 +209,7 @@ impl WebSocket {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.handle_end_of_input(),
             Err(error) => self.end(Ending::ReadError(error.kind())),
         }
-        true
+        ReadOutcome::Advanced
     }
 
     fn handle_input(&mut self) {

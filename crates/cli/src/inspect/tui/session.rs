@@ -139,8 +139,8 @@ impl TuiSession {
             }
         };
         let read_at = self.read_at;
+        let is_paused = self.is_reading_paused();
         let watcher = &mut self.watcher;
-        let is_paused = self.app.is_paused && !self.is_behind;
         let frames = async move {
             if is_paused {
                 std::future::pending::<()>().await;
@@ -164,22 +164,19 @@ impl TuiSession {
             self.last_connections = Some(began);
             needs_redraw = true;
         }
-        if self.app.is_paused && !self.is_behind {
+        if self.is_reading_paused() {
             return needs_redraw;
         }
-        let mut has_more = self.watcher.ready().now_or_never().is_some();
-        if has_more && self.connections_at.is_none() {
-            let next_update = match self.last_connections {
-                Some(last) => began.max(last + CONNECTIONS_INTERVAL),
-                None => began,
-            };
-            self.connections_at = Some(next_update);
+
+        let mut has_more = self.has_unread_entries();
+        if has_more {
+            self.schedule_connections_update(began);
         }
         while has_more {
             let rows = self.watcher.take(ENTRIES_AT_ONCE);
             needs_redraw |= !rows.is_empty();
             self.app.rows.extend(rows);
-            has_more = self.watcher.ready().now_or_never().is_some();
+            has_more = self.has_unread_entries();
             // Check the time after reading, so that each call reads at least one batch, even if this thread was
             // delayed.
             if began.elapsed() >= MAX_READ_TIME {
@@ -197,6 +194,27 @@ impl TuiSession {
         }
         self.read_at = if has_more { began } else { began + REDRAW_INTERVAL };
         needs_redraw
+    }
+
+    /// A pause takes effect only after the frames from before the last change of the filter have been read.
+    fn is_reading_paused(&self) -> bool {
+        self.app.is_paused && !self.is_behind
+    }
+
+    fn has_unread_entries(&mut self) -> bool {
+        self.watcher.ready().now_or_never().is_some()
+    }
+
+    /// Plans an update of the connections for the earliest time that `CONNECTIONS_INTERVAL` allows, unless one is
+    /// planned already.
+    fn schedule_connections_update(&mut self, now: Instant) {
+        if self.connections_at.is_some() {
+            return;
+        }
+        self.connections_at = Some(match self.last_connections {
+            Some(last) => now.max(last + CONNECTIONS_INTERVAL),
+            None => now,
+        });
     }
 }
 

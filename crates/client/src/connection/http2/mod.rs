@@ -138,14 +138,10 @@ impl Http2Session {
             let is_ready = match requests.poll_ready(cx) {
                 Poll::Ready(Err(error)) => {
                     self.requests = None;
-                    // An h2 error that has no error code and is no IO error means that the stream IDs are used up.
-                    let is_orderly = match error.reason() {
-                        Some(reason) => reason == Reason::NO_ERROR,
-                        None => !error.is_io(),
-                    };
-                    return if is_orderly { Poll::Ready(()) } else { Poll::Pending };
+                    return if is_orderly_end(&error) { Poll::Ready(()) } else { Poll::Pending };
                 }
-                ready => ready.is_ready() && is_open,
+                Poll::Ready(Ok(())) => is_open,
+                Poll::Pending => false,
             };
             let max_streams = self.connection.max_concurrent_send_streams().min(self.inner.options.max_streams.into());
             let mut state = self.link.lock();
@@ -158,9 +154,11 @@ impl Http2Session {
             drop(state);
 
             // A WebSocket waits in the queue until it is known whether the server supports WebSockets.
-            let can_start =
-                |job: &RequestJob| takes_websockets.is_some() || !matches!(job.head.kind, RequestKind::WebSocket(_));
-            match std::task::ready!(self.inner.queue.poll_next(cx, |job| is_free && can_start(job))) {
+            let can_start = |job: &RequestJob| match job.head.kind {
+                RequestKind::WebSocket(_) => is_free && takes_websockets.is_some(),
+                RequestKind::Request | RequestKind::Tunnel => is_free,
+            };
+            match std::task::ready!(self.inner.queue.poll_next(cx, can_start)) {
                 Some(job) => self.start(job, takes_websockets == Some(true)),
                 None => self.requests = None,
             }
@@ -180,13 +178,23 @@ impl Http2Session {
         let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
             let is_end_of_stream = is_request && upload.is_empty();
             let sent = requests.send_request(request, is_end_of_stream);
-            Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))
+            let (response, output) = sent.map_err(|error| RequestError::Invalid(error.to_string()))?;
+            Ok((response, output, self.link.open_stream(id)))
         });
-        if let Some(((response, output), open_stream)) = started {
+        if let Some((response, output, open_stream)) = started {
             let inner = self.inner.clone();
             let link = self.link.clone();
             let receipts = self.receipts.clone();
             self.streams.push(Http2Stream { inner, link, receipts, output, open_stream }.run(job, response).boxed());
         }
+    }
+}
+
+/// Whether h2 opens no more streams for an ordinary reason: a GOAWAY without an error, or the end of the stream IDs.
+fn is_orderly_end(error: &h2::Error) -> bool {
+    match error.reason() {
+        Some(reason) => reason == Reason::NO_ERROR,
+        // An h2 error that has no error code and is no IO error means that the stream IDs are used up.
+        None => !error.is_io(),
     }
 }

@@ -17,6 +17,9 @@ const MAP: u8 = 5;
 const TAG: u8 = 6;
 const SIMPLE: u8 = 7;
 
+/// The lower five bits of the first byte of an item of indefinite length (§3.2).
+const INDEFINITE: u8 = 31;
+
 /// Ends an item of indefinite length (§3.2.1).
 const BREAK: u8 = 0xff;
 
@@ -39,11 +42,9 @@ fn item(input: &mut ByteCursor<'_>, depth: usize) -> Option<Value> {
     let major = first >> 5;
     let additional = first & 0x1f;
     let argument = match additional {
-        small @ 0..=23 => Some(small.into()),
-        size @ 24..=27 => Some(input.number(1 << (size - 24))?),
-        // An item of indefinite length, which ends at the byte `BREAK`.
-        31 if matches!(major, BYTES | TEXT | ARRAY | MAP) => None,
-        _ => return None,
+        // An item of indefinite length has no argument, and ends at the byte `BREAK`.
+        INDEFINITE if matches!(major, BYTES | TEXT | ARRAY | MAP) => None,
+        _ => Some(read_argument(input, additional)?),
     };
     match (major, argument) {
         (UNSIGNED, Some(number)) => Some(number.into()),
@@ -63,7 +64,18 @@ fn item(input: &mut ByteCursor<'_>, depth: usize) -> Option<Value> {
     }
 }
 
-/// Whether another item follows, in a container with a given number of items or of indefinite length.
+/// Reads the argument of an item whose first byte has `additional` in its lower five bits (§3).
+fn read_argument(input: &mut ByteCursor<'_>, additional: u8) -> Option<u64> {
+    match additional {
+        0..=23 => Some(additional.into()),
+        // The argument follows in 1, 2, 4 or 8 bytes.
+        24..=27 => input.number(1 << (additional - 24)),
+        _ => None,
+    }
+}
+
+/// Whether another item follows in a container, or `None` if the input ends too early. `left` counts down the remaining
+/// items. It is `None` for an indefinite length, and the final `BREAK` is then consumed.
 fn has_next_item(input: &mut ByteCursor<'_>, left: &mut Option<u64>) -> Option<bool> {
     match left {
         Some(0) => Some(false),
@@ -84,11 +96,7 @@ fn string(input: &mut ByteCursor<'_>, major: u8, length: Option<u64>) -> Option<
     let mut joined = Vec::new();
     while has_next_item(input, &mut None)? {
         let first = input.byte().filter(|first| first >> 5 == major)?;
-        let length = match first & 0x1f {
-            small @ 0..=23 => small.into(),
-            size @ 24..=27 => input.number(1 << (size - 24))?,
-            _ => return None,
-        };
+        let length = read_argument(input, first & 0x1f)?;
         joined.extend_from_slice(input.take(usize::try_from(length).ok()?)?);
     }
     Some(joined)

@@ -47,29 +47,40 @@ impl Rows {
         }
         let Some(first) = new.first() else { return };
         let place = self.rows.partition_point(|row| row.at <= first.at);
+        self.merge_at(place, new);
+        self.remove_surplus();
+        if self.is_following {
+            self.cursor.at = self.rows.len() - 1;
+        }
+    }
+
+    /// Merges `new` with the lines from the index `place` on. The selected line stays selected.
+    fn merge_at(&mut self, place: usize, mut new: Vec<Row>) {
         // The selected line can move only if it comes after the first new line.
         let chosen = if self.cursor.at >= place { self.chosen().map(identity) } else { None };
 
         let mut later: Vec<Row> = self.rows.split_off(place).into();
-        if !later.is_empty() {
+        if later.is_empty() {
+            self.rows.extend(new);
+        } else {
             later.append(&mut new);
             // The old and the new lines are each sorted already, so `sort_by` only has to merge them, which is fast.
             later.sort_by(|one, other| one.at.total_cmp(&other.at));
-            std::mem::swap(&mut later, &mut new);
+            self.rows.extend(later);
         }
-        self.rows.extend(new);
+
         if let Some(chosen) = chosen {
             let moved = self.rows.iter().skip(place).position(|row| identity(row) == chosen);
             self.cursor.at = place + moved.unwrap_or_default();
         }
+    }
 
+    /// Removes the oldest lines beyond `MAX_ROWS`.
+    fn remove_surplus(&mut self) {
         let surplus = self.rows.len().saturating_sub(MAX_ROWS);
         self.rows.drain(..surplus);
         self.removed += surplus as u64;
         self.cursor.slide(surplus);
-        if self.is_following {
-            self.cursor.at = self.rows.len() - 1;
-        }
     }
 
     fn wants(&self, row: &Row) -> bool {

@@ -4,6 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Clear, Widget};
+use wingbeat::inspector::query::QueryError;
 
 use super::super::app::App;
 use super::super::keys::BINDINGS;
@@ -45,21 +46,10 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
     if let Some(error) = filter.error()
         && suggestions.is_empty()
     {
-        let text = Line::raw(format!(" expected {}", error.expected));
-        let found =
-            if error.found.is_empty() { " and nothing came".to_owned() } else { format!(" found `{}`", error.found) };
-        let mut lines = wrap(text, usize::from(below.width).saturating_sub(3), Wrap::Words(1));
-        lines.push(found.into());
-        panel(buffer, below, "", &lines, theme);
-        let before: String = filter.editor().text().chars().take(error.at).collect();
-        let column = FILTER.len() + Span::raw(before).width();
-        let place = row_of(below, 0);
-        if column < place.width.into() {
-            let place = Rect { x: place.x + column as u16, width: 1, ..place };
-            put(buffer, place, 0, &Span::styled("▲", theme.style(TextRole::Bad)).into());
-        }
+        filter_error(app, error, below, buffer);
         return;
     }
+
     // If not all suggestions fit, skip the first ones, so that the selected suggestion stays visible.
     let height = usize::from(below.height).saturating_sub(2);
     let skipped = taken.map_or(0, |taken| (taken + 1).saturating_sub(height));
@@ -74,6 +64,26 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
         if let Some(taken) = taken {
             buffer.set_style(row_of(area, taken - skipped), theme.chosen());
         }
+    }
+}
+
+/// Draws what the filter's parser has expected and found, in the `area` below the filter.
+fn filter_error(app: &App, error: &QueryError, area: Rect, buffer: &mut Buffer) {
+    let theme = app.theme;
+    let expected = Line::raw(format!(" expected {}", error.expected));
+    let found =
+        if error.found.is_empty() { " and nothing came".to_owned() } else { format!(" found `{}`", error.found) };
+    let mut lines = wrap(expected, usize::from(area.width).saturating_sub(3), Wrap::Words(1));
+    lines.push(found.into());
+    panel(buffer, area, "", &lines, theme);
+
+    // An arrow in the panel's top border points at the error in the filter above.
+    let before_error: String = app.filter.editor().text().chars().take(error.at).collect();
+    let column = FILTER.len() + Span::raw(before_error).width();
+    let border = row_of(area, 0);
+    if column < border.width.into() {
+        let arrow = Rect { x: border.x + column as u16, width: 1, ..border };
+        put(buffer, arrow, 0, &Span::styled("▲", theme.style(TextRole::Bad)).into());
     }
 }
 
