@@ -103,7 +103,8 @@ impl FrameSorter {
                 // `h2` keeps nothing of an empty frame, and limits their number.
                 DATA if payload.is_empty() && !head.has(END_STREAM) => {}
                 DATA => {
-                    if streams.handle_data(head, payload)? == DataOutcome::Taken {
+                    let outcome = streams.handle_data(head, payload)?;
+                    if outcome == DataOutcome::Taken {
                         transit.unsorted.advance(frame_bytes);
                         continue;
                     }
@@ -114,7 +115,8 @@ impl FrameSorter {
                 }
                 // HEADERS on an earlier stream are trailers.
                 HEADERS => {
-                    if streams.handle_trailers(head.stream, &mut transit.for_h2)? == TrailersOutcome::WaitForData {
+                    let outcome = streams.handle_trailers(head.stream, &mut transit.for_h2)?;
+                    if outcome == TrailersOutcome::WaitForData {
                         return Ok(NextStep::ReadAhead(head.stream));
                     }
                 }
