@@ -576,7 +576,9 @@ impl ActiveTopic {
     }
 
     /// When the timer next has work for this topic: to end a lingering presence, to publish, or to drop this state.
-    fn next_work_at(&self) -> Option<Instant> {
+    fn next_work_at(&mut self) -> Option<Instant> {
+        let lingering_ends_at = self.lingering.next();
+        let inherited_ends_at = self.inherited.next();
         let publish_or_drop_at = if self.is_publishing {
             // `end_publishing` plans the next work.
             None
@@ -588,7 +590,7 @@ impl ActiveTopic {
         } else {
             Some(self.keep_until)
         };
-        [self.lingering.next(), self.inherited.next(), publish_or_drop_at].into_iter().flatten().min()
+        [lingering_ends_at, inherited_ends_at, publish_or_drop_at].into_iter().flatten().min()
     }
 
     /// Returns `count` if clients must get it: the mode is `CountOnly`, and it differs from the last published count.

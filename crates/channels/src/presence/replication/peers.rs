@@ -201,7 +201,7 @@ impl<M: WireMeta> PeerNodes<M> {
         if candidates().any(|peer| peer.replica.name == replica.name) {
             return &replica.name;
         }
-        // That node did not answer, or only other nodes have reported the changes. Ask it only if no other one can help.
+        // That node did not answer, or only other nodes have reported the changes. Ask it only as a last resort.
         match candidates().next() {
             Some(other) => &other.replica.name,
             None => &replica.name,
