@@ -24,6 +24,8 @@ const folder = process.env.WINGBEAT_EARLIER_RELEASE;
 const earlier = folder && join(folder, "reference-app");
 const TOPIC = "log:releases";
 const BURST = 1_000;
+/** The release c077ef25 refuses a push with `busy` while 64 others of its client wait, whichever node owns the room. */
+const BURST_ON_EARLIER = folder && basename(folder).startsWith("c077ef25") ? 64 : BURST;
 
 /** The first releases had no rooms and no PostgreSQL. The options of their apps show that. */
 const help = earlier ? execFileSync(earlier, ["--help"], { encoding: "utf8" }) : "";
@@ -125,9 +127,10 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
         }
         const [watcher, sender] = members;
         // More than a member may have under way.
-        const numbers = Array.from({ length: BURST }, (_, n) => n);
+        const burst = first === "new" ? BURST_ON_EARLIER : BURST;
+        const numbers = Array.from({ length: burst }, (_, n) => n);
         const replied = [];
-        await Promise.all([watcher.hears(BURST), ...numbers.map((n) => sender.add().then(() => replied.push(n)))]);
+        await Promise.all([watcher.hears(burst), ...numbers.map((n) => sender.add().then(() => replied.push(n)))]);
         assert.deepEqual(watcher.items, numbers);
         assert.deepEqual(replied, numbers);
         assert.deepEqual(ledger.faults(watcher.items), []);
