@@ -10,6 +10,7 @@
 //! | make a certificate | [`Identity`] |
 //! | wait for a state that no event announces | [`eventually`] |
 //! | put a faulty network before a server | [`FaultyProxy`] |
+//! | use real sockets on a paused clock, on Linux | `link::Link` |
 //! | write temporary files | [`Folder`] |
 //! | run another server until the test ends | [`Background`] |
 //! | collect a log | [`LogBuffer`], [`is_slow_turn`] |
@@ -21,6 +22,8 @@ mod folder;
 pub mod frame;
 mod http;
 mod identity;
+#[cfg(target_os = "linux")]
+pub mod link;
 mod log_buffer;
 mod peer;
 mod program;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_client::{CloseCode, Message, OwnedMessage};
+use wingbeat_testkit::link::Link;
 
-use super::link::Link;
 use super::styles::Style;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use wingbeat_client::{CloseCode, EndCause};
+use wingbeat_testkit::link::Condition;
 use wingbeat_transport::Cause;
 
-use super::link::Condition;
 use super::scenario::{Outcome, Scenario, Transport};
 use super::styles::Style::{self, Callbacks, Loop, Sender, Split};
 use super::{millis, seconds, simulate};

@@ -9,12 +9,12 @@ use wingbeat_client::callback::{self, Target};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols, Retry};
 use wingbeat_client::{CloseCode, ConnectOptions, WebSocketEnd};
 use wingbeat_testkit::Identity;
+use wingbeat_testkit::link::{BUFFER_BYTES, Condition, Link};
 use wingbeat_transport::{
     Accept, Closed, Config, Drain, Listener, Running, Server, SocketOptions, TlsConfig, Turn, WebSocket, not_found,
 };
 
 use super::application::{Application, Record, Script};
-use super::link::{BUFFER_BYTES, Condition, Link};
 use super::seconds;
 use super::styles::{ServerCallbacks, Style, run_callbacks, run_loop};
 

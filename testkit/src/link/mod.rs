@@ -1,4 +1,6 @@
-//! The client's TCP connection, which can be slow or fail. It also keeps the clock from advancing while bytes move.
+//! A client's TCP connection, which can be slow or fail. It also keeps a paused clock from advancing while bytes move.
+
+mod kernel;
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -14,20 +16,21 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep, timeout};
-use wingbeat_testkit::PATIENCE;
 
-use super::kernel::{Counters, Kernel, SEGMENT_BYTES};
-use super::millis;
+use self::kernel::{Counters, Kernel, SEGMENT_BYTES};
+use crate::PATIENCE;
 
 /// The size of the kernel's buffers. Small ones fill quickly, which keeps the tests cheap.
-pub(super) const BUFFER_BYTES: usize = 32 << 10;
+pub const BUFFER_BYTES: usize = 32 << 10;
 
 /// The clock advances by at most this before the link looks at the kernel again. What a timer of the server sends can
 /// be this late, because only the client and the applications announce what they do.
-const MAX_STEP: Duration = millis(500);
+const MAX_STEP: Duration = Duration::from_millis(500);
 
+/// How a [`Link`] behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Condition {
+pub enum Condition {
+    /// The client reads and writes as fast as it can.
     Fast,
     /// The client reads this many bytes a second.
     SlowDown(u32),
@@ -37,30 +40,41 @@ pub(super) enum Condition {
     Deaf,
     /// The client reads nothing, and what it writes is lost.
     Cut,
+    /// The client has reset the connection.
     Reset,
 }
 
-pub(super) struct Link {
+/// A TCP connection to a server that runs on the same thread, and so on the same paused clock.
+pub struct Link {
     /// `None` after a reset, or once the client has dropped its stream.
     stream: Mutex<Option<TcpStream>>,
     condition: Mutex<Condition>,
     client_port: u16,
     server_port: u16,
     /// Notified when bytes may begin to move.
-    pub(super) activity: Notify,
+    pub activity: Notify,
     /// When the kernel last took or delivered more than control frames. A window probe can do so at any time.
-    pub(super) moved_at: Mutex<Instant>,
+    pub moved_at: Mutex<Instant>,
 }
 
 /// The client's end of a [`Link`].
-pub(super) struct LinkStream {
+pub struct LinkStream {
     link: Arc<Link>,
     /// The slow direction waits for this.
     delay: Pin<Box<Sleep>>,
 }
 
 impl Link {
-    pub(super) fn connect(server: SocketAddr) -> io::Result<Arc<Self>> {
+    /// Whether this system tells the state of its sockets. A test must skip itself without that.
+    pub fn is_available() -> bool {
+        let Err(error) = Kernel::open() else { return true };
+        assert!(std::env::var_os("CI").is_none(), "CI must allow sock_diag: {error}");
+        eprintln!("skipped: this system does not tell the state of its sockets: {error}");
+        false
+    }
+
+    /// Opens a link that is [fast](Condition::Fast).
+    pub fn connect(server: SocketAddr) -> io::Result<Arc<Self>> {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
         socket.set_recv_buffer_size(BUFFER_BYTES)?;
         socket.set_send_buffer_size(BUFFER_BYTES)?;
@@ -79,11 +93,13 @@ impl Link {
         }))
     }
 
-    pub(super) fn stream(self: &Arc<Self>) -> LinkStream {
+    /// The stream for the client. Dropping it closes the socket.
+    pub fn stream(self: &Arc<Self>) -> LinkStream {
         LinkStream { link: self.clone(), delay: Box::pin(sleep(Duration::ZERO)) }
     }
 
-    pub(super) fn set(&self, condition: Condition) {
+    /// Changes the link's behaviour from now on.
+    pub fn set(&self, condition: Condition) {
         *self.condition.lock() = condition;
         if let Some(stream) = self.stream.lock().take_if(|_| condition == Condition::Reset) {
             SockRef::from(&stream).set_linger(Some(Duration::ZERO)).expect("an option");
@@ -93,7 +109,7 @@ impl Link {
 
     /// tokio advances a paused clock to the next timer when no task is ready. This future stays ready until the
     /// sockets are quiet, and never ends.
-    pub(super) async fn hold_clock(&self) {
+    pub async fn hold_clock(&self) {
         let kernel = Kernel::open().expect("it has opened before");
         let total = |ends: Option<[Counters; 2]>| ends.iter().flatten().map(|end| end.written + end.acknowledged).sum();
         let mut before = None;
