@@ -104,8 +104,11 @@ fn messages_that_wait_for_a_loop_count() {
     let workers = server.workers();
     let clock = server.clock();
     let clients = [3000, 600].map(|kb| {
-        let handler = WebSocket::handler(async |socket| {
-            let _socket = socket;
+        let handler = WebSocket::handler(async move |mut socket| {
+            // The second message would wait without a limit if its loop did not ask for it.
+            if kb == 600 {
+                socket.recv().await;
+            }
             std::future::pending::<()>().await;
         });
         let (stream, client) = memory(MemoryLimits::default());

@@ -59,19 +59,23 @@ fn a_loop_answers_the_messages_before_a_close_or_a_fin() {
 }
 
 #[test]
-fn a_close_is_answered_after_a_second_or_when_the_socket_is_dropped() {
+fn a_close_is_answered_once_a_loop_has_sent_for_a_second_or_drops_its_socket() {
     let (server, sockets) = sockets(SocketOptions::default());
     for is_dropped in [false, true] {
         let mut peer = server.open("/").rude();
         let mut socket = next(&sockets);
         peer.write(&numbers_and_close(3));
         eventually("they are queued", || socket.waiting_messages() == 3);
-        server.clock().advance(SECOND * 9 / 10);
-        assert!(!peer.has_input());
+        assert_eq!(block_on(socket.send(Message::Text("hello"))), Ok(()));
+        assert_eq!(peer.recv_text(), "hello");
+        server.clock().advance(30 * SECOND);
+        assert!(!peer.has_input(), "the loop may only start late");
         if is_dropped {
             drop(socket);
             peer.expect_close(4000);
         } else {
+            assert_eq!(block_on(socket.send(Message::Text("news"))), Ok(()));
+            assert_eq!(peer.recv_text(), "news");
             server.clock().advance(SECOND / 5);
             peer.expect_close(4000);
             assert_eq!(count_numbers(&mut socket), 3);
@@ -123,6 +127,32 @@ fn a_drain_gives_a_slow_loop_half_of_its_time_for_the_messages_before_a_close() 
     assert_eq!(peer.recv_text(), "stored");
     server.clock().advance(2 * SECOND);
     peer.expect_close(drain.code.value());
+    assert_eq!(block_on(socket.closed()).limit(), Some("shutdown_timeout"));
+}
+
+#[test]
+fn a_drain_closes_a_loop_after_its_earlier_input_and_an_idle_one_at_once() {
+    let (mut server, sockets) = sockets(SocketOptions::default());
+    let mut busy = server.open("/").rude();
+    let mut socket = next(&sockets);
+    let mut idle = server.open("/");
+    let _idle_socket = next(&sockets);
+    busy.write(&numbers(40));
+    block_on(socket.recv()).expect("a message");
+    let _draining = server.drain(Drain::default());
+    idle.expect_close(1012);
+    server.clock().advance(SECOND);
+    for _ in 1..40 {
+        block_on(socket.recv()).expect("a message");
+        assert_eq!(block_on(socket.send(Message::Text("stored"))), Ok(()));
+        assert_eq!(busy.recv_text(), "stored");
+    }
+
+    // Later input does not delay the Close, and still arrives.
+    busy.write(&numbers_and_close(40));
+    assert_eq!(count_numbers(&mut socket), 40);
+    busy.expect_close(1012);
+    assert_eq!(block_on(socket.closed()).limit(), None);
 }
 
 #[test]

@@ -43,6 +43,9 @@ impl Scene {
     }
 
     fn lose_client(&mut self) {
+        self.peer.as_ref().expect("a client").hang_up();
+        // If the loop has not taken the client's message, the server holds the FIN for a minute.
+        self.clock.advance(Duration::from_secs(60));
         self.peer = None;
         self.clock.advance_until("the connection ends", || self.server.connections() == 0);
         self.clock.advance(A_WHILE);

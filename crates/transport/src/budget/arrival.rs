@@ -75,6 +75,11 @@ impl ArrivingMessage {
         self.state
     }
 
+    /// The size up to which the message may grow without asking again. Zero once it is complete.
+    pub(crate) fn reserved_bytes(&self) -> usize {
+        if self.state == MessageState::Complete { 0 } else { self.reserved_bytes }
+    }
+
     pub(crate) fn is_large(&self) -> bool {
         self.reserved_bytes > SMALL_MESSAGE_BYTES
     }

@@ -6,7 +6,7 @@ use std::io;
 use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, ProtocolError, Role};
 
 use crate::closed::{Cause, Closed};
-use crate::connection::life::{CloseStyle, EndAction};
+use crate::connection::life::{CloseStyle, EarlierInput, EndAction};
 use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{Connection, ConnectionMut};
 use crate::output::Output;
@@ -42,6 +42,18 @@ impl ConnectionMut<'_> {
     /// Sends a Close, and starts to wait for the peer's (RFC 6455 §7.1.2).
     pub(crate) fn close(&mut self, cause: Cause, code: CloseCode, reason: &str) {
         self.change_life(|life| life.close(cause, code, reason));
+    }
+
+    /// Closes the connection for a drain, unless its loop has input to take first.
+    pub(crate) fn drain(&mut self, code: CloseCode, reason: &str) {
+        let input = if self.readable {
+            EarlierInput::InSocket { read_bytes: 0 }
+        } else if self.left_over {
+            EarlierInput::Undecoded
+        } else {
+            EarlierInput::Queued
+        };
+        self.change_life(|life| life.handle_drain(code, reason, input));
     }
 
     /// Sends a Close because the input budget has no memory for the connection, and delivers nothing more.

@@ -79,6 +79,10 @@ pub(crate) struct Connection {
     pub(crate) life: Life,
     /// When the deadline queue checks this connection next.
     scheduled: Tick,
+    /// How much the stream has accepted since the last input, up to 64 KiB.
+    written_since_input: u16,
+    /// A loop has asked for the message that is arriving, so the server reads it even if the input budget is short.
+    pub(crate) is_asked_for: bool,
     /// The socket may have something to read.
     pub(crate) readable: bool,
     /// The peer has sent a FIN, so the socket must be read to the end, even after a short read.
@@ -186,6 +190,8 @@ impl Connection {
             generation,
             life: Life::new(),
             scheduled: NEVER,
+            written_since_input: 0,
+            is_asked_for: false,
             listener: 0,
             pool: None,
             compression: Compression::Auto,

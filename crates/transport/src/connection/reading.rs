@@ -2,7 +2,8 @@
 
 use std::io;
 
-use crate::connection::life::{EndAction, PeerEnd};
+use crate::closed::Cause;
+use crate::connection::life::{EndAction, InputEnd};
 use crate::connection::{Connection, ConnectionMut, InputVolume};
 use crate::system::ReadOutcome;
 
@@ -85,10 +86,27 @@ impl ConnectionMut<'_> {
             ReadOutcome { is_drained: true, .. } => InputVolume::Small,
             _ => connection.volume.max(InputVolume::Medium),
         };
+        connection.written_since_input = 0;
         if connection.life.is_open() {
             connection.life.restart_silence(self.turn.deadlines.now);
+            if self.turn.is_shutting_down {
+                connection.life.count_earlier_input(input.count, input.is_drained && is_read_conclusive());
+            }
         } else if connection.life.is_closing() {
             self.change_life(|life| life.handle_late_input());
+        }
+    }
+
+    /// Handles a read that would block.
+    #[inline]
+    pub(crate) fn handle_empty_socket(&mut self) {
+        self.readable = false;
+        if self.life.is_output_lost() && is_read_conclusive() {
+            // No input is left either, so the connection is over.
+            self.give_up(Cause::Lost, None);
+        } else if self.life.is_spared() && is_read_conclusive() {
+            self.life.count_earlier_input(0, true);
+            self.change_life(|life| life.handle_decoded_input());
         }
     }
 
@@ -100,6 +118,9 @@ impl ConnectionMut<'_> {
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() || self.life.has_timer_state() {
             self.life.end_silence();
             self.watch_message();
+            if self.life.is_spared() && !self.left_over {
+                self.change_life(|life| life.handle_decoded_input());
+            }
             return true;
         }
         self.connection.left_over
@@ -161,7 +182,7 @@ impl ConnectionMut<'_> {
             }
             return Some(connection.life.handle_read_error(error.kind()));
         }
-        if self.change_life(|life| life.hold_end(PeerEnd::Fin)) {
+        if self.change_life(|life| life.hold_end(InputEnd::Fin)) {
             return None;
         }
         self.write();
@@ -169,4 +190,10 @@ impl ConnectionMut<'_> {
         self.hung_up = true;
         Some(self.life.handle_fin(&self.queues()))
     }
+}
+
+/// Whether a read that has found no more input shows that there is none. A stream of tokio also finds none when the
+/// task has used up its cooperative budget.
+fn is_read_conclusive() -> bool {
+    tokio::task::coop::has_budget_remaining()
 }

@@ -101,6 +101,6 @@ impl ConnectionMut<'_> {
         };
         let sent = self.stream.sent();
         let delivery = if self.life.needs_delivery(sent) { self.stream.delivery() } else { None };
-        PeerProgress { is_taking_output, sent, delivery }
+        PeerProgress { is_taking_output, sent, written_since_input: self.written_since_input, delivery }
     }
 }

@@ -203,17 +203,32 @@ impl ConnectionMut<'_> {
     #[inline]
     pub(crate) fn handle_write_outcome(&mut self, written: io::Result<WriteOutcome>, bytes: usize, messages: usize) {
         match written {
-            Ok(WriteOutcome::All) => self.turn.stats.count_written(bytes, messages),
+            Ok(WriteOutcome::All) => self.count_written(bytes, messages),
             Ok(WriteOutcome::Blocked) => {
                 let output = &mut self.connection.output;
                 let bytes = bytes.saturating_sub(output.len());
                 let messages = messages.saturating_sub(output.messages());
-                self.turn.stats.count_written(bytes, messages);
+                self.count_written(bytes, messages);
                 self.turn.stalled.push(self.index);
                 self.note_blocked(bytes);
             }
             Err(error) => self.handle_write_error(&error),
         }
+    }
+
+    #[inline]
+    fn count_written(&mut self, bytes: usize, messages: usize) {
+        self.turn.stats.count_written(bytes, messages);
+        let since_input = usize::from(self.written_since_input) + bytes;
+        self.written_since_input = since_input.try_into().unwrap_or(u16::MAX);
+        if self.life.watches_sending() && messages > 0 {
+            self.note_sent_message();
+        }
+    }
+
+    #[cold]
+    fn note_sent_message(&mut self) {
+        self.change_life(|life| life.handle_sent_message());
     }
 
     /// Records that the socket is full, after it has accepted `written_bytes`, which may be 0. Resumes reading if that

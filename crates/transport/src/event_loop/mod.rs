@@ -28,12 +28,11 @@ use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
 use crate::clock;
-use crate::closed::Cause;
 use crate::config::MAX_SPIN;
+use crate::connection::InputVolume;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::life::{EndAction, OpeningStep, Phase};
 use crate::connection::turn_state::TurnState;
-use crate::connection::{ConnectionMut, InputVolume};
 use crate::event_loop::handshake::Handshakes;
 use crate::event_loop::pauses::Pauses;
 use crate::event_loop::publisher::StatsPublisher;
@@ -430,7 +429,7 @@ impl EventLoop {
             Ok(input) if input.count > 0 => input,
             Err(error) if error.kind() == ErrorKind::Interrupted => return NextRead::AtOnce,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                Self::handle_empty_socket(&mut connection);
+                connection.handle_empty_socket();
                 return NextRead::Later;
             }
             // The stream has ended, or the read has failed.
@@ -455,17 +454,6 @@ impl EventLoop {
         // If the peer has closed its side, the next read finds the end of the stream. Otherwise the connection is no
         // longer `readable`, and the next call returns without a read.
         if is_drained { NextRead::AtOnce } else { self.plan_next_read(index, was_quiet) }
-    }
-
-    /// Handles a read that would block.
-    #[inline]
-    fn handle_empty_socket(connection: &mut ConnectionMut<'_>) {
-        connection.readable = false;
-        // The output is lost and no input is left, so the connection is over. But a stream of tokio also reports
-        // `WouldBlock` when the task has used up its cooperative budget, although input may have arrived.
-        if connection.life.is_output_lost() && tokio::task::coop::has_budget_remaining() {
-            connection.give_up(Cause::Lost, None);
-        }
     }
 
     /// Handles `bytes` that were read directly into the memory of a large message.

@@ -16,16 +16,16 @@
 //!   step                                     Recipient     HeldEnd  Supply
 //!   1. Messages arrive.                      Loop          none     Flowing or AwaitsEmpty
 //!   2. The end is next: reading pauses.      Loop          held     unchanged     (hold_end)
-//!   3. The handler looks at the queue.       Loop          held     HoldsEnd      (check_queue)
-//!   4. The loop takes a message: back to 3.  Loop          held     HoldsEnd      (note_attempt)
-//!   5. The loop finds the queue empty.       Loop          held     ReachedEnd    (note_attempt)
-//!   6. The worker reads the end and answers. FinishedLoop  none     ReachedEnd    (finish_loop)
+//!   3. The handler looks at the queue.       Loop          held     Held          (check_queue)
+//!   4. The loop takes a message: back to 3.  Loop          held     Held          (note_attempt)
+//!   5. The loop finds the queue empty.       Loop          held     Asked         (note_attempt)
+//!   6. The worker reads the end and answers. FinishedLoop  none     Flowing       (release_end)
 //!   7. `recv` returns `None`.                FinishedLoop  none     Ended         (Feeder::end)
 //! ```
 //!
-//! `Recipient` and `HeldEnd` are the connection's side, in `connection/life/held_end.rs`. `Supply` is the queue's side.
+//! `Recipient` and `HeldEnd` are the connection's side, in `connection/life`. `Supply` is the queue's side.
 //! Each side makes the handler compare them by sending it the info `CheckQueue`. If the loop takes too long, or drops
-//! its socket, step 6 follows at once.
+//! its socket, step 6 follows at once. A drain and a short input budget hold input back by the same steps.
 //!
 //! - `websocket.rs`: the public `WebSocket`, and its handler `Accepted`.
 //! - `queue.rs`: the queue, and the handler's end of it, `Feeder`. A full queue pauses reading.

@@ -3,8 +3,8 @@
 //! Both share a [`LoopQueue`] behind a lock. The handler fills it through its [`Feeder`], which also pauses reading while
 //! the queue is full. [`Supply`] says when the task must call the handler back. `mod.rs` has a diagram.
 //!
-//! The *loop* is that task. The *peer's end* is its Close or FIN, which the server holds back until the loop has taken
-//! the messages before it.
+//! The *loop* is that task. The server *holds* input back until the loop finds its queue empty: the peer's Close or FIN,
+//! what has arrived after a drain, or a large message while the input budget is short.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,8 +13,9 @@ use std::task::Waker;
 use parking_lot::{Mutex, MutexGuard};
 use wingbeat_websocket::{Fragment, OwnedMessage};
 
-use crate::budget::Claim;
+use crate::budget::{Claim, InputBudget};
 use crate::closed::{Cause, Closed};
+use crate::connection::deadlines::Tick;
 use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
@@ -25,7 +26,7 @@ use crate::recv_loop::task::{CallbackState, SocketUse};
 const MAX_WAITING: usize = 16;
 
 /// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has
-/// emptied the queue.
+/// emptied the queue. While the input budget is short, one large message fills the queue.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 
 /// How many Pings and Pongs may wait for an `AxumSocket`. Its docs and `docs/guide/coming-from-axum.md` repeat this
@@ -72,12 +73,23 @@ pub(crate) enum Supply {
     Flowing,
     /// The handler waits until the queue is empty, to resume reading or to free memory in the input budget.
     AwaitsEmpty,
-    /// The peer's Close or FIN is next. The handler holds it back as long as the task takes messages.
-    HoldsEnd,
-    /// The task has reached the peer's end, and waits until the server has answered it.
-    ReachedEnd,
+    /// The server holds input back. The handler must learn of each attempt to take a message.
+    Held,
+    /// The task has found the queue empty, and waits for the input that is held.
+    Asked,
     /// No more messages enter the queue: the input has ended, or the task wants no more.
     Ended,
+}
+
+/// When the task has last taken a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum LastTake {
+    #[default]
+    Never,
+    /// Before `LoopQueue::waiting_since`.
+    Earlier,
+    /// Since the handler has last looked. The task does not read the clock for each message.
+    Recent,
 }
 
 #[derive(Debug, Default)]
@@ -87,9 +99,10 @@ pub(crate) struct LoopQueue {
     /// How the connection has ended, until the task fetches that.
     pub(crate) closed: Option<Closed>,
     /// The size of the message that the task has taken at its last attempt.
-    pub(crate) taken_bytes: usize,
-    /// The task has taken at least one message.
-    has_taken: bool,
+    pub(crate) taken_bytes: u32,
+    last_take: LastTake,
+    /// Since when messages wait without the task taking one.
+    waiting_since: Tick,
     waker: Option<Waker>,
     /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
     control_frames: Option<u8>,
@@ -144,19 +157,41 @@ impl LoopQueue {
 
     /// Call this after the task has tried to take a message. Returns whether the handler must look at the queue.
     pub(crate) fn note_attempt(&mut self, has_taken: bool) -> bool {
-        self.has_taken |= has_taken;
+        if has_taken {
+            self.last_take = LastTake::Recent;
+        }
         match self.supply {
             Supply::AwaitsEmpty if self.waiting() == 0 => {
                 self.supply = Supply::Flowing;
                 true
             }
-            Supply::HoldsEnd => {
+            Supply::Held => {
                 if !has_taken {
-                    self.supply = Supply::ReachedEnd;
+                    self.supply = Supply::Asked;
                 }
                 true
             }
             _ => false,
+        }
+    }
+
+    /// Updates `waiting_since`.
+    #[inline]
+    fn note_time(&mut self, now: Tick) {
+        if self.last_take == LastTake::Recent {
+            self.last_take = LastTake::Earlier;
+            self.waiting_since = now;
+        } else if self.waiting() == 0 {
+            self.waiting_since = now;
+        }
+    }
+
+    fn progress(&mut self, now: Tick) -> LoopProgress {
+        self.note_time(now);
+        LoopProgress {
+            queued: self.messages.iter().filter(|incoming| !incoming.is_control()).count(),
+            has_taken: self.last_take != LastTake::Never,
+            waiting_since: self.waiting_since,
         }
     }
 
@@ -193,12 +228,14 @@ impl Feeder {
         if queue.supply == Supply::Ended {
             return;
         }
+        queue.note_time(cx.turn.state.deadlines.now);
         queue.push(incoming);
         if bytes > Claim::UNCOUNTED_BYTES {
+            cx.connection().is_asked_for = false;
             let claim = self.claim.get_or_insert_with(|| Box::new(cx.claim_input()));
             claim.set(claim.bytes() + bytes);
         }
-        let is_full = self.update_supply(&mut queue);
+        let is_full = self.update_supply(&mut queue, &cx.turn.state.input_budget);
         LoopQueue::wake(queue);
         if is_full {
             // Move what the handler has sent to the output, and execute its commands, before reading is paused.
@@ -233,37 +270,52 @@ impl Feeder {
     }
 
     /// Compares the connection with the queue after a change of either: resumes reading, or tells each side how far the
-    /// other has come with the peer's end.
+    /// other has come with the input that is held.
     pub(crate) fn check_queue(&mut self, cx: &mut Context<'_>) {
         let mut connection = cx.connection();
         let mut queue = self.queue.lock();
         if queue.waiting() == 0 || queue.supply == Supply::Ended {
             self.claim = None;
         }
-        if matches!(queue.supply, Supply::ReachedEnd | Supply::Ended) {
-            connection.change_life(|life| life.finish_loop());
-        } else if connection.life.held_end().is_some() {
-            let queued = queue.messages.iter().filter(|incoming| !incoming.is_control()).count();
-            let progress = LoopProgress { queued, has_taken: queue.has_taken };
+        if queue.supply == Supply::Ended {
+            return connection.change_life(|life| life.finish_loop());
+        }
+
+        let now = connection.turn.deadlines.now;
+        let has_asked = queue.supply == Supply::Asked;
+        if has_asked {
+            connection.is_asked_for = true;
+            connection.change_life(|life| life.handle_empty_queue());
+        } else if connection.life.held_end().is_some() || connection.life.is_spared() {
+            let progress = queue.progress(now);
             connection.change_life(|life| life.handle_loop_progress(progress));
-            queue.supply = Supply::HoldsEnd;
+        }
+
+        if connection.life.waits_for_empty_queue() {
+            queue.supply = Supply::Held;
             LoopQueue::wake(queue);
-        } else if connection.life.has_dropped_input(connection.turn.deadlines.now) {
+        } else if connection.life.has_dropped_input(now) {
             queue.supply = Supply::Ended;
             LoopQueue::wake(queue);
-        } else if !self.update_supply(&mut queue) {
-            connection.change_life(|life| life.resume(PauseReason::LoopFull));
+        } else {
+            if !self.update_supply(&mut queue, &connection.turn.input_budget) {
+                connection.change_life(|life| life.resume(PauseReason::LoopFull));
+            }
+            drop(queue);
+        }
+        if has_asked {
+            // The arriving message must reserve its memory before the server reads more of it.
+            cx.count_kept_input();
         }
     }
 
     /// Sets `Supply::AwaitsEmpty` if the handler must learn when the queue is empty: to resume reading, or to release
     /// its claim in the input budget. Returns whether the queue is full.
-    fn update_supply(&self, queue: &mut LoopQueue) -> bool {
-        let large_bytes = self.claim.as_deref().map_or(0, Claim::bytes);
-        let is_full = queue.waiting() >= MAX_WAITING || large_bytes >= MAX_WAITING_BYTES;
-        if is_full || self.claim.is_some() {
-            queue.supply = Supply::AwaitsEmpty;
-        }
+    #[inline]
+    fn update_supply(&self, queue: &mut LoopQueue, budget: &InputBudget) -> bool {
+        let has_enough_bytes = |claim: &Claim| claim.bytes() >= MAX_WAITING_BYTES || budget.is_short();
+        let is_full = queue.waiting() >= MAX_WAITING || self.claim.as_deref().is_some_and(has_enough_bytes);
+        queue.supply = if is_full || self.claim.is_some() { Supply::AwaitsEmpty } else { Supply::Flowing };
         is_full
     }
 

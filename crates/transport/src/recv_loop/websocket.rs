@@ -111,7 +111,7 @@ impl WebSocket {
         let mut queue = self.queue.lock();
         let incoming = queue.pop();
         let bytes = incoming.as_ref().map_or(0, Incoming::payload_bytes);
-        let previous_bytes = std::mem::replace(&mut queue.taken_bytes, bytes);
+        let previous_bytes = std::mem::replace(&mut queue.taken_bytes, bytes as u32) as usize;
         // The loop has probably dropped its previous message by now. If that was large, let the worker reuse the
         // memory.
         if previous_bytes >= large_buffers::MIN_BYTES {

@@ -266,31 +266,13 @@ impl ShutdownProgress {
             group.next = now + CHECK_INTERVAL;
             return;
         }
-        let batch = self.close_batch(&self.groups[index], closes_all, turn);
-        let group = &mut self.groups[index];
+        let batch = group.close_batch(closes_all, turn);
         group.cursor = batch.next_cursor;
         group.is_idle = batch.next_cursor == 0;
         group.next = group.after(now);
         if batch.connections > 0 {
             group.report_batch(turn.worker(), batch.connections);
         }
-    }
-
-    /// Closes the next batch of a group, or all its connections from its cursor on.
-    fn close_batch(&self, group: &DrainGroup, closes_all: bool, turn: &mut Turn) -> ClosedBatch {
-        let mut closed = 0;
-        for index in group.cursor..turn.slots.capacity() as u32 {
-            let Some(mut cx) = turn.context(index) else { continue };
-            let may_close = closes_all || !cx.connection_ref().life.waits_for_working_loop();
-            if may_close && cx.is_open() && group.has(cx.connection_ref()) {
-                if !closes_all && closed == group.plan.batch {
-                    return ClosedBatch { connections: closed, next_cursor: index };
-                }
-                self.send_away(&mut cx);
-                closed += 1;
-            }
-        }
-        ClosedBatch { connections: closed, next_cursor: 0 }
     }
 
     /// Closes a connection with the code and reason of its group, or refuses its request if that is not decided yet.
@@ -390,6 +372,31 @@ impl DrainGroup {
             closed: 0,
             round: 0,
         }
+    }
+
+    /// Closes the next batch, or all connections from the cursor on.
+    fn close_batch(&self, closes_all: bool, turn: &mut Turn) -> ClosedBatch {
+        let mut closed = 0;
+        for index in self.cursor..turn.slots.capacity() as u32 {
+            let Some(mut connection) = turn.connection(index) else { continue };
+            if !connection.life.is_open() || !self.has(&connection) {
+                continue;
+            }
+            // A spared connection has counted in an earlier batch.
+            if !connection.life.is_spared() {
+                if !closes_all && closed == self.plan.batch {
+                    return ClosedBatch { connections: closed, next_cursor: index };
+                }
+                connection.drain(self.plan.code, &self.plan.reason);
+                closed += 1;
+                // Let the handler of a loop look at its queue, so that an idle loop is closed with this batch.
+                turn.carry_out();
+            }
+            if closes_all && let Some(mut connection) = turn.connection(index) {
+                connection.change_life(|life| life.end_sparing());
+            }
+        }
+        ClosedBatch { connections: closed, next_cursor: 0 }
     }
 
     /// Whether `connection` is one of the group.

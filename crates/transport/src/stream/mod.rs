@@ -131,7 +131,7 @@ impl Stream {
         match self {
             Self::Plain(socket) => socket.sent(),
             Self::Tls(stream) => stream.socket.sent(),
-            Self::Polled(stream) => SentBytes { written: stream.written, unacknowledged: 0 },
+            Self::Polled(stream) => SentBytes { written: stream.written, ..SentBytes::default() },
         }
     }
 

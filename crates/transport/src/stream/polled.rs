@@ -118,10 +118,10 @@ impl PolledStream {
 
     /// Charges the input that waits in an HTTP/2 stream to `budget`. Returns `false` if the budget has refused it: the
     /// input is then discarded, and the caller must end the connection.
-    pub(crate) fn count_waiting_input(&mut self, budget: &Arc<InputBudget>, is_paused: bool) -> bool {
+    pub(crate) fn count_waiting_input(&mut self, budget: &Arc<InputBudget>, reads_ahead: bool) -> bool {
         // Take `http2` out for a moment, because the closure below borrows all of `self`.
         let Some(mut http2) = self.http2.take() else { return true };
-        if is_paused {
+        if reads_ahead {
             http2.read_ahead(&mut |buffer| self.poll(|io, cx| io.poll_read(cx, buffer)));
         }
         self.http2.insert(http2).try_charge(budget, &self.waker)

@@ -52,6 +52,8 @@ pub(crate) struct SentBytes {
     pub(crate) written: u32,
     /// Those of them that the peer has not acknowledged. Zero if that is not known.
     pub(crate) unacknowledged: u32,
+    /// Whether the system has told `unacknowledged`.
+    pub(crate) has_acknowledgements: bool,
 }
 
 impl SentBytes {

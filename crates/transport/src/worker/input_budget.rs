@@ -4,10 +4,11 @@
 //! A `Claim` is an amount of memory that is counted in the budget. A connection has one for the input that it keeps
 //! while reading is paused. Its `arrival` has another, for the large message that it is receiving.
 
-use crate::budget::{ArrivingMessage, Claim, MAX_WAIT, MessageProgress, MessageState};
+use crate::budget::{ArrivingMessage, Claim, InputBudget, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
 use crate::connection::Connection;
 use crate::connection::deadlines::TICK;
+use crate::connection::life::Recipient;
 use crate::context::Context;
 use crate::stream::Stream;
 use crate::worker::inbox::Command;
@@ -27,8 +28,9 @@ impl Turn {
     fn count_polled_input(&mut self, index: u32) {
         let connection = &mut self.slots[index as usize].connection;
         let is_paused = connection.readable && (!connection.may_read() || connection.waits_for_memory());
+        let reads_ahead = is_paused && !connection.saves_memory(&self.state.input_budget);
         if let Stream::Polled(stream) = &mut connection.stream
-            && !stream.count_waiting_input(&self.state.input_budget, is_paused)
+            && !stream.count_waiting_input(&self.state.input_budget, reads_ahead)
             && let Some(mut cx) = self.context(index)
         {
             cx.refuse_input();
@@ -50,6 +52,12 @@ impl Context<'_> {
     pub(crate) fn count_kept_input(&mut self) {
         let connection = self.connection_ref();
         let progress = connection.message_progress();
+        let is_unasked = connection.saves_memory(&self.turn.state.input_budget) && self.is_unasked(progress);
+        if is_unasked {
+            self.connection().change_life(|life| life.wait_until_asked());
+        }
+
+        let connection = self.connection_ref();
         // The input that was kept at a pause, and the arriving message, count only if they are large enough.
         let rest_bytes = connection.rest.capacity();
         let counts_rest = connection.left_over && rest_bytes > Claim::UNCOUNTED_BYTES;
@@ -72,9 +80,17 @@ impl Context<'_> {
             self.stop_counting_message();
         } else if is_long_poll {
             self.change_arrival(|message| message.count(progress.buffer_bytes));
-        } else {
+        } else if !is_unasked {
             self.change_arrival(|message| message.handle_progress(progress));
         }
+    }
+
+    /// Whether the arriving message needs more memory than it has reserved, and no loop has asked for it.
+    fn is_unasked(&self, progress: MessageProgress) -> bool {
+        let connection = self.connection_ref();
+        let reserved_bytes = connection.arrival().map_or(0, ArrivingMessage::reserved_bytes);
+        let needs_memory = progress.announced_bytes > reserved_bytes.max(Claim::UNCOUNTED_BYTES);
+        needs_memory && !connection.is_asked_for && !connection.life.drops_input(self.turn.state.deadlines.now)
     }
 
     /// Drops the record of the arriving message, and also the connection's claim if that is no longer used.
@@ -185,6 +201,12 @@ impl Context<'_> {
 }
 
 impl Connection {
+    /// Whether the server reads no further ahead of the connection's loop than the budget leaves uncounted. The input of
+    /// stalled loops would otherwise fill the budget, and healthy clients would be closed.
+    fn saves_memory(&self, budget: &InputBudget) -> bool {
+        self.life.recipient() == Recipient::Loop && budget.is_short()
+    }
+
     fn message_progress(&self) -> MessageProgress {
         let gathered = self.rare.as_ref().map(|rare| &rare.gathered);
         MessageProgress {

@@ -16,7 +16,7 @@ use wingbeat_websocket::{
 };
 
 use crate::clock;
-use crate::connection::life::{EndAction, PING_PAYLOAD, PeerEnd, Recipient};
+use crate::connection::life::{EndAction, InputEnd, PING_PAYLOAD, Recipient};
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::worker::callbacks::Panicked;
@@ -189,7 +189,7 @@ impl Context<'_> {
         let mut connection = self.connection();
         connection.life.recipient() == Recipient::Loop
             && connection.protocol.is_close_next(input)
-            && connection.change_life(|life| life.hold_end(PeerEnd::Close))
+            && connection.change_life(|life| life.hold_end(InputEnd::Close))
     }
 
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.

@@ -181,6 +181,7 @@ impl LifeMut<'_> {
     pub(super) fn skip_late_input(&mut self) {
         self.resume(PauseReason::Application);
         self.resume(PauseReason::LoopFull);
+        self.resume(PauseReason::NotAsked);
     }
 
     /// Starts the close timeout again, but not beyond the delivery timeout, which the first call starts.

@@ -42,6 +42,15 @@ pub(crate) struct PeerProgress {
     /// The socket was full, and has just accepted more. Or a long poll is passing output on to its client.
     pub(crate) is_taking_output: bool,
     pub(crate) sent: SentBytes,
+    /// How much the stream has accepted since the peer's last input, up to 64 KiB.
+    pub(crate) written_since_input: u16,
     /// `None` if the system does not report it, or no rule needs it: see [`needs_delivery`](super::Life::needs_delivery).
     pub(crate) delivery: Option<DeliveryProgress>,
+}
+
+impl PeerProgress {
+    /// How much output the peer may not have got. If the system cannot tell, that is all output since its last input.
+    pub(super) fn outstanding_bytes(&self) -> u32 {
+        if self.sent.has_acknowledgements { self.sent.unacknowledged } else { self.written_since_input.into() }
+    }
 }

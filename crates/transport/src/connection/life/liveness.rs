@@ -216,7 +216,7 @@ impl LifeMut<'_> {
         let is_kept_waiting = self.life.keeps_input_waiting(queues);
         match self.life.silence_rule {
             SilenceRule::Default => match self.check_liveness(PING_INTERVAL, queues, peer) {
-                Liveness::Dead => return Some(self.give_up_on_pings()),
+                Liveness::Dead => return Some(self.give_up_on_pings(queues)),
                 // The server would not read the Pong. `ping_while_busy` takes care of this peer.
                 Liveness::Alive if is_kept_waiting => {}
                 Liveness::Alive => self.actions.push(Action::SendPing),
@@ -230,7 +230,7 @@ impl LifeMut<'_> {
             SilenceRule::KeepAlive => {
                 let timeout = self.life.keep_alive()?.timeout;
                 if !is_kept_waiting && self.check_reading(timeout, peer) == ReadActivity::NotReading {
-                    return Some(self.give_up_on_pings());
+                    return Some(self.give_up_on_pings(queues));
                 }
             }
             SilenceRule::Off => {}
@@ -301,7 +301,7 @@ impl LifeMut<'_> {
         let sent = peer.sent;
         let last_check = self.life.timers_mut().silence;
         let alive_at = self.last_sign_of_life(last_check, silent_for, queues, sent);
-        let is_behind = queues.is_blocked || sent.unacknowledged.cast_signed() >= MIN_READ_BYTES;
+        let is_behind = queues.is_blocked || peer.outstanding_bytes().cast_signed() >= MIN_READ_BYTES;
         let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
         self.life.timers_mut().silence = Some(Silence { alive_at, sent, was_behind });
 
@@ -361,8 +361,12 @@ impl LifeMut<'_> {
         }
     }
 
-    /// A peer that ignores Pings will not answer a Close either, so the connection ends without that answer.
-    fn give_up_on_pings(&mut self) -> EndAction {
+    /// A peer that ignores Pings will not answer a Close either, so the connection ends without that answer. The log
+    /// warns if that drops input.
+    fn give_up_on_pings(&mut self, queues: &Queues) -> EndAction {
+        if queues.has_unread_input {
+            self.note_end_limit(EndLimit::IdleTimeout);
+        }
         self.close_as_idle("no answer to a ping");
         EndAction::Finish
     }

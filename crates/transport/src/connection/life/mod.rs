@@ -16,11 +16,14 @@
 //! | `liveness.rs`, `keep_alive.rs` | When does a silent peer get a Ping, and when does it count as dead? |
 //! | `link.rs` | When is the network to the peer gone? |
 //! | `close_wait.rs` | How long does the server wait for the end, once a connection is closing? |
+//! | `recipient.rs` | Is a loop likely to take the messages that wait for it? |
 //! | `held_end.rs` | How long does the peer's Close wait for a loop? |
+//! | `drain.rs` | When does a drain close a connection, and which loops does it spare? |
 //! | `message_timeout.rs`, `rate_limit.rs` | How slowly, and how fast, may the peer send? |
 //! | `tests` | What follows from each event in each phase? |
 
 mod close_wait;
+mod drain;
 mod facts;
 mod held_end;
 mod keep_alive;
@@ -30,6 +33,7 @@ mod message_timeout;
 mod pauses;
 mod phase;
 mod rate_limit;
+mod recipient;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -37,13 +41,16 @@ mod timers;
 use wingbeat_websocket::CloseFrame;
 
 pub(crate) use self::close_wait::CloseStyle;
+pub(crate) use self::drain::EarlierInput;
 pub(crate) use self::facts::{PeerProgress, Queues, StalledOutput};
-pub(crate) use self::held_end::{LoopProgress, PeerEnd, Recipient};
+pub(crate) use self::held_end::InputEnd;
 pub(crate) use self::liveness::PING_PAYLOAD;
 use self::liveness::SilenceRule;
 pub(crate) use self::pauses::PauseReason;
 use self::pauses::PauseReasons;
 pub(crate) use self::phase::{OpeningStep, Phase};
+use self::recipient::SendingTime;
+pub(crate) use self::recipient::{LoopProgress, Recipient};
 pub(crate) use self::timers::Timer;
 use self::timers::TimerState;
 use crate::closed::EndLimit;
@@ -61,6 +68,7 @@ pub(crate) struct Life {
     pub(crate) close_style: CloseStyle,
     /// The first limit that has ended the connection, or a part of its input.
     end_limit: Option<EndLimit>,
+    sending: SendingTime,
     /// With the default options, an idle connection has none.
     timers: Option<Box<TimerState>>,
 }
@@ -89,7 +97,7 @@ pub(crate) enum Action {
     DiscardOutput,
     /// Stop waiting for the output to drain.
     EndCongestion,
-    /// Let the loop know that no more messages will come.
+    /// Make the loop's handler compare its queue with the connection.
     TellLoop,
     /// Count this limit, and warn of it in the log.
     ReportLimit(EndLimit),
@@ -113,6 +121,7 @@ impl Life {
             recipient: Recipient::Callbacks,
             close_style: CloseStyle::Own,
             end_limit: None,
+            sending: SendingTime::Unwatched,
             timers: None,
         }
     }

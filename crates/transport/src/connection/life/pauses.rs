@@ -1,7 +1,7 @@
 //! Why the server does not read from a connection. Each owner of a pause ends only its own, and the server reads again
 //! when none is left.
 
-use super::{Life, LifeMut, Queues};
+use super::{Action, Life, LifeMut, Queues};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PauseReason {
@@ -11,7 +11,9 @@ pub(crate) enum PauseReason {
     Rate,
     /// The application reads the connection in a `recv` loop, and the queue of messages for that loop is full.
     LoopFull,
-    /// The next input is the peer's Close or FIN, and the `recv` loop has not taken the messages before it yet.
+    /// The arriving message needs memory while the input budget is short, and the `recv` loop has not asked for it yet.
+    NotAsked,
+    /// The input has reached an end, and the `recv` loop has not taken the messages before it yet.
     HeldEnd,
 }
 
@@ -55,6 +57,12 @@ impl Life {
 }
 
 impl LifeMut<'_> {
+    /// Leaves the rest of the arriving message in the kernel, until the loop finds its queue empty.
+    pub(crate) fn wait_until_asked(&mut self) {
+        self.life.pause(PauseReason::NotAsked);
+        self.actions.push(Action::TellLoop);
+    }
+
     pub(crate) fn resume(&mut self, reason: PauseReason) {
         if !self.life.pauses.contains(reason) {
             return;

@@ -9,14 +9,14 @@
 //! The handler gets `handle_close` when the connection reaches `Lingering`. In any phase, the worker drops the socket
 //! at once if a read fails, and at the deadline of a drain or shutdown.
 //!
-//! A *loop* is a task of the application that takes the messages of a `WebSocket` from a queue; see `held_end.rs`.
+//! A *loop* is a task of the application that takes the messages of a `WebSocket` from a queue; see `recipient.rs`.
 
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
-use super::{Action, EndAction, Life, LifeMut, PauseReason, PauseReasons, PeerEnd, Queues};
+use super::{Action, EndAction, InputEnd, Life, LifeMut, PauseReason, PauseReasons, Queues};
 use crate::closed::{Cause, Closed, EndLimit};
 use crate::connection::deadlines::{NEVER, Tick};
 
@@ -236,7 +236,7 @@ impl LifeMut<'_> {
             return;
         }
         // The peer has closed first, and gets the answer that it waits for.
-        if code == CloseCode::NORMAL && self.life.held_end() == Some(PeerEnd::Close) {
+        if code == CloseCode::NORMAL && self.life.held_end() == Some(InputEnd::Close) {
             return self.finish_loop();
         }
         if self.life.is_open() {
@@ -269,16 +269,6 @@ impl LifeMut<'_> {
         Closed { reason: error.to_string(), ..self.life.unanswered() }
     }
 
-    /// Call this when three quarters of the time for a drain or shutdown are over. The server stops waiting for the
-    /// peer's Close, so that the handler has time for its last tasks.
-    pub(crate) fn handle_overdue_shutdown(&mut self) -> Option<EndAction> {
-        if !self.life.is_closing() {
-            return None;
-        }
-        self.note_end_limit(EndLimit::ShutdownTimeout);
-        Some(EndAction::Finish)
-    }
-
     /// Carries out [`EndAction::Finish`]. Returns `false` if the connection was lingering already.
     pub(crate) fn linger(&mut self) -> bool {
         if self.life.is_lingering() {
@@ -306,9 +296,8 @@ impl LifeMut<'_> {
     /// Ends the pauses that only an open connection has, and starts the close timeout.
     fn await_end_of_input(&mut self) {
         self.end_rate_pause();
-        if self.life.held_end().is_some() {
-            self.finish_loop();
-        }
+        self.life.forget_drain();
+        self.release_end();
         self.check_close_after(self.options.close_timeout);
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use wingbeat_base::link::LinkWatch;
 
+use super::drain::SparedClose;
 use super::held_end::HeldEnd;
 use super::keep_alive::KeepAliveState;
 use super::liveness::Silence;
@@ -25,7 +26,7 @@ pub(crate) enum Timer {
     KeepAlivePing,
     /// The arriving message has taken too long.
     Message,
-    /// A loop has taken too long to reach the peer's Close or FIN.
+    /// A loop has taken too long to reach the end of its input.
     HeldEnd,
     /// A peer whose input waits may need a sign of life.
     BusyPing,
@@ -48,7 +49,8 @@ pub(super) struct TimerState {
     pub(super) meter: Option<RateMeter>,
     /// When the message that is arriving must be complete.
     pub(super) message_by: Option<Tick>,
-    pub(super) held_end: Option<HeldEnd>,
+    pub(super) held_end: Option<Box<HeldEnd>>,
+    pub(super) spared: Option<Box<SparedClose>>,
     /// When a peer whose input waits gets its next Ping.
     pub(super) busy_ping_at: Option<Tick>,
     /// What the default rule for a silent peer has found at its last check.
@@ -111,7 +113,7 @@ impl Life {
             (Phase::Open { .. }, Timer::RatePause) => timers?.meter.as_ref()?.paused_until,
             (Phase::Open { .. }, Timer::KeepAlivePing) => Some(timers?.keep_alive.as_ref()?.ping_at),
             (Phase::Open { .. }, Timer::Message) => timers?.message_by,
-            (Phase::Open { .. }, Timer::HeldEnd) => timers?.held_end.as_ref()?.until(),
+            (Phase::Open { .. }, Timer::HeldEnd) => self.hold()?.until(),
             (Phase::Open { quiet_since }, Timer::Silence) => self.silence_ends_at(*quiet_since),
             (Phase::Closing(_), Timer::LateInput) if self.is_paused() => timers?.input_until,
             (Phase::Closing(ending) | Phase::Lingering(ending), Timer::Close) => Some(ending.check_at),
@@ -136,6 +138,7 @@ impl Life {
             meter: None,
             message_by: None,
             held_end: None,
+            spared: None,
             busy_ping_at: None,
             silence: None,
             acknowledged: None,

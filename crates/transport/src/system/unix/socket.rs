@@ -104,7 +104,11 @@ impl Socket {
 
     pub(crate) fn sent(&self) -> SentBytes {
         let unacknowledged = if self.is_tcp { send_queue::len(self.as_fd()) } else { None };
-        SentBytes { written: self.written, unacknowledged: unacknowledged.unwrap_or(0) }
+        SentBytes {
+            written: self.written,
+            unacknowledged: unacknowledged.unwrap_or(0),
+            has_acknowledgements: unacknowledged.is_some(),
+        }
     }
 
     /// The progress of the delivery to the peer, if the operating system reports it.

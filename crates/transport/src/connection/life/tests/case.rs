@@ -11,6 +11,9 @@ use crate::connection::life::*;
 use crate::system::{DeliveryProgress, SentBytes};
 use crate::{KeepAlive, RateLimit, RateLimitAction};
 
+/// The size of "much output".
+const WAITING_BYTES: u32 = 1 << 20;
+
 /// The phase in which a row begins. The options are the defaults, unless the name says otherwise.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Start {
@@ -24,6 +27,8 @@ pub(super) enum Start {
     /// The close timeout is set to 20 s.
     OpenWithCloseTimeout,
     OpenWithRateLimit(RateLimitAction),
+    /// A loop has the connection, and has neither received nor sent.
+    OpenLoop,
     /// The peer's Close waits for a loop.
     HoldingClose,
     /// The application has closed with this code.
@@ -44,30 +49,49 @@ pub(super) enum Event {
     ReadError,
     WriteError,
     Close(u16),
+    /// The connection's batch of a drain is due.
     Drain,
+    /// Half of the drain's time is over.
+    HalfDrain,
     /// Three quarters of the drain's time are over.
     OverdueDrain,
     /// The output budget gives the connection up.
     NoMemory,
     /// From now on much output waits, and no packet arrives.
     LostLink,
+    /// From now on no packet arrives, but only the server's later Pings and Closes wait.
+    IdleLinkLost,
     /// From now on much output waits, and the peer's system answers that it has no space.
     ClosedWindow,
     /// From now on much output waits, and the peer reads a little of it.
     SlowReader,
+    /// The peer takes all output that has waited.
+    WindowOpens,
+    /// A stream that does not tell what has arrived accepts so many bytes.
+    BlindWrite(u16),
     /// From now on the peer sends a few bytes all the time.
     Chatter,
     BeginMessage,
     /// The peer has sent a message, and the next one is there.
     Message,
+    /// The server reads a few bytes after its own Close.
+    LateInput,
     /// The application pauses while input waits.
     Pause,
+    /// The application pauses, and no input waits.
+    IdlePause,
+    /// The loop's queue is full, and more input waits in the socket.
+    LoopFull,
+    /// The loop has emptied its full queue, and the rest of the socket's input brings so many messages.
+    LoopReadsOn(usize),
     Resume,
     /// So many messages wait for a loop that has never taken one.
     LoopIgnores(usize),
     /// The loop takes a message, and leaves so many.
     LoopTakes(usize),
+    LoopSends,
     LoopReachesEnd,
+    LoopDropsInput,
     SenderWaits,
     Space,
     /// So many seconds pass.
@@ -78,7 +102,13 @@ pub(super) enum Event {
 #[derive(Clone, Copy)]
 enum Network {
     Acknowledges,
-    Lost { since: Tick },
+    /// The server cannot ask the system. It has written so many bytes since the peer's last input.
+    Unknown {
+        written: u16,
+    },
+    Lost {
+        since: Tick,
+    },
     ClosedWindow,
     SlowReader,
 }
@@ -89,7 +119,11 @@ pub(super) struct Case {
     now: Tick,
     is_shutting_down: bool,
     queues: Queues,
+    progress: LoopProgress,
     network: Network,
+    /// The output that the peer's system has acknowledged, and the server's own frames that a lost link has swallowed.
+    acknowledged_bytes: u32,
+    swallowed_bytes: u32,
     is_chattering: bool,
     /// The peer's Close is the next input.
     is_close_next: bool,
@@ -120,7 +154,10 @@ impl Case {
             now: 0,
             is_shutting_down: false,
             queues: Queues::default(),
+            progress: LoopProgress::default(),
             network: Network::Acknowledges,
+            acknowledged_bytes: 0,
+            swallowed_bytes: 0,
             is_chattering: false,
             is_close_next: false,
             is_dropped: false,
@@ -131,6 +168,7 @@ impl Case {
             case.change(|life| life.open());
         }
         match start {
+            Start::OpenLoop => case.life.begin_loop(),
             Start::HoldingClose => {
                 case.life.begin_loop();
                 case.handle(Event::PeerClose);
@@ -166,16 +204,23 @@ impl Case {
             Event::Close(code) => self.change(|life| life.close(Cause::Local, close_code(code), "")),
             Event::Drain => {
                 self.is_shutting_down = true;
-                self.change(|life| life.close(Cause::Shutdown, CloseCode::SERVICE_RESTART, ""));
+                let in_socket = EarlierInput::InSocket { read_bytes: 0 };
+                let input = if self.queues.has_unread_input { in_socket } else { EarlierInput::Queued };
+                self.change(|life| life.handle_drain(CloseCode::SERVICE_RESTART, "", input));
             }
+            Event::HalfDrain => self.change(|life| life.end_sparing()),
             Event::OverdueDrain => end = self.change(|life| life.handle_overdue_shutdown()),
             Event::NoMemory => {
                 self.life.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
                 end = Some(EndAction::Lose);
             }
             Event::LostLink => self.block(Network::Lost { since: self.now }),
+            Event::IdleLinkLost => self.network = Network::Lost { since: self.now },
             Event::ClosedWindow => self.block(Network::ClosedWindow),
             Event::SlowReader => self.block(Network::SlowReader),
+            Event::WindowOpens => self.unblock(),
+            Event::BlindWrite(written) => self.network = Network::Unknown { written },
+            Event::LateInput => self.change(|life| life.handle_late_input()),
             Event::Chatter => self.is_chattering = true,
             Event::BeginMessage => self.change(|life| life.start_message_timeout()),
             Event::Message => {
@@ -189,11 +234,25 @@ impl Case {
                 self.queues.has_unread_input = true;
             }
             Event::Resume => self.change(|life| life.resume(PauseReason::Application)),
+            Event::IdlePause => self.life.pause(PauseReason::Application),
+            Event::LoopFull => {
+                self.life.pause(PauseReason::LoopFull);
+                self.queues.has_unread_input = true;
+            }
+            Event::LoopReadsOn(queued) => {
+                self.progress = LoopProgress { queued, has_taken: true, waiting_since: self.now };
+                self.life.count_earlier_input(queued, true);
+                self.change(|life| life.resume(PauseReason::LoopFull));
+                self.change(|life| life.handle_decoded_input());
+            }
             Event::LoopIgnores(queued) | Event::LoopTakes(queued) => {
                 let has_taken = matches!(event, Event::LoopTakes(_));
-                self.change(|life| life.handle_loop_progress(LoopProgress { queued, has_taken }));
+                self.progress = LoopProgress { queued, has_taken, waiting_since: self.now };
+                self.tell_progress();
             }
-            Event::LoopReachesEnd => self.change(|life| life.finish_loop()),
+            Event::LoopSends => self.change(|life| life.handle_sent_message()),
+            Event::LoopReachesEnd => self.change(|life| life.handle_empty_queue()),
+            Event::LoopDropsInput => self.change(|life| life.finish_loop()),
             Event::SenderWaits => self.queues.has_waiting_sender = true,
             Event::Space => self.change(|life| life.handle_space()),
             Event::Wait(seconds) => self.wait(self.now + seconds * TICKS_PER_SECOND as Tick),
@@ -209,6 +268,18 @@ impl Case {
         if !matches!(network, Network::SlowReader) {
             self.queues.stalled = Some(StalledOutput { since: self.now, is_burst: false });
         }
+    }
+
+    fn unblock(&mut self) {
+        self.network = Network::Acknowledges;
+        self.acknowledged_bytes += WAITING_BYTES;
+        self.queues = Queues { has_output: false, is_blocked: false, stalled: None, ..self.queues };
+        self.change(|life| life.handle_progress());
+    }
+
+    fn tell_progress(&mut self) {
+        let progress = self.progress;
+        self.change(|life| life.handle_loop_progress(progress));
     }
 
     fn wait(&mut self, until: Tick) {
@@ -239,9 +310,15 @@ impl Case {
     }
 
     fn peer(&self) -> PeerProgress {
-        let waiting = DeliveryProgress { waiting: 1 << 20, ..DeliveryProgress::default() };
+        let waiting = if self.queues.has_output { WAITING_BYTES } else { self.swallowed_bytes };
+        let waiting =
+            DeliveryProgress { waiting, acknowledged: self.acknowledged_bytes.into(), ..DeliveryProgress::default() };
         let delivery = match self.network {
-            Network::Acknowledges => return PeerProgress::default(),
+            Network::Acknowledges => DeliveryProgress { waiting: 0, ..waiting },
+            Network::Unknown { written } => {
+                let sent = SentBytes { written: written.into(), ..SentBytes::default() };
+                return PeerProgress { sent, written_since_input: written, ..PeerProgress::default() };
+            }
             Network::Lost { since } => {
                 let silence = TICK * (self.now - since);
                 DeliveryProgress { silence, input_silence: silence, is_window_open: true, ..waiting }
@@ -250,8 +327,8 @@ impl Case {
             Network::SlowReader => DeliveryProgress { acknowledged: self.now.into(), ..waiting },
         };
         let written = delivery.acknowledged as u32 + delivery.waiting;
-        let sent = SentBytes { written, unacknowledged: delivery.waiting };
-        PeerProgress { is_taking_output: false, sent, delivery: Some(delivery) }
+        let sent = SentBytes { written, unacknowledged: delivery.waiting, has_acknowledgements: true };
+        PeerProgress { sent, delivery: self.life.needs_delivery(sent).then_some(delivery), ..PeerProgress::default() }
     }
 
     /// Takes the input that waits, unless reading is paused.
@@ -259,7 +336,7 @@ impl Case {
         if self.is_dropped || self.life.is_paused() {
             return;
         }
-        if self.is_close_next && self.change(|life| life.hold_end(PeerEnd::Close)) {
+        if self.is_close_next && self.change(|life| life.hold_end(InputEnd::Close)) {
             return;
         }
         self.queues.has_unread_input = false;
@@ -296,14 +373,22 @@ impl Case {
         let result = change(&mut life);
         for action in life.actions {
             match action {
-                Action::SendPing | Action::SendKeepAlivePing => self.note("Ping".to_owned()),
-                Action::SendClose(frame) => self.note(format!("Close {}", frame.code().value())),
+                Action::SendPing | Action::SendKeepAlivePing => self.send("Ping".to_owned()),
+                Action::SendClose(frame) => self.send(format!("Close {}", frame.code().value())),
                 Action::DiscardOutput => self.note("discard".to_owned()),
                 Action::ReportLimit(_) => self.note("warn".to_owned()),
-                Action::EndCongestion | Action::TellLoop => {}
+                Action::TellLoop => self.tell_progress(),
+                Action::EndCongestion => {}
             }
         }
         result
+    }
+
+    fn send(&mut self, frame: String) {
+        if let Network::Lost { .. } = self.network {
+            self.swallowed_bytes += 10;
+        }
+        self.note(frame);
     }
 
     fn note(&mut self, text: String) {
