@@ -188,6 +188,32 @@ fn waiting_messages_are_delivered_after_a_reset_and_after_the_end_of_the_connect
     }
 }
 
+#[test]
+fn a_websocket_that_its_client_ends_with_messages_unread_gets_them_all_and_is_not_reset() {
+    // The second amount fits only into a grown window, which hyper's default equals.
+    for (listening, messages) in [Listening::Wingbeat, Listening::Axum].into_iter().flat_map(|on| [(on, 5), (on, 80)]) {
+        let mut gateway = Gateway::connect(listening, config());
+        gateway.client.headers(1, &GOOD);
+        gateway.client.until(HEADERS, 1);
+        gateway.send(1, 20, 10_000);
+        gateway.client.send(DATA, 0, 1, &masked(FIN | TEXT, b"count"));
+        assert_eq!(gateway.counts.recv_timeout(PATIENCE), Ok(20));
+        gateway.send(1, 0, 0);
+        gateway.client.send(DATA, 0, 1, &masked(FIN | TEXT, b"pause"));
+        let paused = gateway.pauses.recv_timeout(PATIENCE).expect("paused");
+
+        gateway.send(1, messages, 10_000);
+        gateway.client.send(DATA, END_STREAM, 1, &[masked(FIN | TEXT, b"count"), masked(FIN | CLOSE, b"")].concat());
+        round_trip(&mut gateway.client);
+        paused.info(()).expect("the worker lives");
+        assert_eq!(gateway.counts.recv_timeout(PATIENCE), Ok(20 + messages), "{listening:?}");
+        while gateway.client.until(DATA, 1).flags & END_STREAM == 0 {}
+        gateway.send(1, 0, 0);
+        round_trip(&mut gateway.client);
+        assert!(gateway.client.seen.iter().all(|frame| frame.kind != RST_STREAM), "{listening:?}, {messages}");
+    }
+}
+
 /// Responds with the size of the body, which it reads only after the gate has opened.
 struct LateReader(watch::Receiver<bool>);
 
@@ -205,7 +231,7 @@ impl HttpMount for LateReader {
 
 #[test]
 fn waiting_bodies_that_overflow_the_budget_are_refused_and_the_others_arrive() {
-    for path in ["/mount", "/router"] {
+    for (path, has_ended) in [("/mount", false), ("/mount", true), ("/router", false), ("/router", true)] {
         let (opener, mut gate) = watch::channel(false);
         let server = Server::new(config().with_memory_bytes(SMALL_MEMORY_BYTES));
         let server = server.http("/mount", LateReader(gate.clone()));
@@ -215,9 +241,11 @@ fn waiting_bodies_that_overflow_the_budget_are_refused_and_the_others_arrive() {
         };
         let server = TestServer::of(server.start(Router::new().route("/router", post(late))).expect("a port"));
         let mut client = connect(server.addr());
-        post_kib(&mut client, 1, path, 250);
-        for stream in (3..).step_by(2).take(30) {
-            post_kib(&mut client, stream, path, 200);
+        for stream in (1..).step_by(2).take(31) {
+            post_kib(&mut client, stream, path, if stream == 1 { 250 } else { 200 });
+            if has_ended {
+                client.send(DATA, END_STREAM, stream, b"");
+            }
         }
         post_kib(&mut client, 101, path, 40);
         round_trip(&mut client);

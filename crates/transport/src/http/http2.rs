@@ -165,7 +165,12 @@ fn place_websocket(
 ) -> Result<Placement, QuotaExceeded> {
     let permit = server.quota.take_for(counted_for)?;
     let guard = reader.take().map(|reader| -> Box<dyn Http2Input> {
-        Box::new(WebSocketStream { reader, _open: open_stream.take(), _writer: StreamWriter::of_request() })
+        Box::new(WebSocketStream {
+            reader,
+            has_reported_refusal: false,
+            _open: open_stream.take(),
+            _writer: StreamWriter::of_request(),
+        })
     });
     Ok(Placement { worker, permit, served: None, guard })
 }
@@ -263,6 +268,7 @@ impl StreamCounts {
 /// Keeps the stream of a WebSocket counted as open, and hyper's task for it running.
 struct WebSocketStream {
     reader: StreamReader,
+    has_reported_refusal: bool,
     _open: Option<OpenStreamGuard>,
     _writer: Option<StreamWriter>,
 }
@@ -282,14 +288,21 @@ impl Http2Input for WebSocketStream {
             self.reader.note_taken(buffer.filled().len() - before);
             return Poll::Ready(result);
         }
-        let Some(piece) = self.reader.take_rest(buffer.remaining()) else { return Poll::Ready(result) };
-        buffer.put_slice(&piece);
-        Poll::Ready(Ok(()))
+        if let Some(piece) = self.reader.take_rest(buffer.remaining()) {
+            buffer.put_slice(&piece);
+            return Poll::Ready(Ok(()));
+        }
+        // Input was dropped before this end. The worker must learn that first, so that its Close tells the client.
+        if !self.has_reported_refusal && self.reader.is_refused() {
+            return Poll::Pending;
+        }
+        Poll::Ready(result)
     }
 
     /// Only reports a refusal, because the connection's `Intake` charges the input as it arrives.
     fn try_charge(&mut self, _: &Arc<InputBudget>, _: &Waker) -> bool {
-        !self.reader.is_refused()
+        self.has_reported_refusal = self.reader.is_refused();
+        !self.has_reported_refusal
     }
 }
 

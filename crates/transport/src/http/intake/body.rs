@@ -55,16 +55,22 @@ impl TrackedBody {
     }
 }
 
+impl Drop for TrackedBody {
+    /// The stream's entry shares the slot, and may live longer. hyper's body must go now, before the reader does.
+    fn drop(&mut self) {
+        *self.slot.0.lock() = None;
+    }
+}
+
 impl BodySlot {
-    /// Moves all available data out of `h2` into `ahead`. Returns `Pending` while the body is still open, and `Ready`
-    /// if it has ended, failed or was dropped. An error is not kept, because hyper reports it again at the next read.
+    /// Moves all available data out of `h2` into `ahead`. Returns `Ready` if the stream has ended or failed in `h2`. An
+    /// error is not kept, because hyper reports it again at the next read.
     pub(super) fn read_ahead(&self) -> Poll<()> {
-        if let Some(body) = &mut *self.0.lock() {
-            let mut cx = Context::from_waker(&body.task);
-            while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
-                if let Ok(data) = frame.into_data() {
-                    body.ahead.push_back(data);
-                }
+        let Some(body) = &mut *self.0.lock() else { return Poll::Pending };
+        let mut cx = Context::from_waker(&body.task);
+        while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
+            if let Ok(data) = frame.into_data() {
+                body.ahead.push_back(data);
             }
         }
         Poll::Ready(())
@@ -95,7 +101,7 @@ impl Body for TrackedBody {
         drop(slot);
         match &polled {
             Poll::Ready(Some(Ok(frame))) => self.reader.note_taken(frame.data_ref().map_or(0, Bytes::len)),
-            // Trailers may end the body just before the slot is emptied, but some data is missing.
+            // The slot was emptied just after this read, and the rest of the data may be lost.
             Poll::Ready(None) if self.reader.is_refused() => return busy(),
             Poll::Ready(_) => {
                 if let Some(data) = self.take_rest() {

@@ -40,8 +40,8 @@ pub(super) struct StreamEntry {
     pub(super) link: ReaderLink,
 }
 
-/// How the intake reaches a reader that is not reading. Use and drop it only while the table is unlocked, because it
-/// may own a body of hyper.
+/// How the intake reaches a reader that is not reading. Use it only while the table is unlocked, because it may own a
+/// body of hyper.
 #[derive(Clone, Debug)]
 pub(super) enum ReaderLink {
     WebSocket(Waker),
@@ -76,8 +76,7 @@ pub(super) enum ReaderState {
     Untracked,
     /// The budget has no memory for the stream, so its input is dropped.
     Refused,
-    /// The reader was dropped, and so is its input. `h2` must not see the end of the stream either: it would find the
-    /// body shorter than its `Content-Length`, and reset the stream in the middle of the response.
+    /// The reader was dropped, and so is its input.
     Gone,
 }
 
@@ -85,9 +84,10 @@ pub(super) enum ReaderState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SenderState {
     Open,
-    /// END_STREAM follows the backlog.
+    /// A DATA frame has ended the stream, and the rest of the connection's input waits until `h2` knows that.
     Ending,
-    /// `h2` knows that the client sends no more, and accepts no more data.
+    /// `h2` knows that the client sends no more, and accepts no more data. The reader takes what is left in the backlog
+    /// after hyper has reported the end.
     Ended,
 }
 
@@ -113,8 +113,20 @@ impl StreamEntry {
         self.backlog.as_deref().map_or(0, InputBacklog::bytes)
     }
 
+    /// How much `h2` must still get before the end of the stream, because it compares a body with its
+    /// `Content-Length`. A WebSocket has no length.
+    pub(super) fn owed_bytes(&self) -> usize {
+        match self.link {
+            ReaderLink::Body(_) => self.backlog_bytes() + self.dropped_bytes as usize,
+            ReaderLink::WebSocket(_) => 0,
+        }
+    }
+
+    /// How much may be lent now. A grown stream keeps space for one frame: if its body is dropped, `h2` never renews
+    /// the window, and must still get the zeros of [`catch_up`](Self::catch_up).
     fn h2_space_bytes(&self) -> usize {
-        usize::try_from(self.h2_window_bytes).unwrap_or(0)
+        let reserved_bytes = if self.has_grown { MAX_PAYLOAD_BYTES } else { 0 };
+        usize::try_from(self.h2_window_bytes).unwrap_or(0).saturating_sub(reserved_bytes)
     }
 
     pub(super) fn drops_input(&self) -> bool {
@@ -125,10 +137,10 @@ impl StreamEntry {
     pub(super) fn is_due(&self) -> bool {
         match self.reader {
             ReaderState::Untracked => true,
-            ReaderState::Refused | ReaderState::Gone => false,
-            _ if self.backlog_bytes() == 0 => self.sender == SenderState::Ending,
-            ReaderState::New | ReaderState::Waiting => self.h2_window_bytes > 0 && self.sender != SenderState::Ended,
-            ReaderState::Busy => false,
+            ReaderState::New | ReaderState::Waiting => {
+                self.sender == SenderState::Open && self.backlog_bytes() > 0 && self.h2_space_bytes() > 0
+            }
+            ReaderState::Busy | ReaderState::Refused | ReaderState::Gone => false,
         }
     }
 
@@ -147,39 +159,48 @@ impl StreamEntry {
         self.reader = ReaderState::Busy;
     }
 
-    /// Gives `h2` as much as it accepts. If the reader is gone, zeros replace the dropped input, because `h2` checks
-    /// the `Content-Length` at the trailers. It discards them without using up the window, but each frame must fit.
+    /// Gives `h2` as much as it accepts. Zeros replace the input of a dropped body. `h2` discards them without using up
+    /// the window, but each frame must fit.
     pub(super) fn catch_up(&mut self, for_h2: &mut VecDeque<Bytes>) {
         self.lend(usize::MAX, for_h2);
-        while self.reader == ReaderState::Gone && self.sender == SenderState::Open && self.dropped_bytes > 0 {
-            let bytes = MAX_PAYLOAD_BYTES.min(self.dropped_bytes as usize);
-            if bytes > self.h2_space_bytes() {
+        while self.drops_input() && self.sender != SenderState::Ended && self.owed_bytes() > 0 {
+            let bytes = MAX_PAYLOAD_BYTES.min(self.owed_bytes());
+            if (bytes as u32).cast_signed() > self.h2_window_bytes {
                 return;
             }
             self.dropped_bytes -= bytes as u32;
-            for_h2.push_back(encode(DATA, 0, self.id, &vec![0; bytes]).into());
+            self.pass_on(&vec![0; bytes], for_h2);
         }
     }
 
     /// Gives `h2` up to `max_bytes` of the backlog in full frames, as far as its window allows.
     pub(super) fn lend(&mut self, max_bytes: usize, for_h2: &mut VecDeque<Bytes>) {
-        if self.drops_input() {
-            return;
-        }
         let mut left_bytes = max_bytes.min(self.h2_space_bytes());
-        while self.sender != SenderState::Ended {
-            let piece = self.backlog.as_mut().and_then(|backlog| backlog.take(left_bytes)).unwrap_or_default();
-            let is_last = self.sender == SenderState::Ending && self.backlog_bytes() == 0;
-            if is_last {
-                self.sender = SenderState::Ended;
-            } else if piece.is_empty() {
-                return;
-            }
+        while self.sender != SenderState::Ended
+            && let Some(piece) = self.backlog.as_mut().and_then(|backlog| backlog.take(left_bytes))
+        {
             left_bytes -= piece.len();
             self.h2_window_bytes -= (piece.len() as u32).cast_signed();
             self.lent_bytes += piece.len() as u32;
-            let flags = if is_last { END_STREAM } else { 0 };
-            for_h2.push_back(encode(DATA, flags, self.id, &piece).into());
+            self.pass_on(&piece, for_h2);
         }
+    }
+
+    /// Gives `h2` no more data, and the END_STREAM that it has not got yet.
+    pub(super) fn end(&mut self, for_h2: &mut VecDeque<Bytes>) {
+        if self.sender == SenderState::Ending {
+            for_h2.push_back(encode(DATA, END_STREAM, self.id, b"").into());
+        }
+        self.sender = SenderState::Ended;
+    }
+
+    /// Adds a DATA frame for `h2`. The last one of an ending stream carries END_STREAM.
+    fn pass_on(&mut self, data: &[u8], for_h2: &mut VecDeque<Bytes>) {
+        let is_last = self.sender == SenderState::Ending && self.backlog_bytes() == 0 && self.dropped_bytes == 0;
+        if is_last {
+            self.sender = SenderState::Ended;
+        }
+        let flags = if is_last { END_STREAM } else { 0 };
+        for_h2.push_back(encode(DATA, flags, self.id, data).into());
     }
 }

@@ -6,7 +6,8 @@
 //!
 //! ```text
 //! socket ─► sorter ─┬─ other frames ──────────────────────────────┬─► h2 ─► hyper ─► reader
-//!                   └─ DATA ─► backlog ─► when the reader waits ──┘
+//!                   └─ DATA ─► backlog ─► when the reader waits, ─┘
+//!                                         or the stream ends
 //! ```
 //!
 //! The "reader" of a stream is the WebSocket or the request body that takes its data from hyper. The "backlog" is the
@@ -14,6 +15,11 @@
 //!
 //! To `h2`, the backlog looks like data that is still in the network, so its flow control works as usual. The intake
 //! sends WINDOW_UPDATE itself only for bytes that `h2` never gets, and to let the window of an upload grow.
+//!
+//! The end of a stream never waits for the reader. When END_STREAM arrives, on DATA or on trailers, `h2` gets the
+//! backlog and then the end, before any later frame. Otherwise `h2` would take the stream for open: it would count it
+//! against the limit of streams, reset it after the response, and fail its body at the end of the connection. The data
+//! comes in full frames, and counts in the budget until the reader has taken it.
 //!
 //! hyper does not say which stream a request has. So the intake interrupts the input after each request head: if hyper
 //! then calls the service, the request belongs to that head. `h2` therefore never sees a reset before it has accepted
@@ -38,7 +44,7 @@ use h2::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(crate) use self::body::TrackedBody;
-use self::entry::{ReaderLink, SenderState};
+use self::entry::ReaderLink;
 use self::frame::UpdateScanner;
 pub(crate) use self::reader::{EntryGuard, StreamAcceptor, StreamReader};
 use self::sorter::{FrameSorter, NextStep, Transit};
@@ -103,7 +109,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
             match next {
                 Ok(NextStep::Deliver) => {}
                 Ok(NextStep::Accept) => return interrupt(cx),
-                Ok(NextStep::ReadAhead(id)) => ready!(self.read_ahead(id)),
+                Ok(NextStep::ReadAhead(id)) => ready!(self.read_ahead(id, transit)),
                 Ok(NextStep::ReadSocket) => {
                     if ready!(self.poll_socket(transit, cx))? == 0 {
                         break;
@@ -119,15 +125,15 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
         Poll::Ready(Ok(()))
     }
 
-    /// Makes space in `h2` for the data before the trailers of stream `id`. `h2` then sends a WINDOW_UPDATE, which
-    /// wakes the task. A WebSocket or a failed body needs no space: it takes the rest from its backlog.
-    fn read_ahead(&self, id: u32) -> Poll<()> {
-        let link = self.streams.lock().entry(id).map(|entry| entry.link.clone());
+    /// Makes space in `h2` for the rest of the body of stream `id`. `h2` then sends a WINDOW_UPDATE, which wakes the
+    /// task. A body that has failed in `h2` needs no space: it takes the rest from its backlog.
+    fn read_ahead(&self, id: u32, transit: &mut Transit) -> Poll<()> {
+        let link = self.streams.lock().link(id);
         if let Some(ReaderLink::Body(slot)) = link {
             ready!(slot.read_ahead());
         }
         if let Some(entry) = self.streams.lock().entry(id) {
-            entry.sender = SenderState::Ended;
+            entry.end(&mut transit.for_h2);
         }
         Poll::Ready(())
     }
@@ -253,5 +259,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Intake<T> {
     }
 }
 
+#[cfg(test)]
+mod ending_tests;
 #[cfg(test)]
 mod tests;

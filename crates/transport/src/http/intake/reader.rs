@@ -98,7 +98,7 @@ impl StreamReader {
         }
     }
 
-    /// Takes input that `h2` will never get, after hyper has reported a reset or the end of the connection.
+    /// Takes input that `h2` will never get, after hyper has reported the end of the stream or of the connection.
     pub(crate) fn take_rest(&self, max_bytes: usize) -> Option<Vec<u8>> {
         let mut streams = self.0.streams.lock();
         // If `h2` has dropped some input, the rest would follow a gap.
@@ -119,8 +119,7 @@ impl EntryGuard {
 
 impl Drop for StreamReader {
     fn drop(&mut self) {
-        // The link may own a body of hyper, so it is dropped after the lock.
-        let _link = self.0.streams.lock().drop_input(self.0.id, ReaderState::Gone);
+        self.0.streams.lock().drop_input(self.0.id, ReaderState::Gone);
     }
 }
 

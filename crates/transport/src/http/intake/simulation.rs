@@ -1,22 +1,27 @@
-//! A client that uploads to hyper through the intake, and also decides when the server reads each body.
+//! A client that uploads to hyper through the intake, and also decides when the server reads or drops each body, and
+//! when it responds.
+//!
 //! It needs a runtime with paused time, in which a sleep ends when all tasks have nothing left to do.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Empty};
+use http_body_util::{BodyExt as _, Either, Empty};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::frame::{
     ACK, CONNECTION, DATA, END_HEADERS, END_STREAM, FrameHead, GOAWAY, HEAD_BYTES, HEADERS, PADDED, RST_STREAM,
     SETTINGS, WINDOW_UPDATE, encode,
 };
+use super::streams::{SharedStreams, refuse};
 use super::{Intake, TrackedBody};
 use crate::budget::{InputBudgets, ServerMemory};
 use crate::http::config::{FIRST_WINDOW_BYTES, Http2Config, PREFACE};
@@ -33,11 +38,13 @@ const POST_FIELDS: &[u8] = b"\x83\x86\x84\x01\x01h";
 const CONTENT_LENGTH_NAME: &[u8] = b"\x0f\x0d";
 
 /// The client keeps to the windows of its streams. Its methods panic if the server holds up or ends the connection,
-/// resets a stream, or reads other bytes than were sent.
+/// resets a stream that the client has ended, or reads other bytes than were sent.
 pub(super) struct SimulatedClient {
     io: DuplexStream,
     server: JoinHandle<hyper::Result<()>>,
-    bodies: UnboundedReceiver<TrackedBody>,
+    requests: UnboundedReceiver<AcceptedRequest>,
+    /// `None` if hyper serves the connection without the intake.
+    streams: Option<SharedStreams>,
     /// The size with which windows begin.
     first_window_bytes: u32,
     /// The window in the server's SETTINGS, until the client has acknowledged them.
@@ -45,16 +52,28 @@ pub(super) struct SimulatedClient {
     pub(super) uploads: Vec<Upload>,
 }
 
+type SimulatedBody = Either<TrackedBody, Incoming>;
+
+struct AcceptedRequest {
+    body: SimulatedBody,
+    /// The server responds when this is dropped.
+    gate: oneshot::Sender<Infallible>,
+}
+
 pub(super) struct Upload {
     id: u32,
     /// `None` after the server has dropped it.
-    pub(super) body: Option<TrackedBody>,
+    pub(super) body: Option<SimulatedBody>,
+    /// `None` after the server has responded.
+    gate: Option<oneshot::Sender<Infallible>>,
     pub(super) sent: Vec<u8>,
     pub(super) read_bytes: usize,
     total_bytes: usize,
     /// The sum of the stream's window updates, less all that was sent.
     credit_bytes: i64,
-    is_open: bool,
+    pub(super) is_open: bool,
+    /// The server has sent RST_STREAM.
+    pub(super) is_reset: bool,
     /// The server has read the end of the body.
     pub(super) is_complete: bool,
 }
@@ -91,7 +110,8 @@ pub async fn simulate_http2_input(script: &[u8]) {
         let size = usize::from(size);
         match action % 32 {
             0 if client.uploads.len() < MAX_UPLOADS => client.open(size * 5000, upload < 128).await,
-            1 => client.uploads[index].body = None,
+            1 if size < 192 => client.drop_body(index).await,
+            1 => client.refuse(index).await,
             2 => client.end(index, UploadEnd::Reset).await,
             3..5 => client.end(index, UploadEnd::EndStream).await,
             5..10 => client.end(index, UploadEnd::Trailers).await,
@@ -101,7 +121,12 @@ pub async fn simulate_http2_input(script: &[u8]) {
                 client.acknowledge_settings().await;
             }
             14..20 => client.read(index, size / 4).await,
-            _ => client.send(index, 1 + size * 64, upload >= 128).await,
+            31 => client.respond(index).await,
+            _ => {
+                let padding = if upload >= 128 { PADDED } else { 0 };
+                let end = if action >= 128 { END_STREAM } else { 0 };
+                client.send(index, 1 + size * 64, padding | end).await;
+            }
         }
     }
     client.leave().await;
@@ -117,30 +142,51 @@ async fn before_idle<T>(future: impl Future<Output = T>) -> Option<T> {
 }
 
 impl SimulatedClient {
-    /// A read of the server returns at most `read_bytes`. The server never responds to a request.
+    /// A read of the server returns at most `read_bytes`.
     pub(super) async fn connect(config: Http2Config, read_bytes: usize) -> Self {
+        Self::connect_to(config, read_bytes, true).await
+    }
+
+    /// Without the intake, hyper shows what the server should do.
+    pub(super) async fn connect_to(config: Http2Config, read_bytes: usize, has_intake: bool) -> Self {
         let (io, server_io) = tokio::io::duplex(read_bytes);
-        let (accepted, bodies) = unbounded_channel();
+        let (accepted, requests) = unbounded_channel();
         let budget = InputBudgets::new(&ServerMemory::default()).clients;
-        let intake = Intake::new(server_io, config.intake_limits());
-        let acceptor = intake.acceptor();
-        let service = service_fn(move |request: http::Request<Incoming>| {
-            let reader = acceptor.accept().expect("each request has a stream");
-            let entry = reader.count_in(budget.clone());
-            let _ = accepted.send(TrackedBody::new(request.into_body(), reader));
-            async move {
-                let _entry = entry;
-                std::future::pending::<Result<http::Response<Empty<Bytes>>, Infallible>>().await
-            }
-        });
+        let service = |acceptor: Option<super::StreamAcceptor>| {
+            service_fn(move |request: http::Request<Incoming>| {
+                let reader = acceptor.as_ref().map(|acceptor| acceptor.accept().expect("each request has a stream"));
+                let entry = reader.as_ref().map(|reader| reader.count_in(budget.clone()));
+                let body = match reader {
+                    Some(reader) => Either::Left(TrackedBody::new(request.into_body(), reader)),
+                    None => Either::Right(request.into_body()),
+                };
+                let (gate, opened) = oneshot::channel();
+                let _ = accepted.send(AcceptedRequest { body, gate });
+                async move {
+                    let _entry = entry;
+                    let _ = opened.await;
+                    Ok::<_, Infallible>(http::Response::new(Empty::<Bytes>::new()))
+                }
+            })
+        };
         let mut builder = hyper::server::conn::http2::Builder::new(Executor);
+        builder.max_concurrent_streams(config.max_concurrent_streams);
         builder.initial_stream_window_size(config.stream_window_bytes);
         builder.initial_connection_window_size(config.connection_window_bytes());
-        let server = tokio::spawn(builder.serve_connection(TokioIo::new(intake), service));
+        let mut streams = None;
+        let server = if has_intake {
+            let intake = Intake::new(server_io, config.intake_limits());
+            streams = Some(intake.streams.clone());
+            let service = service(Some(intake.acceptor()));
+            tokio::spawn(builder.serve_connection(TokioIo::new(intake), service))
+        } else {
+            tokio::spawn(builder.serve_connection(TokioIo::new(server_io), service(None)))
+        };
         let mut client = Self {
             io,
             server,
-            bodies,
+            requests,
+            streams,
             first_window_bytes: FIRST_WINDOW_BYTES,
             announced_window_bytes: Some(config.stream_window_bytes),
             uploads: Vec::new(),
@@ -164,22 +210,25 @@ impl SimulatedClient {
             fields.extend([CONTENT_LENGTH_NAME, &[value.len() as u8], value.as_bytes()].concat());
         }
         self.exchange(&encode(HEADERS, END_HEADERS, id, &fields)).await;
-        let body = Some(self.bodies.try_recv().expect("the server accepts the request"));
+        let request = self.requests.try_recv().expect("the server accepts the request");
         self.uploads.push(Upload {
             id,
-            body,
+            body: Some(request.body),
+            gate: Some(request.gate),
             sent: Vec::new(),
             read_bytes: 0,
             total_bytes,
             credit_bytes: 0,
             is_open: true,
+            is_reset: false,
             is_complete: false,
         });
     }
 
-    /// Sends up to 80 frames with `data_bytes` each, as far as the body and the window reach.
-    pub(super) async fn send(&mut self, index: usize, data_bytes: usize, is_padded: bool) {
-        let (flags, before, after) = if is_padded { (PADDED, &[2][..], &[0, 0][..]) } else { (0, &[][..], &[][..]) };
+    /// Sends up to 80 frames with `data_bytes` each, as far as the body and the window reach. Of the `flags`, only the
+    /// last frame of the body gets END_STREAM.
+    pub(super) async fn send(&mut self, index: usize, data_bytes: usize, flags: u8) {
+        let (before, after) = if flags & PADDED != 0 { (&[2][..], &[0, 0][..]) } else { (&[][..], &[][..]) };
         let upload = &mut self.uploads[index];
         let mut frames = Vec::new();
         for number in 0..80 {
@@ -192,6 +241,8 @@ impl SimulatedClient {
             let payload = [before, &data, after].concat();
             upload.credit_bytes -= i64::from(payload.len() as u32);
             upload.sent.extend_from_slice(&data);
+            let flags = if upload.sent.len() == upload.total_bytes { flags } else { flags & !END_STREAM };
+            upload.is_open = flags & END_STREAM == 0;
             frames.extend_from_slice(&encode(DATA, flags, upload.id, &payload));
         }
         self.exchange(&frames).await;
@@ -218,6 +269,28 @@ impl SimulatedClient {
         self.exchange(b"").await;
     }
 
+    pub(super) async fn respond(&mut self, index: usize) {
+        self.uploads[index].gate = None;
+        self.exchange(b"").await;
+    }
+
+    pub(super) async fn drop_body(&mut self, index: usize) {
+        self.uploads[index].body = None;
+        self.exchange(b"").await;
+    }
+
+    /// Refuses the stream as the input budget does. The server drops the body when its next read has failed.
+    pub(super) async fn refuse(&mut self, index: usize) {
+        let upload = &mut self.uploads[index];
+        if let Some(streams) = &self.streams
+            && let Some(body) = &mut upload.body
+        {
+            refuse(Arc::downgrade(streams), upload.id).await;
+            assert!(matches!(body.frame().await, Some(Err(_))), "stream {} goes on after a refusal", upload.id);
+        }
+        self.drop_body(index).await;
+    }
+
     /// Closes the connection, and then lets the server read all bodies.
     pub(super) async fn leave(&mut self) {
         self.io.shutdown().await.expect("a stream in memory does not fail");
@@ -232,7 +305,7 @@ impl SimulatedClient {
         self.send_raw(input).await;
         drop(self.io);
         let _ = before_idle(self.server).await.expect("the connection ends").expect("the server does not panic");
-        let later_bodies = std::iter::from_fn(|| self.bodies.try_recv().ok());
+        let later_bodies = std::iter::from_fn(|| self.requests.try_recv().ok()).map(|request| request.body);
         for body in self.uploads.into_iter().filter_map(|upload| upload.body).chain(later_bodies) {
             assert!(before_idle(body.collect()).await.is_some(), "a body waits for a closed connection");
         }
@@ -246,7 +319,10 @@ impl SimulatedClient {
         while let Some(head) = FrameHead::parse(rest) {
             let payload;
             (payload, rest) = rest[HEAD_BYTES..].split_at(head.payload_bytes);
-            assert!(!matches!(head.kind, RST_STREAM | GOAWAY), "the server has sent {head:?} with {payload:?}");
+            assert_ne!(head.kind, GOAWAY, "the server has ended the connection with {payload:?}");
+            if head.kind == RST_STREAM {
+                self.uploads.get_mut(head.stream as usize / 2).expect("no stream is refused").handle_reset(payload);
+            }
             is_answered |= head.kind == PING;
             if head.kind == WINDOW_UPDATE && head.stream != CONNECTION {
                 let increment = u32::from_be_bytes(payload.try_into().expect("an increment has four bytes"));
@@ -257,7 +333,7 @@ impl SimulatedClient {
     }
 
     /// Returns all that the server sends until it is idle.
-    async fn send_raw(&mut self, input: &[u8]) -> Vec<u8> {
+    pub(super) async fn send_raw(&mut self, input: &[u8]) -> Vec<u8> {
         let (mut reading, mut writing) = tokio::io::split(&mut self.io);
         let mut output = Vec::new();
         before_idle(futures_util::future::join(writing.write_all(input), reading.read_to_end(&mut output))).await;
@@ -266,6 +342,15 @@ impl SimulatedClient {
 }
 
 impl Upload {
+    /// A server that has responded and dropped the body may ask the client to stop sending (RFC 9113 §8.1).
+    fn handle_reset(&mut self, code: &[u8]) {
+        assert_eq!(code, [0; 4], "stream {} is reset with an error", self.id);
+        assert!(self.is_open, "stream {} is reset after its end", self.id);
+        assert!(self.gate.is_none(), "stream {} is reset before its response", self.id);
+        self.is_open = false;
+        self.is_reset = true;
+    }
+
     async fn read(&mut self, max_frames: usize) {
         let Some(body) = &mut self.body else { return };
         for _ in 0..max_frames {

@@ -13,7 +13,7 @@ use super::frame::{
     ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, FrameHead, HEAD_BYTES, HEADERS, MAX_PAYLOAD_BYTES, RST_STREAM,
     SETTINGS,
 };
-use super::streams::{DataOutcome, StreamTable, TrailersOutcome};
+use super::streams::{DataOutcome, EndOutcome, StreamTable};
 use crate::http::config::PREFACE;
 
 /// The input on its way from the socket to `h2`. An idle connection has none.
@@ -42,6 +42,8 @@ enum InputPosition {
     /// No other frame may come between a HEADERS and its last CONTINUATION (RFC 9113 §4.3).
     InFields,
     AfterFields,
+    /// A DATA frame has ended this stream, and `h2` does not know that yet.
+    AfterLastData(u32),
 }
 
 /// The step that must happen before the next call of [`FrameSorter::sort`].
@@ -52,7 +54,7 @@ pub(super) enum NextStep {
     /// hyper must get the chance to accept a request.
     Accept,
     ReadSocket,
-    /// Trailers have come on this stream, but `h2` has no window yet for all the data before them.
+    /// The client has ended this stream, but `h2` has no window yet for the rest of its body.
     ReadAhead(u32),
 }
 
@@ -72,10 +74,10 @@ impl FrameSorter {
                 self.position = InputPosition::BetweenFrames;
                 return Ok(NextStep::Accept);
             }
-            InputPosition::BetweenFrames | InputPosition::InFields => {}
+            InputPosition::BetweenFrames | InputPosition::InFields | InputPosition::AfterLastData(_) => {}
         }
         let next = self.sort_frames(transit, streams)?;
-        if self.position == InputPosition::BetweenFrames {
+        if matches!(self.position, InputPosition::BetweenFrames | InputPosition::AfterLastData(_)) {
             streams.feed(&mut transit.for_h2);
         }
         Ok(if transit.for_h2.is_empty() { next } else { NextStep::Deliver })
@@ -88,7 +90,14 @@ impl FrameSorter {
     }
 
     fn sort_frames(&mut self, transit: &mut Transit, streams: &mut StreamTable) -> Result<NextStep, Reason> {
-        while let Some(head) = FrameHead::parse(&transit.unsorted) {
+        loop {
+            if let InputPosition::AfterLastData(id) = self.position {
+                if streams.handle_end(id, &mut transit.for_h2)? == EndOutcome::WaitForWindow {
+                    return Ok(NextStep::ReadAhead(id));
+                }
+                self.position = InputPosition::BetweenFrames;
+            }
+            let Some(head) = FrameHead::parse(&transit.unsorted) else { break };
             if head.payload_bytes > MAX_PAYLOAD_BYTES {
                 return Err(Reason::FRAME_SIZE_ERROR);
             }
@@ -106,6 +115,9 @@ impl FrameSorter {
                     let outcome = streams.handle_data(head, payload)?;
                     if outcome == DataOutcome::Taken {
                         transit.unsorted.advance(frame_bytes);
+                        if head.has(END_STREAM) {
+                            self.position = InputPosition::AfterLastData(head.stream);
+                        }
                         continue;
                     }
                 }
@@ -115,8 +127,7 @@ impl FrameSorter {
                 }
                 // HEADERS on an earlier stream are trailers.
                 HEADERS => {
-                    let outcome = streams.handle_trailers(head.stream, &mut transit.for_h2)?;
-                    if outcome == TrailersOutcome::WaitForData {
+                    if streams.handle_end(head.stream, &mut transit.for_h2)? == EndOutcome::WaitForWindow {
                         return Ok(NextStep::ReadAhead(head.stream));
                     }
                 }

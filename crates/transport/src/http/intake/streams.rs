@@ -1,8 +1,9 @@
 //! The streams of one connection that receive data. The connection's task and the streams' readers share this table.
 //!
 //! The DATA of a stream waits in its *backlog* until the stream's *reader* (a WebSocket or a request body) wants more.
-//! The stream is then *due*, and `feed` passes the data on to `h2` by adding frames to the queue `for_h2`. Data that
-//! `h2` has got and the reader has not taken yet is *lent*.
+//! The stream is then *due*, and `feed` passes the data on to `h2` by adding frames to the queue `for_h2`. When the
+//! client ends the stream, `handle_end` passes on the rest. Data that `h2` has got and the reader has not taken yet is
+//! *lent*.
 //!
 //! A *window* is the number of bytes that the client may still send (RFC 9113 §6.9). `h2` renews the windows for the
 //! data that it gets. For padding and dropped data, which `h2` never gets, the table records a *credit*, and
@@ -69,12 +70,12 @@ pub(super) enum DataOutcome {
     LeftToH2,
 }
 
-/// Whether the trailers of a stream may go on to `h2`.
+/// Whether `h2` has got all that must precede the end of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TrailersOutcome {
+pub(super) enum EndOutcome {
     Ready,
-    /// `h2` has no window yet for all the data before them.
-    WaitForData,
+    /// `h2` has no window yet for the rest of the body.
+    WaitForWindow,
 }
 
 /// Methods for the connection's task.
@@ -117,10 +118,8 @@ impl StreamTable {
             self.credit(CONNECTION, payload.len());
             return Ok(DataOutcome::Taken);
         };
-        match entry.sender {
-            SenderState::Open => {}
-            SenderState::Ending => return Err(Reason::STREAM_CLOSED),
-            SenderState::Ended => return Ok(DataOutcome::LeftToH2),
+        if entry.sender != SenderState::Open {
+            return Ok(DataOutcome::LeftToH2);
         }
         let data = head.data(payload)?;
         if head.has(END_STREAM) {
@@ -144,34 +143,39 @@ impl StreamTable {
         // Padding uses up both windows (RFC 9113 §6.9.1).
         let padding_bytes = payload.len() - data.len();
         self.credit(CONNECTION, padding_bytes);
-        self.credit(head.stream, padding_bytes);
+        if !head.has(END_STREAM) {
+            self.credit(head.stream, padding_bytes);
+        }
         if self.credits.len() > self.entries.len() + MAX_STALE_CREDITS {
             return Err(Reason::ENHANCE_YOUR_CALM);
         }
         Ok(DataOutcome::Taken)
     }
 
-    /// Gives `h2` the data that precedes the trailers. Trailers cannot wait in the backlog with the data, because `h2`
-    /// must decode the fields of all streams in their order.
-    pub(super) fn handle_trailers(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<TrailersOutcome, Reason> {
-        let Some(entry) = self.entry(id) else { return Ok(TrailersOutcome::Ready) };
+    /// Handles END_STREAM, on DATA or on trailers: gives `h2` the data before it, whether or not the reader asks. After
+    /// `WaitForWindow`, call this again before any later frame is handled.
+    pub(super) fn handle_end(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) -> Result<EndOutcome, Reason> {
+        let Some(entry) = self.entry(id) else { return Ok(EndOutcome::Ready) };
+        if entry.sender == SenderState::Ended {
+            return Ok(EndOutcome::Ready);
+        }
         entry.catch_up(for_h2);
-        if entry.backlog_bytes() == 0 {
-            entry.sender = SenderState::Ended;
-        } else if !entry.has_grown {
+        if !entry.has_grown && entry.backlog_bytes() + entry.owed_bytes() > 0 {
+            // The client has had the same window as `h2`, and has exceeded it.
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        match entry.sender {
-            SenderState::Ended => Ok(TrailersOutcome::Ready),
-            SenderState::Open | SenderState::Ending => Ok(TrailersOutcome::WaitForData),
+        if entry.owed_bytes() > 0 {
+            return Ok(EndOutcome::WaitForWindow);
         }
+        entry.end(for_h2);
+        Ok(EndOutcome::Ready)
     }
 
     /// Handles the client's RST_STREAM: gives `h2` as much of the backlog as it may get, and ends the stream's input.
     pub(super) fn handle_reset(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
         if let Some(entry) = self.entry(id) {
             entry.lend(usize::MAX, for_h2);
-            entry.sender = SenderState::Ended;
+            entry.end(for_h2);
         }
     }
 
@@ -193,8 +197,8 @@ impl StreamTable {
     pub(super) fn handle_update(&mut self, id: u32, bytes: u32) {
         if let Some(entry) = self.entry(id) {
             entry.h2_window_bytes = entry.h2_window_bytes.saturating_add_unsigned(bytes);
-            // Trailers may wait for this window, even if the reader does not.
-            if entry.backlog_bytes() > 0 {
+            // The end of the stream may wait for this window, even if the reader does not.
+            if entry.owed_bytes() > 0 {
                 self.task.wake_by_ref();
             }
             self.wake_if_due(id);
@@ -211,7 +215,7 @@ impl StreamTable {
         // any window for ever. So the data then waits until the client has acknowledged the SETTINGS.
         let will_shrink = self.limits.window_bytes <= self.first_window_bytes / 3;
         self.entries.retain_mut(|entry| {
-            let must_wait = will_shrink && entry.sender == SenderState::Open && entry.reader != ReaderState::Untracked;
+            let must_wait = will_shrink && entry.reader != ReaderState::Untracked;
             if entry.is_due() && !must_wait {
                 entry.feed(for_h2);
             }
@@ -231,6 +235,10 @@ impl StreamTable {
     pub(super) fn entry(&mut self, id: u32) -> Option<&mut StreamEntry> {
         let index = self.index(id)?;
         Some(&mut self.entries[index])
+    }
+
+    pub(super) fn link(&mut self, id: u32) -> Option<ReaderLink> {
+        self.entry(id).map(|entry| entry.link.clone())
     }
 
     pub(super) fn wake_if_due(&mut self, id: u32) {
@@ -269,7 +277,7 @@ impl StreamTable {
         let Some(entry) = self.entry(id) else { return };
         let is_starved = entry.sender == SenderState::Open && entry.backlog_bytes() == 0;
         let has_taken_much = entry.taken_bytes >= window_bytes / 2;
-        if entry.has_grown || !has_taken_much || !is_starved {
+        if growth_bytes == 0 || entry.has_grown || !has_taken_much || !is_starved {
             return;
         }
         if entry.budget.as_ref().is_some_and(|budget| !budget.is_short()) {
@@ -280,20 +288,19 @@ impl StreamTable {
         }
     }
 
-    /// Drops the stream's backlog and all its later input. Returns the link to its reader.
-    pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) -> Option<ReaderLink> {
-        let entry = self.entry(id).filter(|entry| entry.reader != ReaderState::Untracked)?;
+    /// Drops the stream's backlog and all its later input. Drop hyper's body first: `h2` may get zeros from now on,
+    /// which nobody must read.
+    pub(super) fn drop_input(&mut self, id: u32, reader: ReaderState) {
+        let Some(entry) = self.entry(id).filter(|entry| entry.reader != ReaderState::Untracked) else { return };
         entry.dropped_bytes += entry.backlog_bytes() as u32;
-        let link = std::mem::take(&mut entry.link);
         entry.backlog = None;
         if !entry.drops_input() {
             entry.reader = reader;
         }
-        // Trailers may have waited for the backlog.
+        // The end of the stream may have waited for the backlog.
         if entry.dropped_bytes > 0 {
             self.task.wake_by_ref();
         }
-        Some(link)
     }
 
     /// Removes the entry if this was its last user.
@@ -331,10 +338,14 @@ impl StreamTable {
 }
 
 /// Drops the input of a stream for which the budget has no memory, and tells its reader.
-async fn refuse(table: Weak<Mutex<StreamTable>>, id: u32) {
+pub(super) async fn refuse(table: Weak<Mutex<StreamTable>>, id: u32) {
     let Some(table) = table.upgrade() else { return };
-    let link = table.lock().drop_input(id, ReaderState::Refused);
-    if let Some(link) = link {
-        link.refuse();
+    let Some(link) = table.lock().link(id) else { return };
+    if let ReaderLink::Body(slot) = &link {
+        slot.clear();
+    }
+    table.lock().drop_input(id, ReaderState::Refused);
+    if let ReaderLink::WebSocket(waker) = link {
+        waker.wake();
     }
 }

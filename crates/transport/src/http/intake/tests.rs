@@ -68,6 +68,15 @@ fn h2_gets_one_frame_of_a_paused_stream_and_the_rest_as_one_when_the_reader_wait
 }
 
 #[test]
+fn h2_gets_the_tiny_frames_of_an_ended_stream_as_full_ones() {
+    let mut sorting = Sorting::new();
+    sorting.receive(&encode(DATA, 0, 1, b"x")).unwrap();
+    let input = [encode(DATA, 0, 1, b"x").repeat(20_000), encode(DATA, END_STREAM, 1, b"")].concat();
+    let expected = [encode(DATA, 0, 1, &[b'x'; 16_384]), encode(DATA, END_STREAM, 1, &[b'x'; 3616])];
+    assert_eq!(sorting.receive(&input).unwrap(), expected);
+}
+
+#[test]
 fn the_client_gets_back_the_window_of_padding_and_of_dropped_input() {
     let mut sorting = Sorting::new();
     assert_eq!(sorting.receive(&encode(DATA, PADDED, 1, b"\x02hi\0\0")).unwrap(), [encode(DATA, 0, 1, b"hi")]);
@@ -83,7 +92,10 @@ fn frames_that_break_the_protocol_end_the_connection() {
         (encode(DATA, PADDED, 1, b"\x03hi"), Reason::PROTOCOL_ERROR),
         (encode(DATA, PADDED | END_STREAM, 1, b""), Reason::PROTOCOL_ERROR),
         ([encode(HEADERS, 0, 3, b""), encode(DATA, 0, 1, b"x")].concat(), Reason::PROTOCOL_ERROR),
-        (encode(DATA, END_STREAM, 1, b"x").repeat(2), Reason::STREAM_CLOSED),
+        (
+            [encode(DATA, 0, 1, &[0; 1024]).repeat(64), encode(DATA, END_STREAM, 1, b"")].concat(),
+            Reason::FLOW_CONTROL_ERROR,
+        ),
         (encode(DATA, 0, 1, &vec![0; 16_385]), Reason::FRAME_SIZE_ERROR),
         (encode(DATA, 0, 1, &[0; 1024]).repeat(257), Reason::FLOW_CONTROL_ERROR),
     ] {
@@ -204,7 +216,7 @@ async fn a_body_that_was_sent_before_a_small_window_was_known_arrives() {
         let mut client =
             SimulatedClient::connect(Http2Config::default().with_stream_window_bytes(8192), READ_BYTES).await;
         client.open(60_000, true).await;
-        client.send(0, 16_000, false).await;
+        client.send(0, 16_000, 0).await;
         client.end(0, UploadEnd::EndStream).await;
         client.read(0, early_frames).await;
         client.acknowledge_settings().await;
@@ -218,9 +230,9 @@ async fn paused_upload(has_content_length: bool) -> SimulatedClient {
     let mut client = SimulatedClient::connect(Http2Config::default(), READ_BYTES).await;
     client.acknowledge_settings().await;
     client.open(1_000_000, has_content_length).await;
-    client.send(0, 16_000, false).await;
+    client.send(0, 16_000, 0).await;
     client.read(0, usize::MAX).await;
-    client.send(0, 16_000, false).await;
+    client.send(0, 16_000, 0).await;
     assert_eq!(client.uploads[0].sent.len(), 1_000_000);
     client
 }
@@ -281,9 +293,9 @@ async fn an_upload_goes_on_after_settings_have_shrunk_its_window() {
     let mut client = SimulatedClient::connect(Http2Config::default().with_stream_window_bytes(8192), READ_BYTES).await;
     client.open(20_000, true).await;
     tokio::spawn(client.uploads[0].body.take().unwrap().collect());
-    client.send(0, 200, false).await;
+    client.send(0, 200, 0).await;
     client.acknowledge_settings().await;
-    client.send(0, 200, false).await;
+    client.send(0, 200, 0).await;
     assert_eq!(client.uploads[0].sent.len(), 20_000);
 }
 
