@@ -32,8 +32,8 @@ pub(super) struct BodySlot(Mutex<Option<OpenBody>>);
 
 #[derive(Debug)]
 struct OpenBody {
-    /// The data that was taken out of `incoming` before the handler asked for it. It still counts in the budget.
-    ahead: VecDeque<Bytes>,
+    /// The frames that were taken out of `incoming` before the handler asked for them. They still count in the budget.
+    ahead: VecDeque<Frame<Bytes>>,
     incoming: Incoming,
     task: Waker,
 }
@@ -63,15 +63,13 @@ impl Drop for TrackedBody {
 }
 
 impl BodySlot {
-    /// Moves all available data out of `h2` into `ahead`. Returns `Ready` if the stream has ended or failed in `h2`. An
+    /// Moves all available frames out of `h2` into `ahead`. Returns `Ready` if the stream has ended or failed in `h2`. An
     /// error is not kept, because hyper reports it again at the next read.
     pub(super) fn read_ahead(&self) -> Poll<()> {
         let Some(body) = &mut *self.0.lock() else { return Poll::Pending };
         let mut cx = Context::from_waker(&body.task);
         while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
-            if let Ok(data) = frame.into_data() {
-                body.ahead.push_back(data);
-            }
+            body.ahead.push_back(frame);
         }
         Poll::Ready(())
     }
@@ -95,7 +93,7 @@ impl Body for TrackedBody {
         let Some(body) = &mut *slot else { return busy() };
         body.task.clone_from(cx.waker());
         let polled = match body.ahead.pop_front() {
-            Some(data) => Poll::Ready(Some(Ok(Frame::data(data)))),
+            Some(frame) => Poll::Ready(Some(Ok(frame))),
             None => Pin::new(&mut body.incoming).poll_frame(cx),
         };
         drop(slot);
@@ -121,7 +119,7 @@ impl Body for TrackedBody {
         let slot = self.slot.0.lock();
         let Some(body) = &*slot else { return SizeHint::default() };
         let Some(unread_bytes) = body.incoming.size_hint().exact() else { return SizeHint::default() };
-        let ahead_bytes: usize = body.ahead.iter().map(Bytes::len).sum();
+        let ahead_bytes: usize = body.ahead.iter().filter_map(Frame::data_ref).map(Bytes::len).sum();
         SizeHint::with_exact(unread_bytes + ahead_bytes as u64 - self.rest_bytes)
     }
 }

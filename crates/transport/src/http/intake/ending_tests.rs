@@ -1,6 +1,8 @@
 //! The ways in which a stream can end. hyper without the intake is the judge: both get the same steps, and must read
 //! the same bodies whole and reset the same streams.
 
+use http_body_util::BodyExt as _;
+
 use super::READ_BYTES;
 use super::frame::{CONNECTION, END_STREAM, PADDED, go_away};
 use super::simulation::{SimulatedClient, UploadEnd};
@@ -66,7 +68,8 @@ async fn connect(has_intake: bool) -> SimulatedClient {
     if !has_intake {
         config = config.with_stream_window_bytes(1 << 20);
     }
-    let mut client = SimulatedClient::connect_to(config, READ_BYTES, has_intake).await;
+    let mut client =
+        SimulatedClient::connect_to(config, READ_BYTES, config.connection_window_bytes(), has_intake).await;
     client.acknowledge_settings().await;
     client
 }
@@ -176,6 +179,26 @@ async fn bodies_that_wait_after_their_responses_do_not_count_as_open_streams() {
         }
         client.leave().await;
         assert!(client.uploads.iter().all(|upload| upload.is_complete));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_bodies_may_fill_a_connection_window_that_has_grown_beyond_that_of_h2() {
+    for end in ENDS.into_iter().chain([End::OwnFrame(UploadEnd::Reset)]) {
+        // The first upload adds 3 MiB to the client's window.
+        let config = Http2Config::default().with_max_concurrent_streams(4);
+        let mut client = SimulatedClient::connect_to(config, READ_BYTES, 1536 << 10, true).await;
+        client.acknowledge_settings().await;
+        for body_bytes in [LARGE_BYTES].into_iter().chain([200_000; 12]) {
+            let case = Case { body_bytes, has_content_length: true, end };
+            let index = case.begin(&mut client).await;
+            case.finish(&mut client, index).await;
+            client.respond(index).await;
+        }
+        let body = client.uploads[12].body.take().unwrap().collect().await.unwrap();
+        assert_eq!(body.trailers().is_some(), matches!(end, End::OwnFrame(UploadEnd::Trailers)));
+        assert_eq!(body.to_bytes(), client.uploads[12].sent);
+        client.leave().await;
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 use bytes::Bytes;
 
@@ -55,6 +55,14 @@ impl Default for ReaderLink {
 }
 
 impl ReaderLink {
+    /// See [`BodySlot::read_ahead`]. The data of a WebSocket stays in `h2`.
+    pub(super) fn read_ahead(&self) -> Poll<()> {
+        match self {
+            Self::WebSocket(_) => Poll::Ready(()),
+            Self::Body(slot) => slot.read_ahead(),
+        }
+    }
+
     /// Tells the reader that the budget has refused its stream.
     pub(super) fn refuse(self) {
         match self {

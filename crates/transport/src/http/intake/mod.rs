@@ -44,7 +44,6 @@ use h2::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(crate) use self::body::TrackedBody;
-use self::entry::ReaderLink;
 use self::frame::UpdateScanner;
 pub(crate) use self::reader::{EntryGuard, StreamAcceptor, StreamReader};
 use self::sorter::{FrameSorter, NextStep, Transit};
@@ -103,6 +102,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
                 return Poll::Ready(Err(io::Error::other(h2::Error::from(reason))));
             }
             let mut streams = self.streams.lock();
+            if let Some(link) = streams.take_ended() {
+                drop(streams);
+                let _ = link.read_ahead();
+                continue;
+            }
             streams.task.clone_from(cx.waker());
             let next = self.sorter.sort(transit, &mut streams);
             drop(streams);
@@ -129,12 +133,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Intake<T> {
     /// task. A body that has failed in `h2` needs no space: it takes the rest from its backlog.
     fn read_ahead(&self, id: u32, transit: &mut Transit) -> Poll<()> {
         let link = self.streams.lock().link(id);
-        if let Some(ReaderLink::Body(slot)) = link {
-            ready!(slot.read_ahead());
+        if let Some(link) = link {
+            ready!(link.read_ahead());
         }
-        if let Some(entry) = self.streams.lock().entry(id) {
-            entry.end(&mut transit.for_h2);
-        }
+        self.streams.lock().end(id, &mut transit.for_h2);
         Poll::Ready(())
     }
 

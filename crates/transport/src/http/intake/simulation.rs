@@ -144,11 +144,16 @@ async fn before_idle<T>(future: impl Future<Output = T>) -> Option<T> {
 impl SimulatedClient {
     /// A read of the server returns at most `read_bytes`.
     pub(super) async fn connect(config: Http2Config, read_bytes: usize) -> Self {
-        Self::connect_to(config, read_bytes, true).await
+        Self::connect_to(config, read_bytes, config.connection_window_bytes(), true).await
     }
 
     /// Without the intake, hyper shows what the server should do.
-    pub(super) async fn connect_to(config: Http2Config, read_bytes: usize, has_intake: bool) -> Self {
+    pub(super) async fn connect_to(
+        config: Http2Config,
+        read_bytes: usize,
+        connection_window_bytes: u32,
+        has_intake: bool,
+    ) -> Self {
         let (io, server_io) = tokio::io::duplex(read_bytes);
         let (accepted, requests) = unbounded_channel();
         let budget = InputBudgets::new(&ServerMemory::default()).clients;
@@ -172,7 +177,7 @@ impl SimulatedClient {
         let mut builder = hyper::server::conn::http2::Builder::new(Executor);
         builder.max_concurrent_streams(config.max_concurrent_streams);
         builder.initial_stream_window_size(config.stream_window_bytes);
-        builder.initial_connection_window_size(config.connection_window_bytes());
+        builder.initial_connection_window_size(connection_window_bytes);
         let mut streams = None;
         let server = if has_intake {
             let intake = Intake::new(server_io, config.intake_limits());

@@ -50,6 +50,10 @@ pub(super) struct StreamTable {
     /// At least one entry may be [due](StreamEntry::is_due).
     is_due: bool,
     credits: Vec<Credit>,
+    /// The streams whose bodies must leave `h2`, because they have ended. `None` until the connection's window has
+    /// grown. The client then has more window than `h2`, and could overflow it with bodies that wait after their
+    /// responses: no limit of streams applies to those.
+    ended: Option<Vec<u32>>,
     /// Wakes the connection's task.
     pub(super) task: Waker,
 }
@@ -91,6 +95,7 @@ impl StreamTable {
                 arriving: None,
                 is_due: false,
                 credits: Vec::new(),
+                ended: None,
                 task: Waker::noop().clone(),
             })
         })
@@ -167,7 +172,7 @@ impl StreamTable {
         if entry.owed_bytes() > 0 {
             return Ok(EndOutcome::WaitForWindow);
         }
-        entry.end(for_h2);
+        self.end(id, for_h2);
         Ok(EndOutcome::Ready)
     }
 
@@ -175,7 +180,26 @@ impl StreamTable {
     pub(super) fn handle_reset(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
         if let Some(entry) = self.entry(id) {
             entry.lend(usize::MAX, for_h2);
-            entry.end(for_h2);
+            self.end(id, for_h2);
+        }
+    }
+
+    /// Gives `h2` no more data of the stream.
+    pub(super) fn end(&mut self, id: u32, for_h2: &mut VecDeque<Bytes>) {
+        let Some(entry) = self.entry(id) else { return };
+        entry.end(for_h2);
+        if let Some(ended) = &mut self.ended {
+            ended.push(id);
+        }
+    }
+
+    /// The reader of one of the [`ended`](Self::ended) streams.
+    pub(super) fn take_ended(&mut self) -> Option<ReaderLink> {
+        loop {
+            let id = self.ended.as_mut()?.pop()?;
+            if let Some(link) = self.link(id) {
+                return Some(link);
+            }
         }
     }
 
@@ -284,6 +308,7 @@ impl StreamTable {
             entry.has_grown = true;
             let connection_bytes = std::mem::take(&mut self.limits.connection_growth_bytes);
             self.credit(CONNECTION, connection_bytes as usize);
+            self.ended.get_or_insert_default();
             self.credit(id, growth_bytes as usize);
         }
     }
