@@ -127,7 +127,8 @@ impl FrameSorter {
                 }
                 // HEADERS on an earlier stream are trailers.
                 HEADERS => {
-                    if streams.handle_end(head.stream, &mut transit.for_h2)? == EndOutcome::WaitForWindow {
+                    let outcome = streams.handle_end(head.stream, &mut transit.for_h2)?;
+                    if outcome == EndOutcome::WaitForWindow {
                         return Ok(NextStep::ReadAhead(head.stream));
                     }
                 }
