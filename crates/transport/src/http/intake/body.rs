@@ -32,8 +32,8 @@ pub(super) struct BodySlot(Mutex<Option<OpenBody>>);
 
 #[derive(Debug)]
 struct OpenBody {
-    /// The data that was taken out of `incoming` before the handler asked for it. It still counts in the budget.
-    ahead: VecDeque<Bytes>,
+    /// The frames that were taken out of `incoming` before the handler asked for them. They still count in the budget.
+    ahead: VecDeque<Frame<Bytes>>,
     incoming: Incoming,
     task: Waker,
 }
@@ -55,17 +55,21 @@ impl TrackedBody {
     }
 }
 
+impl Drop for TrackedBody {
+    /// The stream's entry shares the slot, and may live longer. hyper's body must go now, before the reader does.
+    fn drop(&mut self) {
+        *self.slot.0.lock() = None;
+    }
+}
+
 impl BodySlot {
-    /// Moves all available data out of `h2` into `ahead`. Returns `Pending` while the body is still open, and `Ready`
-    /// if it has ended, failed or was dropped. An error is not kept, because hyper reports it again at the next read.
+    /// Moves all available frames out of `h2` into `ahead`. Returns `Ready` if the stream has ended or failed in `h2`. An
+    /// error is not kept, because hyper reports it again at the next read.
     pub(super) fn read_ahead(&self) -> Poll<()> {
-        if let Some(body) = &mut *self.0.lock() {
-            let mut cx = Context::from_waker(&body.task);
-            while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
-                if let Ok(data) = frame.into_data() {
-                    body.ahead.push_back(data);
-                }
-            }
+        let Some(body) = &mut *self.0.lock() else { return Poll::Pending };
+        let mut cx = Context::from_waker(&body.task);
+        while let Some(Ok(frame)) = ready!(Pin::new(&mut body.incoming).poll_frame(&mut cx)) {
+            body.ahead.push_back(frame);
         }
         Poll::Ready(())
     }
@@ -89,13 +93,13 @@ impl Body for TrackedBody {
         let Some(body) = &mut *slot else { return busy() };
         body.task.clone_from(cx.waker());
         let polled = match body.ahead.pop_front() {
-            Some(data) => Poll::Ready(Some(Ok(Frame::data(data)))),
+            Some(frame) => Poll::Ready(Some(Ok(frame))),
             None => Pin::new(&mut body.incoming).poll_frame(cx),
         };
         drop(slot);
         match &polled {
             Poll::Ready(Some(Ok(frame))) => self.reader.note_taken(frame.data_ref().map_or(0, Bytes::len)),
-            // Trailers may end the body just before the slot is emptied, but some data is missing.
+            // The slot was emptied just after this read, and the rest of the data may be lost.
             Poll::Ready(None) if self.reader.is_refused() => return busy(),
             Poll::Ready(_) => {
                 if let Some(data) = self.take_rest() {
@@ -115,7 +119,7 @@ impl Body for TrackedBody {
         let slot = self.slot.0.lock();
         let Some(body) = &*slot else { return SizeHint::default() };
         let Some(unread_bytes) = body.incoming.size_hint().exact() else { return SizeHint::default() };
-        let ahead_bytes: usize = body.ahead.iter().map(Bytes::len).sum();
+        let ahead_bytes: usize = body.ahead.iter().filter_map(Frame::data_ref).map(Bytes::len).sum();
         SizeHint::with_exact(unread_bytes + ahead_bytes as u64 - self.rest_bytes)
     }
 }
