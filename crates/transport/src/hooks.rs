@@ -14,6 +14,7 @@ pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::has_url_credentials;
 use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
+pub use crate::system::at_exit;
 use crate::worker::held_output::Holds;
 pub use crate::worker::own_task::OwnTask;
 use crate::worker::watchdog::WorkerActivity;

@@ -9,6 +9,7 @@
 //! | limits the unsent bytes of a socket | yes | no | no |
 //! | limits the time for an acknowledgement | yes | no | no |
 
+mod exit;
 mod input;
 mod memory_limit;
 mod open_files;
@@ -22,6 +23,7 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 
 pub(crate) use wingbeat_base::link::DeliveryProgress;
 
+pub use self::exit::at_exit;
 pub(crate) use self::input::ReadOutcome;
 pub(crate) use self::memory_limit::{machine_memory, memory_limit};
 pub use self::open_files::raise_open_files_limit;

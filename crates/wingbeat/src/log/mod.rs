@@ -128,7 +128,7 @@ fn start(mistakes: &[String]) {
     }
     let thread = std::thread::Builder::new().name("wingbeat-log".to_owned());
     thread.spawn(|| QUEUE.write_to(io::stderr())).expect("cannot start the thread of the log");
-    system::at_exit(finish);
+    wingbeat_transport::hooks::at_exit(finish);
     panics::send_to(&QUEUE);
 }
 
