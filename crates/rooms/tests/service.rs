@@ -315,14 +315,13 @@ fn a_shutdown_ends_the_tasks_of_the_application() {
 }
 
 #[test]
-fn after_its_last_handle_or_client_an_endpoint_saves_its_rooms_and_ends_its_adapter() {
+fn after_its_last_handle_an_endpoint_saves_its_rooms_and_ends_its_adapter() {
     type Keep = fn(EndpointHandle, Router) -> Box<dyn Any>;
-    let handles: [Keep; 5] = [
+    let handles: [Keep; 4] = [
         |handle, _| Box::new(handle),
         |handle, _| Box::new(handle.subscribe("news")),
         |handle, _| Box::new(handle.workers().cloned()),
         |_, router| Box::new(router),
-        |_, router| Box::new(join(serve(&Runtime::new().unwrap(), router))),
     ];
     for keep in handles {
         let events = Events::default();
@@ -343,4 +342,74 @@ fn after_its_last_handle_or_client_an_endpoint_saves_its_rooms_and_ends_its_adap
         assert!(events.wait_for("save") < events.wait_for("flush"));
         eventually("the state is dropped", || Arc::strong_count(&events.0) == 1);
     }
+}
+
+#[test]
+fn after_its_last_client_an_endpoint_saves_its_rooms_while_the_application_runs_on() {
+    let events = Events::default();
+    let runtime = Runtime::new().unwrap();
+    let endpoint = endpoint(&events);
+    let handle = endpoint.handle();
+    let (router, _) = runtime.block_on(async { endpoint.router() }).unwrap();
+    let workers = handle.workers().unwrap().without_hold();
+    runtimes_of(&workers)[0].spawn(events.hang("spawned task"));
+    block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
+    drop(handle);
+    let client = join(serve(&Runtime::new().unwrap(), router));
+    for _ in 0..4 {
+        runtimes_of(&workers);
+    }
+    assert_eq!(workers.time_left(), None, "a drain has begun");
+
+    drop(client);
+    events.wait_for("adapter ends");
+    assert!(events.wait_for("save") < events.wait_for("flush"));
+    assert_eq!(events.last("spawned task ends"), None);
+    drop(runtime);
+    assert!(events.last("spawned task ends").is_some());
+}
+
+#[test]
+fn the_end_of_the_application_saves_the_rooms_although_a_client_is_connected() {
+    let events = Events::default();
+    let runtime = Runtime::new().unwrap();
+    let endpoint = endpoint(&events);
+    let handle = endpoint.handle();
+    let (router, _) = endpoint.router().unwrap();
+    block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
+    let _client = join(serve(&runtime, router));
+    drop(handle);
+    drop(runtime);
+    assert!(events.last("save").is_some());
+    assert!(events.last("save") < events.last("flush"));
+}
+
+#[test]
+fn the_end_of_the_application_drops_the_callbacks_and_tasks_that_hang() {
+    const NAMES: [&str; 5] = ["callback", "guarded task", "room", "room task", "spawned task"];
+    let events = Events::default();
+    let runtime = Runtime::new().unwrap();
+    let (router, _) = endpoint(&events).router().unwrap();
+    let mut client = join(serve(&runtime, router));
+    client.send_text(r#"["1","2","hang","now",{}]"#);
+    for name in NAMES {
+        events.wait_for(&format!("{name} begins"));
+    }
+    drop(runtime);
+    for name in NAMES {
+        assert!(events.last(&format!("{name} ends")).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn a_handle_that_outlives_the_application_still_reaches_clients_and_rooms() {
+    let endpoint = endpoint(&Events::default());
+    let handle = endpoint.handle();
+    let runtime = Runtime::new().unwrap();
+    let (router, _) = runtime.block_on(async { endpoint.router() }).unwrap();
+    let mut client = join(serve(&runtime, router));
+    drop(runtime);
+    handle.broadcast("hang", "news", json!({})).unwrap();
+    while !client.recv_text().contains("news") {}
+    block_on(wingbeat_rooms::call::<Board>(&handle, "board", false)).unwrap();
 }

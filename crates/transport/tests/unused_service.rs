@@ -1,4 +1,4 @@
-//! The workers of `into_service` end when nothing can reach them any more, so a test of a handler needs no clean-up.
+//! What keeps the workers of `into_service`: handles, connections, and the application's runtime.
 
 use std::any::Any;
 use std::future::pending;
@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
+use futures_util::future::poll_immediate;
 use tokio::net::TcpListener;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
@@ -99,8 +100,9 @@ fn each_handle_alone_keeps_the_workers_until_it_is_dropped() {
 }
 
 #[test]
-fn the_last_connection_keeps_all_workers() {
-    let (mounted, running) = service();
+fn the_last_connection_keeps_all_workers_while_the_application_runs() {
+    let runtime = Runtime::new().expect("a runtime");
+    let (mounted, running) = runtime.block_on(async { service() });
     let watch = WorkerWatch::of(&running);
     drop(running);
     let talk = |peer: &mut Peer| {
@@ -120,11 +122,14 @@ fn the_last_connection_keeps_all_workers() {
         watch.expect_serving();
         talk(&mut peer);
     }
-    watch.expect_end();
+    block_on(watch.workers.closed());
+    assert_eq!(watch.runtimes.strong_count(), 2, "the application may still use the tasks");
+    drop(runtime);
+    assert_eq!(watch.runtimes.strong_count(), 0);
 }
 
 #[test]
-fn the_end_is_a_drain_that_waits_for_guarded_tasks() {
+fn the_end_waits_for_guarded_tasks() {
     let (_, running) = service();
     let watch = WorkerWatch::of(&running);
     let (sender, finished) = mpsc::channel();
@@ -140,6 +145,97 @@ fn the_end_is_a_drain_that_waits_for_guarded_tasks() {
     drop(running);
     assert_eq!(finished.recv_timeout(PATIENCE), Ok(()));
     watch.expect_end();
+}
+
+#[test]
+fn a_service_that_outlives_its_runtimes_keeps_its_connections_and_takes_new_ones() {
+    let creators: [fn() -> (Mounted, Running); 2] = [service, || block_on(async { service() })];
+    for create in creators {
+        let (mounted, running) = create();
+        let watch = WorkerWatch::of(&running);
+        drop(running);
+        let mut peers = Vec::new();
+        for _ in 0..3 {
+            let runtime = Runtime::new().expect("a runtime");
+            peers.push(Peer::open(runtime.block_on(serve(mounted.router())), "/mount"));
+            for peer in &mut peers {
+                peer.send_text("hello");
+                assert_eq!(peer.recv_text(), "hello");
+            }
+        }
+        watch.expect_serving();
+        drop(mounted);
+        watch.expect_end();
+        for mut peer in peers {
+            assert_eq!(peer.recv_close(), 1012);
+        }
+    }
+}
+
+#[test]
+fn a_handle_does_not_keep_workers_that_have_drained() {
+    let runtime = Runtime::new().expect("a runtime");
+    let (_mounted, running) = service();
+    let watch = WorkerWatch::of(&running);
+    runtime.block_on(running.drain_at(async {}, Drain::default()));
+    assert_eq!(watch.runtimes.strong_count(), 2);
+    drop(runtime);
+    assert_eq!(watch.runtimes.strong_count(), 0);
+}
+
+#[test]
+fn a_drain_begins_with_its_trigger_and_goes_on_without_its_future() {
+    let runtime = Runtime::new().expect("a runtime");
+    let (mounted, running) = service();
+    let watch = WorkerWatch::of(&running);
+    let mut peer = Peer::open(runtime.block_on(serve(mounted.router())), "/mount");
+    let (stop, stopped) = oneshot::channel::<()>();
+    let drained = runtime.spawn(running.drain_at(async { _ = stopped.await }, Drain::default()));
+    watch.expect_serving();
+    drop(stop);
+    peer.peek_frame();
+    drained.abort();
+    assert!(block_on(drained).is_err(), "the drain waits for the answer to its Close");
+    peer.expect_close(1012);
+    drop(peer);
+    block_on(watch.workers.closed());
+}
+
+#[test]
+fn no_drain_begins_if_its_future_is_dropped_before_the_trigger() {
+    let (_mounted, running) = service();
+    let watch = WorkerWatch::of(&running);
+    assert_eq!(block_on(poll_immediate(running.drain_at(pending(), Drain::default()))), None);
+    watch.expect_serving();
+}
+
+#[test]
+fn a_paused_clock_advances_beside_a_service() {
+    let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
+    let (mounted, running) = runtime.block_on(async { service() });
+    let watch = WorkerWatch::of(&running);
+    let sleep = async || tokio::time::sleep(Duration::from_secs(3600)).await;
+    let (sender, ended) = mpsc::channel();
+    std::thread::spawn(move || {
+        runtime.block_on(async move {
+            sleep().await;
+            running.drain_at(async {}, Drain::default()).await;
+            sleep().await;
+            drop(mounted);
+            sleep().await;
+        });
+        drop(runtime);
+        sender.send(())
+    });
+    assert_eq!(ended.recv_timeout(PATIENCE), Ok(()));
+    watch.expect_end();
+}
+
+#[test]
+fn the_application_can_still_use_its_only_blocking_thread() {
+    let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(1).build().expect("a runtime");
+    runtime.block_on(async { service().1.drain_at(async {}, Drain::default()).await });
+    assert_eq!(block_on(runtime.spawn_blocking(|| "saved")).expect("it runs"), "saved");
 }
 
 #[test]

@@ -435,8 +435,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Starts the workers without a listener, for use in an existing server; see [`Server::into_service`]. The returned
     /// [`Running`] shuts the workers and their connections down.
     ///
-    /// The workers also end by themselves once nothing can reach them. Each result of [`handle`](Self::handle) keeps
-    /// them running, and so do its clones and subscriptions. The handle that callbacks get from `cx.endpoint()` does not.
+    /// Without a drain, the workers end with your tokio runtime, and rooms get 1 s to save. A result of
+    /// [`handle`](Self::handle) that outlives the runtime keeps them running, and so do its clones and subscriptions.
+    /// The handle that callbacks get from `cx.endpoint()` does not.
     ///
     /// # Errors
     /// The secret is too short, a path cannot be mounted, the adapter cannot start, or the build has `panic = "abort"`.

@@ -57,10 +57,12 @@ impl Server {
     /// for connections, such as [`Config::max_connections`](crate::Config::max_connections), apply when a WebSocket
     /// opens.
     ///
-    /// When the host server shuts down, shut down the returned [`Running`], too. This closes the WebSockets.
+    /// To close the WebSockets gracefully when the host server shuts down, use [`Running::drain_at`] or
+    /// [`Running::drain_at_signal`].
     ///
-    /// The workers also end by themselves, with a default [drain](Running::drain), once the `Running`, every `Mounted`
-    /// with its routers, all clones of their [`Workers`], and all connections are gone. So a test needs no clean-up.
+    /// Without a drain, the workers end with your tokio runtime, which waits for the destructors of the callbacks. So a
+    /// test needs no clean-up. If the `Running`, a `Mounted`, one of its routers or a clone of their [`Workers`]
+    /// outlives the runtime, the workers serve until the last of these is dropped or the process exits.
     ///
     /// ```
     /// # use wingbeat_transport::{Error, Server, SocketOptions, WebSocket};
@@ -85,7 +87,7 @@ impl Server {
         let source =
             RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, reserve_cause: None, worker: None };
         let server = running.server.clone();
-        let hold = ServiceHold(Arc::downgrade(&server));
+        let hold = ServiceHold::new(&server);
         running.workers.hold = Some(Arc::new(AssertUnwindSafe(Box::new(hold))));
         let workers = running.workers.clone();
         Ok((Mounted { server, workers, paths, next: Arc::default(), stopped, source }, running))
@@ -144,6 +146,9 @@ impl Mounted {
     /// Chooses a worker for a new WebSocket, and counts the connection towards the limits.
     pub(super) fn place(&self, counted_for: Option<IpAddr>) -> Result<Placement, QuotaExceeded> {
         let permit = self.server.quota.take_for(counted_for)?;
+        if let Some(runtimes) = &self.server.kept_runtimes {
+            runtimes.handle_use();
+        }
         let worker = self.next_worker();
         // Announce the connection to its worker, so that a shutdown waits for it and then closes it like any other
         // connection.

@@ -1,59 +1,200 @@
-//! Keeps the runtimes of a service's workers for the application, after the drain that a signal began. A *service* is a
-//! server from `into_service`, which runs inside a *host server*: the application's own HTTP server in this process. A
-//! *drain* is a graceful shutdown.
+//! Decides when the workers of a service and their runtimes end. A *service* is a server from `into_service`, which
+//! runs inside the application's own HTTP server. A *drain* is a graceful shutdown.
 //!
 //! A socket or a task belongs to the runtime on which it was created, and callbacks create both unseen, for example
-//! through a database pool. The host server still needs them, because its own shutdown follows the drain. So the
-//! workers' runtimes end when the application's runtime does, as if the callbacks had run there.
+//! through a database pool. So the workers' runtimes last as long as the application can use them:
+//!
+//! - while a runtime of the application runs that has created, served or drained the service;
+//! - while the application has a handle, and the workers still serve.
+//!
+//! When neither holds, the workers stop and drop their runtimes, and the application's thread waits for the
+//! destructors, as if the callbacks had run on its own runtime. Only `Running::drain`, `Running::shutdown` and a second
+//! signal end the runtimes sooner.
 
 use std::future::pending;
-use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Once, Weak};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
-use tokio::runtime::Handle;
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use tokio::runtime::{self, Handle, RuntimeFlavor};
 use tokio::sync::watch;
 
+use crate::server::abandon::{TIME_TO_SAVE, abandon};
 use crate::server::running::END_TIME;
+use crate::server::state::ServerState;
+use crate::system;
 
-/// How long the wait for the end of a runtime occupies one of its blocking threads at a time.
-const WAIT_SLICE: Duration = Duration::from_millis(20);
+/// The longest wait of a thread that the workers' destructors may be waiting for themselves.
+const SHORT_WAIT: Duration = TIME_TO_SAVE.saturating_add(END_TIME);
 
-/// The state of the workers' runtimes, which the workers of one service and their [`Running`](crate::Running) share.
+/// The services of this process, for `end_at_exit`.
+static SERVICES: Mutex<Vec<Weak<KeptRuntimes>>> = Mutex::new(Vec::new());
+
+/// The runtimes of the workers of one service, and what keeps them.
 #[derive(Debug)]
 pub(crate) struct KeptRuntimes {
     are_kept: watch::Sender<bool>,
-    /// The runtime on which the application has created the service.
-    application: Option<Handle>,
-    /// The number of workers whose runtime has not ended.
-    running: Mutex<usize>,
+    state: Mutex<KeepState>,
+    /// Notified when the runtime of a worker has ended.
     ended: Condvar,
 }
 
+#[derive(Debug, Default)]
+struct KeepState {
+    server: Weak<ServerState>,
+    /// The workers' runtimes that have not ended.
+    workers: Vec<runtime::Id>,
+    /// The application's runtimes that have used the service, and have not ended.
+    applications: Vec<runtime::Id>,
+    /// Whether the application has a handle to workers that still serve.
+    is_held: bool,
+    patience: Patience,
+}
+
+/// How long the application waits for a worker that is blocked, or for its tasks of `spawn_blocking`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Patience {
+    /// For as long as it takes, as tokio does.
+    #[default]
+    Unlimited,
+    /// For the time of a drain or shutdown that has begun, and `END_TIME` more.
+    Within { begun: Instant, within: Duration },
+    /// Not at all: a thread has begun to wait already, or a second signal has come.
+    Spent,
+}
+
 impl KeptRuntimes {
-    pub(crate) fn new(workers: usize) -> Self {
-        Self {
-            are_kept: watch::Sender::new(false),
-            application: Handle::try_current().ok(),
-            running: Mutex::new(workers),
-            ended: Condvar::new(),
+    pub(crate) fn new() -> Self {
+        Self { are_kept: watch::Sender::new(true), state: Mutex::default(), ended: Condvar::new() }
+    }
+
+    /// Call this when the workers have started, and the application gets its first handle.
+    pub(crate) fn handle_start(self: &Arc<Self>, server: &Arc<ServerState>) {
+        let mut state = self.state.lock();
+        state.server = Arc::downgrade(server);
+        state.is_held = true;
+        self.keep_for_caller(state);
+
+        static AT_EXIT: Once = Once::new();
+        AT_EXIT.call_once(|| system::at_exit(end_at_exit));
+        let mut services = SERVICES.lock();
+        services.retain(|service| service.strong_count() > 0);
+        services.push(Arc::downgrade(self));
+    }
+
+    /// Keeps the runtimes at least until the caller's runtime ends.
+    pub(crate) fn handle_use(self: &Arc<Self>) {
+        self.keep_for_caller(self.state.lock());
+    }
+
+    /// Call this when the application has dropped its last handle. It blocks only outside of a running runtime.
+    pub(crate) fn handle_last_handle_drop(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        state.is_held = false;
+        if !state.applications.is_empty() {
+            return;
+        }
+        match Handle::try_current() {
+            // A worker cannot wait for itself.
+            Ok(runtime) if state.workers.contains(&runtime.id()) => _ = self.end_if_unused(state),
+            Ok(_) => self.keep_for_caller(state),
+            Err(_) => {
+                self.end_if_unused(state);
+                self.wait(Some(SHORT_WAIT));
+            }
         }
     }
 
-    /// Keeps the runtimes until the caller's runtime has ended, and also the one that has created the service. `within`
-    /// is the time of the drain that begins now.
-    pub(crate) fn keep(self: &Arc<Self>, within: Duration) {
-        self.are_kept.send_replace(true);
-        let keeper = Arc::new(RuntimeKeeper { runtimes: self.clone(), begun: Instant::now(), within });
-        for runtime in self.application.iter().chain([&Handle::current()]) {
-            drop_at_end_of(runtime, keeper.clone());
-        }
+    /// Records that the application has begun a drain or shutdown with the time `within`.
+    pub(crate) fn handle_shutdown(&self, within: Duration) {
+        self.state.lock().patience = Patience::Within { begun: Instant::now(), within };
     }
 
-    /// Lets each runtime end with its worker. Returns whether the runtimes were kept.
-    pub(crate) fn release(&self) -> bool {
-        self.are_kept.send_replace(false)
+    /// Lets each runtime end with its worker.
+    pub(crate) fn release(&self) {
+        self.are_kept.send_replace(false);
+    }
+
+    /// As [`release`](Self::release), and the application will not wait for the runtimes.
+    pub(crate) fn give_up(&self) {
+        self.state.lock().patience = Patience::Spent;
+        self.release();
+    }
+
+    /// Does nothing outside of a runtime, and on the runtime of one of the workers.
+    fn keep_for_caller(self: &Arc<Self>, mut state: MutexGuard<'_, KeepState>) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        let id = runtime.id();
+        if state.applications.contains(&id) || state.workers.contains(&id) {
+            return;
+        }
+        state.applications.push(id);
+        // A runtime that is ending drops a new task at once, and the task's destructor takes the lock.
+        drop(state);
+        let end = ApplicationEnd { runtimes: self.clone(), application: runtime.clone() };
+        runtime.spawn(async move {
+            let _end = end;
+            pending::<()>().await;
+        });
+    }
+
+    /// Stops the workers and releases their runtimes, unless the application can still use them. Returns whether it has
+    /// done so.
+    fn end_if_unused(&self, state: MutexGuard<'_, KeepState>) -> bool {
+        if state.is_held || !state.applications.is_empty() {
+            return false;
+        }
+        let server = state.server.upgrade();
+        drop(state);
+        self.release();
+        if let Some(server) = server {
+            abandon(&server);
+        }
+        true
+    }
+
+    /// Waits until the workers have dropped their runtimes, for at most `limit`. Otherwise the process could exit
+    /// before the destructors of their tasks have run, or in the middle of a `spawn_blocking`.
+    ///
+    /// Later calls return at once, so that the exit does not wait for what a `shutdown_timeout` has given up.
+    fn wait(&self, limit: Option<Duration>) {
+        let patience = self.take_patience();
+        self.wait_with(patience, limit);
+    }
+
+    fn take_patience(&self) -> Patience {
+        std::mem::replace(&mut self.state.lock().patience, Patience::Spent)
+    }
+
+    fn wait_with(&self, patience: Patience, limit: Option<Duration>) {
+        let time_left = match patience {
+            Patience::Unlimited => None,
+            Patience::Within { begun, within } => Some(within.saturating_sub(begun.elapsed()).saturating_add(END_TIME)),
+            Patience::Spent => return,
+        };
+        let mut state = self.state.lock();
+        let is_running = |state: &mut KeepState| !state.workers.is_empty();
+        match limit.into_iter().chain(time_left).min() {
+            Some(limit) => _ = self.ended.wait_while_for(&mut state, is_running, limit),
+            None => self.ended.wait_while(&mut state, is_running),
+        }
+    }
+}
+
+/// Methods that the workers call.
+impl KeptRuntimes {
+    pub(crate) fn handle_runtime_start(&self, runtime: runtime::Id) {
+        self.state.lock().workers.push(runtime);
+    }
+
+    /// The worker serves no more, so the application's handles have lost their use.
+    pub(crate) fn handle_loop_end(&self) {
+        let mut state = self.state.lock();
+        state.is_held = false;
+        if state.applications.is_empty() {
+            self.release();
+        }
     }
 
     pub(crate) fn are_kept(&self) -> bool {
@@ -65,71 +206,77 @@ impl KeptRuntimes {
         let _ = self.are_kept.subscribe().wait_for(|are_kept| !are_kept).await;
     }
 
-    /// Each worker calls this when it has dropped its runtime.
-    pub(crate) fn handle_runtime_end(&self) {
-        *self.running.lock() -= 1;
+    pub(crate) fn handle_runtime_end(&self, runtime: runtime::Id) {
+        self.state.lock().workers.retain(|id| *id != runtime);
         self.ended.notify_all();
     }
 }
 
-/// Ends the runtimes when it is dropped, and waits for them. Otherwise the process would exit without running the
-/// destructors of their tasks, and in the middle of a `spawn_blocking`.
-struct RuntimeKeeper {
+/// An endless task on a runtime of the application owns this value, so the end of that runtime drops it. Unlike a
+/// waiting `spawn_blocking`, such a task takes no thread and lets a paused clock advance.
+struct ApplicationEnd {
     runtimes: Arc<KeptRuntimes>,
-    begun: Instant,
-    within: Duration,
+    application: Handle,
 }
 
-impl Drop for RuntimeKeeper {
+impl Drop for ApplicationEnd {
     fn drop(&mut self) {
-        // After a second signal, the process must not wait any more.
-        if self.runtimes.release() {
-            let limit = self.within.saturating_sub(self.begun.elapsed()).saturating_add(END_TIME);
-            self.runtimes.ended.wait_while_for(&mut self.runtimes.running.lock(), |running| *running > 0, limit);
+        let mut state = self.runtimes.state.lock();
+        state.applications.retain(|id| *id != self.application.id());
+        if self.runtimes.end_if_unused(state) {
+            let wait = EndWait {
+                runtimes: self.runtimes.clone(),
+                application: self.application.clone(),
+                task_thread: thread::current().id(),
+            };
+            self.application.spawn_blocking(move || drop(wait));
         }
     }
 }
 
-/// A runtime that ends first drops its tasks, and then waits for its blocking threads. `keeper` is dropped on such a
-/// thread, because the work that it waits for may itself wait until one of those tasks is gone.
-fn drop_at_end_of(runtime: &Handle, keeper: Arc<RuntimeKeeper>) {
-    // Nothing is ever sent. The channel closes when the runtime drops the endless task below, which shows its end.
-    let (alive, ended) = mpsc::channel::<()>();
-    runtime.spawn(async move {
-        let _alive = alive;
-        pending::<()>().await;
-    });
-    hold_until(ended, runtime, keeper);
+/// Makes the end of the application's runtime wait for the workers, when it is dropped.
+///
+/// Work on a worker may itself wait until one of the application's tasks is gone. So the wait belongs on a blocking
+/// thread, which the runtime awaits after it has dropped its tasks. But tokio may refuse new blocking tasks by now, and
+/// then drops this value on the thread that drops the tasks.
+struct EndWait {
+    runtimes: Arc<KeptRuntimes>,
+    application: Handle,
+    task_thread: ThreadId,
 }
 
-/// Waits in slices, because the application may need its only blocking thread to finish its own shutdown. A runtime
-/// that ends drops the next slice, and `keeper` with it.
-fn hold_until(ended: mpsc::Receiver<()>, runtime: &Handle, keeper: Arc<RuntimeKeeper>) {
-    runtime.spawn_blocking(move || {
-        if ended.recv_timeout(WAIT_SLICE) == Err(RecvTimeoutError::Timeout) {
-            // If tokio refuses the task, it drops it under a lock. The clone keeps the keeper's wait out of that lock.
-            hold_until(ended, &Handle::current(), keeper.clone());
+impl Drop for EndWait {
+    fn drop(&mut self) {
+        if thread::current().id() != self.task_thread {
+            return self.runtimes.wait(None);
         }
-    });
+        // Such a runtime refuses blocking tasks only in `shutdown_timeout` and `shutdown_background`. They drop its
+        // tasks on the caller's thread, which must not wait without a limit.
+        if self.application.runtime_flavor() == RuntimeFlavor::CurrentThread {
+            return self.runtimes.wait(Some(SHORT_WAIT));
+        }
+        let patience = self.runtimes.take_patience();
+        self.runtimes.wait_with(patience, Some(SHORT_WAIT));
+        if self.application.metrics().num_alive_tasks() == 0 {
+            self.runtimes.wait_with(patience, None);
+        } else {
+            // No other thread has dropped the remaining tasks, so this one must go on. The exit will wait again.
+            self.runtimes.state.lock().patience = patience;
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use tokio::runtime::Builder;
-    use wingbeat_testkit::PATIENCE;
-
-    use super::*;
-
-    #[test]
-    fn the_application_can_still_use_its_only_blocking_thread() {
-        let application = Builder::new_current_thread().max_blocking_threads(1).build().expect("a runtime");
-        let runtimes = application.block_on(async { Arc::new(KeptRuntimes::new(0)) });
-        application.block_on(async { runtimes.keep(Duration::ZERO) });
-        let (sender, saved) = mpsc::channel();
-        application.spawn_blocking(move || sender.send(()));
-        assert_eq!(saved.recv_timeout(PATIENCE), Ok(()));
-        assert!(runtimes.are_kept());
-        drop(application);
-        assert!(!runtimes.are_kept());
+/// Ends the services that only handles keep when the process exits. Such a handle is never dropped if it is in a
+/// static, or if a callback owns it. While a runtime of the application runs, `process::exit` drops no tasks, as in
+/// tokio.
+extern "C" fn end_at_exit() {
+    let mut services: Vec<_> = SERVICES.lock().iter().filter_map(Weak::upgrade).collect();
+    services.retain(|runtimes| {
+        let mut state = runtimes.state.lock();
+        state.is_held = false;
+        runtimes.end_if_unused(state)
+    });
+    for runtimes in services {
+        runtimes.wait(Some(SHORT_WAIT));
     }
 }

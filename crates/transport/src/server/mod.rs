@@ -3,6 +3,7 @@
 //! A *mount* is what the application serves at a path. A *worker* is a thread with its own event loop and connections.
 //! An *acceptor* is one listening socket.
 
+mod abandon;
 pub(crate) mod accepting;
 pub(crate) mod binding;
 pub(crate) mod descriptors;
@@ -243,7 +244,7 @@ impl Server {
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
 
-        let kept_runtimes = listeners.is_empty().then(|| Arc::new(KeptRuntimes::new(self.config.threads.max(1))));
+        let kept_runtimes = listeners.is_empty().then(|| Arc::new(KeptRuntimes::new()));
         let (server, receivers) = self.into_state(listeners, kept_runtimes)?;
         server.config.report_memory(server.workers.memory());
         let watchdogs = checks::start(&server.workers);

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use wingbeat_websocket::CloseCode;
 
 use crate::clock::timeout;
@@ -43,7 +44,7 @@ impl fmt::Display for ListenAddress {
 }
 
 /// A running server. Dropping this value does not stop it; call [`drain`](Self::drain) or [`shutdown`](Self::shutdown).
-/// Only the workers of [`into_service`](crate::Server::into_service) also end once nothing can reach them any more.
+/// Only the workers of [`into_service`](crate::Server::into_service) also end by themselves, with the application.
 ///
 /// The `Running` of the crate `wingbeat-channels` is this same type, which that crate re-exports.
 #[derive(Debug)]
@@ -118,10 +119,8 @@ impl Running {
     /// future after it was polled, the server still shuts down. As in a [drain](Self::drain), sending the last
     /// broadcasts to a broker may take 1 s more.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
-        if let Some(runtimes) = &self.server.kept_runtimes {
-            runtimes.release();
-        }
-        self.order(|server| server.begin_shutdown(code, reason, within));
+        self.release_runtimes();
+        self.order(within, |server| server.begin_shutdown(code, reason, within));
         self.wait().await;
     }
 
@@ -142,17 +141,49 @@ impl Running {
     /// If you drop the future after it was polled, the server continues to drain. [`shutdown`](Self::shutdown) then
     /// closes the remaining connections at once.
     pub async fn drain(&mut self, drain: Drain) {
-        self.order(|server| server.begin_drain(drain));
+        self.release_runtimes();
+        self.order(drain.within, |server| server.begin_drain(drain));
         self.wait().await;
     }
 
-    /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
-    /// [drains](Self::drain) the server. A second signal closes the remaining connections at once. If a worker is
-    /// blocked, the future stops waiting for it 2 s after the second signal or after the drain's deadline.
+    /// Returns a future that waits for `trigger`, and then [drains](Self::drain) the server. If a worker is blocked,
+    /// the future stops waiting for it 2 s after the drain's deadline. If you drop the future, a drain that has begun
+    /// continues, and none begins later.
     ///
     /// With [`into_service`](crate::Server::into_service), the sockets that your callbacks have opened, and the tasks
-    /// that they have started with `tokio::spawn`, keep working after this drain, until your own runtime ends. A second
-    /// signal during the drain ends them, too. If Wingbeat listens, they end with the drain.
+    /// that they have started with `tokio::spawn`, keep working after this drain, until your own runtime ends. If
+    /// Wingbeat listens, they end with the drain.
+    ///
+    /// ```no_run
+    /// use tokio::{net::TcpListener, sync::oneshot};
+    /// use wingbeat_transport::{Drain, Server};
+    ///
+    /// # type Outcome = Result<(), Box<dyn std::error::Error>>;
+    /// async fn serve(listener: TcpListener, app: axum::Router, stop: oneshot::Receiver<()>) -> Outcome {
+    ///     let (mounted, running) = Server::default().into_service()?;
+    ///     let drained = running.drain_at(async { _ = stop.await }, Drain::default());
+    ///     Ok(axum::serve(listener, mounted.attach(app)).with_graceful_shutdown(drained).await?)
+    /// }
+    /// ```
+    pub async fn drain_at(mut self, trigger: impl Future<Output = ()> + Send + 'static, drain: Drain) {
+        tokio::select! {
+            () = trigger => {}
+            () = self.wait() => return,
+        }
+        tracing::info!(connections = self.connections(), "shutting down: closing all connections");
+        if let Some(runtimes) = &self.server.kept_runtimes {
+            runtimes.handle_use();
+        }
+        let within = drain.within;
+        self.order(within, |server| server.begin_drain(drain));
+        wait_for_workers(within, self.wait()).await;
+    }
+
+    /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on, and returns the future of [`drain_at`](Self::drain_at) for
+    /// the first of them.
+    ///
+    /// A second signal during the drain closes the remaining connections at once, and ends the sockets and tasks of
+    /// your callbacks. If a worker is blocked, the future stops waiting for it 2 s after that signal.
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
@@ -169,27 +200,30 @@ impl Running {
     ///
     /// # Panics
     /// On Unix, outside of a tokio runtime with IO.
-    pub fn drain_at_signal(mut self, drain: Drain) -> Result<impl Future<Output = ()> + Send, Error> {
+    pub fn drain_at_signal(self, drain: Drain) -> Result<impl Future<Output = ()> + Send, Error> {
         let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(Error::Signals)?;
         Ok(async move {
-            tokio::select! {
-                _ = signals.recv() => {}
-                () = self.wait() => return,
-            }
-            tracing::info!(connections = self.connections(), "shutting down: closing all connections");
+            let server = self.server.clone();
             let code = drain.code;
             let reason = drain.reason.clone();
-            let within = drain.within;
-            if let Some(runtimes) = &self.server.kept_runtimes {
-                runtimes.keep(within);
+            let (begin, begun) = oneshot::channel();
+            let mut drained = pin!(self.drain_at(async { _ = begun.await }, drain));
+            tokio::select! {
+                () = &mut drained => return,
+                _ = signals.recv() => {}
             }
-            let ended = tokio::select! {
-                ended = timeout(within.saturating_add(END_TIME), self.drain(drain)) => ended,
-                _ = signals.recv() => timeout(END_TIME, self.shutdown(code, &reason, Duration::ZERO)).await,
-            };
-            if ended.is_err() {
-                tracing::warn!("a worker has not ended in time: a callback or a task of spawn_blocking blocks it");
+            let _ = begin.send(());
+            tokio::select! {
+                // The drain must begin before a second signal can cut it short.
+                biased;
+                () = &mut drained => return,
+                _ = signals.recv() => {}
             }
+            if let Some(runtimes) = &server.kept_runtimes {
+                runtimes.give_up();
+            }
+            server.begin_shutdown(code, &reason, Duration::ZERO);
+            wait_for_workers(Duration::ZERO, drained).await;
         })
     }
 
@@ -200,13 +234,30 @@ impl Running {
         let _ = self.all_done.recv().await;
     }
 
-    fn order(&mut self, begin: impl FnOnce(&ServerState)) {
+    /// Lets the runtime of each worker end with that worker, also if the application's runtime runs on.
+    fn release_runtimes(&self) {
+        if let Some(runtimes) = &self.server.kept_runtimes {
+            runtimes.release();
+        }
+    }
+
+    fn order(&mut self, within: Duration, begin: impl FnOnce(&ServerState)) {
         // First stop the thread that accepts connections for the workers. A worker without connections ends as soon as
         // it gets the order to shut down, so that thread must pass on its last connections before.
         if let Some(distributor) = self.distributor.take() {
             distributor.stop();
         }
+        if let Some(runtimes) = &self.server.kept_runtimes {
+            runtimes.handle_shutdown(within);
+        }
         begin(&self.server);
         let _ = self.stop.send(true);
+    }
+}
+
+/// Awaits `ended` for the time `within` of a drain or shutdown, and `END_TIME` more.
+async fn wait_for_workers(within: Duration, ended: impl Future<Output = ()>) {
+    if timeout(within.saturating_add(END_TIME), ended).await.is_err() {
+        tracing::warn!("a worker has not ended in time: a callback or a task of spawn_blocking blocks it");
     }
 }

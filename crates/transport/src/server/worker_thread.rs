@@ -16,6 +16,10 @@ use crate::worker::inbox::InboxReceiver;
 use crate::worker::own_task;
 use crate::worker::watchdog::Watchdog;
 
+/// The least stack of a worker and of its blocking threads. The application may have given its own runtime more than
+/// Rust's default of 2 MiB, and tokio does not tell how much. A stack takes only address space until it is used.
+const MIN_STACK_BYTES: usize = 16 << 20;
+
 /// Starts a thread with its own runtime, which runs the worker and all its tasks. `Running::wait` returns when every
 /// worker has dropped its clone of `done`.
 pub(super) fn spawn_worker(
@@ -29,15 +33,16 @@ pub(super) fn spawn_worker(
     let (started, is_started) = std::sync::mpsc::channel();
     let run = move || {
         let server = handshakes.server.clone();
-        let mut builder = Builder::new_current_thread();
+        let mut builder = runtime_builder();
         watchdog.observe(&mut builder);
         let worker = EventLoop::new(id, handshakes, acceptors, inbox, watchdog);
-        match builder.enable_all().build().and_then(|runtime| Ok((runtime, worker?))) {
+        match builder.build().and_then(|runtime| Ok((runtime, worker?))) {
             Ok((runtime, worker)) => {
-                let _ = started.send(Ok(()));
-                if server.kept_runtimes.is_some() {
+                if let Some(runtimes) = &server.kept_runtimes {
+                    runtimes.handle_runtime_start(runtime.handle().id());
                     own_task::track();
                 }
+                let _ = started.send(Ok(()));
                 // tokio polls this future after at most 61 tasks. As a task, the worker would save a system call when
                 // another task wakes it, but all its connections would wait behind every ready task.
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
@@ -48,15 +53,32 @@ pub(super) fn spawn_worker(
             }
         }
     };
-    std::thread::Builder::new().name(format!("wingbeat-{}", id.index())).spawn(run).map_err(Error::Worker)?;
+    let thread = std::thread::Builder::new().name(format!("wingbeat-{}", id.index())).stack_size(stack_bytes());
+    thread.spawn(run).map_err(Error::Worker)?;
     let lost = |_| std::io::Error::other("the worker's thread ended at once");
     is_started.recv().map_err(lost).flatten().map_err(Error::Worker)
+}
+
+fn runtime_builder() -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.enable_all().thread_stack_size(stack_bytes());
+    builder
+}
+
+/// Rust ignores `RUST_MIN_STACK` for a thread whose size is set, so this reads the variable as Rust would.
+fn stack_bytes() -> usize {
+    let asked = std::env::var("RUST_MIN_STACK").ok().and_then(|bytes| bytes.parse().ok());
+    MIN_STACK_BYTES.max(asked.unwrap_or(0))
 }
 
 /// Ends a worker whose loop is over. Its tasks are dropped before the last task runs, because their destructors may
 /// leave work for it.
 fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
     let kept_runtimes = server.kept_runtimes.clone();
+    let id = runtime.handle().id();
+    if let Some(runtimes) = &kept_runtimes {
+        runtimes.handle_loop_end();
+    }
     if let Some(runtimes) = &kept_runtimes
         && runtimes.are_kept()
     {
@@ -76,7 +98,7 @@ fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
         drop(runtime);
         if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
             // Dropping the runtime has dropped the worker's tasks, so the last task needs a new runtime.
-            match Builder::new_current_thread().enable_all().build() {
+            match runtime_builder().build() {
                 Ok(runtime) => runtime.block_on(last_task),
                 Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),
             }
@@ -84,6 +106,6 @@ fn end(runtime: Runtime, server: Arc<ServerState>, done: mpsc::Sender<()>) {
         drop(server);
     }
     if let Some(runtimes) = kept_runtimes {
-        runtimes.handle_runtime_end();
+        runtimes.handle_runtime_end(id);
     }
 }
