@@ -106,7 +106,7 @@ where
     let task = task(RoomHandle { address: address.clone(), is_cancelled: is_cancelled.clone(), room: PhantomData });
     let notice = EndNotice { address, id, end: TaskEnd::Normal };
     let lease = audience.cluster.as_ref().map(|(lease, _)| lease.clone());
-    let running = tokio::spawn(OwnTask::lasting(async move {
+    let running = tokio::spawn(OwnTask::new(async move {
         // Move the whole guard into the task, so that it is dropped when the task ends.
         let mut notice = notice;
         let Some(lease) = lease else { return task.await };

@@ -361,7 +361,7 @@ impl PresenceService {
     /// topic or tracker, so these tasks do not count towards the limit of the worker's inbox. Before the workers have
     /// started, the task runs on the caller's runtime, or is dropped if the caller has no runtime.
     pub(super) fn spawn(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
-        self.start_task(index, Box::pin(task), |task, _| drop(tokio::spawn(OwnTask::lasting(task))));
+        self.start_task(index, Box::pin(task), |task, _| drop(tokio::spawn(OwnTask::new(task))));
     }
 
     /// As [`spawn`](Self::spawn), for a task that ends by itself. A shutdown waits for it.

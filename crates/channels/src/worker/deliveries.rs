@@ -167,7 +167,7 @@ impl Deliveries {
         let timeout = WorkerEvent::HistoryTimeout(feed.clone());
         let workers = turn.workers().clone();
         let worker = turn.worker();
-        tokio::spawn(OwnTask::lasting(async move {
+        tokio::spawn(OwnTask::new(async move {
             sleep_until(at.into()).await;
             // An error only means that the worker has ended.
             let _ = post::event(&workers, worker, timeout);

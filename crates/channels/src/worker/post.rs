@@ -234,7 +234,7 @@ pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Se
 pub(crate) fn task(workers: &Workers, worker: WorkerId, task: impl Future<Output = ()> + Send + 'static) {
     // With the box, all callers share the code of tokio's task.
     let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
-    let _ = job(workers, worker, move |_| drop(tokio::spawn(OwnTask::lasting(task))));
+    let _ = job(workers, worker, move |_| drop(tokio::spawn(OwnTask::new(task))));
 }
 
 /// As [`job`], but the job never runs inside a callback. So it may take the locks that callbacks take, and can access

@@ -93,9 +93,10 @@ impl WebSocket {
     /// is dropped.
     ///
     /// You can still answer the messages before the peer's Close. The server answers that Close when this method
-    /// reaches it, when the socket is dropped, or when you have taken no message for 1 s. Once you have taken a message,
-    /// you have 60 s instead while further ones are queued, and five minutes in all. A send that waits for the peer
-    /// to read can extend these times.
+    /// reaches it, or when the socket is dropped. It waits 60 s for you to take each queued message, and five minutes
+    /// in all. It waits only 1 s if you have been sending for 1 s without ever receiving. After the last message, it
+    /// waits 1 s, plus twice your longest time for a message since the Close came. A send that waits for the peer to
+    /// read can extend these times.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         self.next().await
     }
@@ -237,7 +238,7 @@ impl WebSocket {
     }
 
     /// The number of received messages in the queue. At 16 messages, or at 4 MiB of large messages, the server stops
-    /// reading from the peer.
+    /// reading from the peer. While the input budget is short, it stops at the first large message.
     #[must_use]
     pub fn waiting_messages(&self) -> usize {
         self.queue.lock().messages.len()
@@ -302,7 +303,7 @@ where
         let serving =
             serve(WebSocket { handle, queue, stage: WebSocketState::Open(SinkState::default()), subprotocol });
         cx.connection().life.close_style = self.feeder.queue.lock().close_style();
-        spawn_loop(Box::pin(OwnTask::new(serving)), self.feeder.queue.clone());
+        spawn_loop(Box::pin(OwnTask::of_loop(serving)), self.feeder.queue.clone());
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {

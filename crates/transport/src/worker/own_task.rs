@@ -40,12 +40,12 @@ pin_project_lite::pin_project! {
 
 impl<F> OwnTask<F> {
     /// Wraps the callback of a loop. It ends at once if the application ends without a drain, as it does on axum.
-    pub(crate) fn new(task: F) -> Self {
+    pub(crate) fn of_loop(task: F) -> Self {
         Self { task, entry: None, is_loop: true }
     }
 
     /// Wraps a task that lasts until its worker ends. Spawn the result on any runtime.
-    pub fn lasting(task: F) -> Self {
+    pub fn new(task: F) -> Self {
         Self { task, entry: None, is_loop: false }
     }
 }

@@ -43,7 +43,7 @@ impl TaskGuard {
         if is_late {
             tracing::warn!("a task starts after the server has ended, so nothing waits for it");
         }
-        tokio::spawn(OwnTask::lasting(async move {
+        tokio::spawn(OwnTask::new(async move {
             let mut task = pin!(task);
             // Check for cancellation at each poll, because a worker that ends drops only the tasks of its own runtime.
             poll_fn(|cx| if !is_late && self.is_cancelled() { Poll::Ready(()) } else { task.as_mut().poll(cx) }).await;
