@@ -37,7 +37,8 @@ pub struct SocketOptions {
     /// peer that still reads queued data is not silent, nor one whose input waits for the application.
     ///
     /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected.
-    /// Once 16 KiB wait for a peer, it has 5 min, because TCP shows its progress only in large steps. With another
+    /// Once 16 KiB wait for a peer, it has 5 min, because TCP shows its progress only in large steps. If the system does
+    /// not tell what waits, all output since the peer's last input counts. With another
     /// value, or after `with_idle_timeout`, the server sends no Pings, and your time applies to all peers.
     ///
     /// With the default, Linux also tells a lost link from a slow reader. The connection ends if output has waited for
