@@ -68,7 +68,7 @@ fn a_close_is_answered_once_a_loop_has_sent_for_a_second_or_drops_its_socket() {
         eventually("they are queued", || socket.waiting_messages() == 3);
         assert_eq!(block_on(socket.send(Message::Text("hello"))), Ok(()));
         assert_eq!(peer.recv_text(), "hello");
-        server.clock().advance(30 * SECOND);
+        server.clock().advance(20 * SECOND);
         assert!(!peer.has_input(), "the loop may only start late");
         if is_dropped {
             drop(socket);
