@@ -1,6 +1,7 @@
 //! A client that follows its plan. Like a browser, it answers Pings and Closes when it reads them.
 
 use std::future::pending;
+use std::pin::pin;
 
 use bytes::Bytes;
 use http_body_util::Empty;
@@ -33,12 +34,13 @@ pub(crate) async fn run(session: Session, index: usize) {
     let clients = session.plan.clients;
     let (input, output) = tokio::io::split(open(&session, index).await);
     let (due, answers) = mpsc::unbounded_channel();
-    let talk = async {
+    // Pinned, so that the stream outlives the `select!`. Dropping it would close the socket before a reset.
+    let talk = pin!(async {
         tokio::select! {
             () = read(input, due, &session) => {}
             () = write(output, answers, &session) => {}
         }
-    };
+    });
     let is_cut = matches!(clients.leaving, Leaving::HangUp | Leaving::Reset);
     tokio::select! {
         biased;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::on_wingbeat::manual_drain;
-use crate::plan::{End, Leaving, Plan, Reading, SMALL, Shape};
+use crate::plan::{Answer, CHANNEL, CROWD_MEMORY_BYTES, End, Leaving, Plan, Reading, SMALL, Shape, StreamKind};
 use crate::run::{HORIZON, KILL_TIME, Outcome};
 use crate::session::{Output, Record, Session};
 use crate::{PAGE, millis, seconds};
@@ -17,14 +17,25 @@ const IN_FLIGHT_BYTES: usize = 600_000;
 /// Returns how Wingbeat's twin has done worse than axum's, in words.
 pub(crate) fn find_faults(plan: &Plan, axum: &Outcome, ours: &Outcome) -> Vec<String> {
     let mut faults = Vec::new();
-    for check in [Case::check_stored, Case::check_delivered, Case::check_kept, Case::check_close, Case::check_drops] {
+    for check in [
+        Case::check_stored,
+        Case::check_delivered,
+        Case::check_kept,
+        Case::check_limit,
+        Case::check_close,
+        Case::check_drops,
+    ] {
         let cases = axum.records.iter().zip(&ours.records).map(|(axum, ours)| Case { plan, axum, ours });
-        let found: Vec<String> = cases.filter_map(|case| check(&case)).collect();
+        let found: Vec<String> =
+            cases.filter(|case| !case.exceeds_output_budget()).filter_map(|case| check(&case)).collect();
         match &found[..] {
             [] => {}
             [only] => faults.push(only.clone()),
             [first, others @ ..] => faults.push(format!("{first}; {} more clients have such a fault", others.len())),
         }
+    }
+    if std::env::var_os("TWINS_SEED").is_some() {
+        println!("on axum: {:?}\non Wingbeat: {:?}", axum.records[0], ours.records[0]);
     }
     if drain_time(plan).is_some() && axum.stopped_at.is_some() && ours.stopped_at.is_none() {
         faults.push(format!("the program has not stopped within {KILL_TIME:?}"));
@@ -89,6 +100,20 @@ impl Case<'_> {
         is_fault.then(|| format!("the client is not kept ({})", self.describe_end()))
     }
 
+    /// If a loop has left messages unread that had arrived before the drain, `Closed` must name a limit.
+    fn check_limit(&self) -> Option<String> {
+        let Plan { callback, clients, is_observed, .. } = self.plan;
+        let before = drain_time(self.plan)? - MARGIN;
+        let receives = !matches!(callback.shape, Shape::Feed | Shape::FirstMessage) && callback.start < before;
+        let is_tried =
+            *is_observed && receives && clients.leaving == Leaving::Silence && clients.message_bytes == SMALL;
+        let arrived = self.ours.written.iter().filter(|at| **at <= before).count();
+        // The loop has taken one more message than it has stored.
+        let unread = arrived.saturating_sub(self.ours.stored.len() + 1);
+        (is_tried && unread > 0 && self.ours.limit.is_none())
+            .then(|| format!("{unread} messages are unread, and no limit is named"))
+    }
+
     /// axum's feeds never answer a Close. Wingbeat's do so soon, unless they look like a callback that starts late.
     fn check_close(&self) -> Option<String> {
         let Plan { callback, clients, end, .. } = self.plan;
@@ -129,7 +154,7 @@ impl Case<'_> {
     /// How many messages Wingbeat must store.
     fn expected_messages(&self) -> usize {
         let count_until = |times: &[Duration], until| times.iter().filter(|at| **at <= until).count();
-        let stored = count_until(&self.axum.stored, self.deadline());
+        let stored = count_until(&self.axum.stored, self.deadline()).saturating_sub(self.buffered_by_axum());
         let Some(drain_at) = drain_time(self.plan) else { return stored };
         let before = drain_at - MARGIN;
         let first_recv = self.plan.callback.start;
@@ -142,14 +167,14 @@ impl Case<'_> {
         let in_flight = if self.plan.clients.message_bytes == SMALL { 0 } else { IN_FLIGHT_BYTES };
         let arrived =
             count_until(&self.ours.written, before).saturating_sub(in_flight / self.plan.clients.message_bytes);
-        stored.min(arrived).max(count_until(&self.axum.stored, before))
+        stored.min(arrived.max(count_until(&self.axum.stored, before)))
     }
 
     fn must_deliver(&self, output: Output) -> bool {
         match output {
             Output::Greeting => true,
             Output::Answer(number) => {
-                (number as usize) < self.expected_messages()
+                (number as usize) + self.answers_in_channel() < self.expected_messages()
                     && !self.is_too_slow_for_close()
                     && !self.is_slow_last(number)
             }
@@ -160,6 +185,29 @@ impl Case<'_> {
                 !is_excepted("you send after the client's Close, and do not receive", is_after_end)
             }
         }
+    }
+
+    /// How many echoes axum's twin may be ahead, only because its sends have not had to wait for the client yet.
+    fn buffered_by_axum(&self) -> usize {
+        let Plan { callback, clients, stream, .. } = self.plan;
+        let fills_buffers = callback.answer == Answer::Echo && clients.message_bytes > SMALL;
+        let is_behind = fills_buffers && clients.reading != Reading::Fast && *stream == StreamKind::Http2;
+        if is_excepted("a client stops reading", is_behind) { 4 } else { 0 }
+    }
+
+    /// How many answers may still be on their way from one half to the other when a drain closes the connection.
+    fn answers_in_channel(&self) -> usize {
+        let is_split = matches!(self.plan.callback.shape, Shape::SpawnedSender | Shape::SpawnedReceiver | Shape::Join);
+        if is_excepted("the server shuts down", is_split && drain_time(self.plan).is_some()) { CHANNEL + 1 } else { 0 }
+    }
+
+    fn exceeds_output_budget(&self) -> bool {
+        let Plan { callback, clients, is_observed, .. } = self.plan;
+        let can_exceed =
+            callback.answer == Answer::Echo && clients.count * clients.message_bytes > CROWD_MEMORY_BYTES / 4;
+        let is_cut = self.ours.end.is_some_and(|(_, code)| code == 1006) || clients.reading != Reading::Fast;
+        let has_exceeded = if *is_observed { self.ours.limit == Some("output_budget") } else { is_cut };
+        is_excepted("many clients download large messages at once", can_exceed && has_exceeded)
     }
 
     fn is_too_slow_for_close(&self) -> bool {

@@ -105,6 +105,35 @@ fn a_drain_spares_a_loop_that_takes_earlier_input() {
 }
 
 #[test]
+fn a_drain_spares_a_loop_that_works_on_its_only_message() {
+    follow(Plan {
+        callback: Callback { work: Work::Slow(millis(600)), ..Callback::default() },
+        clients: Clients { messages: 1, ..Clients::default() },
+        end: End::OwnFuture(millis(300)),
+        ..Plan::default()
+    });
+}
+
+#[test]
+fn a_feed_answers_a_close_soon_although_messages_wait() {
+    follow(Plan {
+        callback: Callback { shape: Shape::Feed, events: 20, ..Callback::default() },
+        clients: Clients { leaving: Leaving::Close, ..Clients::default() },
+        ..Plan::default()
+    });
+}
+
+#[test]
+fn a_drain_names_its_limit_if_a_loop_is_too_slow() {
+    follow(Plan {
+        callback: Callback { work: Work::Slow(seconds(2)), ..Callback::default() },
+        end: End::OwnFuture(millis(500)),
+        is_observed: true,
+        ..Plan::default()
+    });
+}
+
+#[test]
 fn a_slow_reader_stays_where_the_kernel_cannot_be_asked() {
     follow(Plan {
         callback: Callback { shape: Shape::Feed, events: 20, event_bytes: 10_000, ..Callback::default() },

@@ -16,6 +16,9 @@ pub(crate) const HUGE: usize = 200_000;
 pub(crate) const CROWD: usize = 24;
 pub(crate) const CROWD_MEMORY_BYTES: usize = 16 << 20;
 
+/// So many answers can wait between the halves of a split socket.
+pub(crate) const CHANNEL: usize = 4;
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) callback: Callback,

@@ -7,12 +7,17 @@ use futures_util::{SinkExt, StreamExt};
 use tokio::sync::mpsc;
 
 use super::WebSocket;
-use crate::plan::{SMALL, Shape};
+use crate::millis;
+use crate::plan::{CHANNEL, Reading, SMALL, Shape};
 use crate::session::{Output, Session};
 
 pub(super) async fn callback(mut socket: WebSocket, session: Session) {
     let _document = session.open_document();
     let callback = session.plan.callback;
+    if session.plan.clients.reading == Reading::Never {
+        // Otherwise only one twin's greeting might be read with the response. Unread data turns a FIN into a reset.
+        session.wait(millis(1)).await;
+    }
     if callback.greets && session.leaves(socket.send(Output::Greeting.encode(SMALL)).await) {
         return;
     }
@@ -95,7 +100,7 @@ fn halves(
     session: &Session,
 ) -> (impl Future<Output = ()> + use<>, impl Future<Output = ()> + use<>) {
     let (sink, stream) = socket.split();
-    let (answers, queued) = mpsc::channel(4);
+    let (answers, queued) = mpsc::channel(CHANNEL);
     (receive(stream, answers, session.clone()), send(sink, queued, session.clone()))
 }
 

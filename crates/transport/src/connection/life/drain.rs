@@ -11,8 +11,10 @@
 
 use wingbeat_websocket::CloseCode;
 
-use super::{Action, EndAction, InputEnd, Life, LifeMut, LoopProgress, Recipient};
+use super::held_end::SHORT_HOLD;
+use super::{Action, EndAction, InputEnd, Life, LifeMut, LoopProgress, Phase, Recipient};
 use crate::closed::{Cause, EndLimit};
+use crate::connection::deadlines::after;
 
 /// The earlier input ends with the first read that empties the socket. A peer that sends without a pause never lets
 /// that happen, so it also ends after this much, which is more than the usual kernel buffers for a socket.
@@ -119,13 +121,19 @@ impl LifeMut<'_> {
     pub(super) fn check_spared_loop(&mut self, progress: LoopProgress) {
         // A loop that has never received may be a quiet feed, which must not delay the drain.
         let is_taking = progress.has_taken && progress.is_expected_at(self.now, self.life.sending);
+        let has_work = progress.queued > 0 || self.has_recent_input();
         let Some(spared) = self.life.spared_mut() else { return };
         let is_queued = spared.input == EarlierInput::Queued;
-        if !is_taking || (is_queued && progress.queued == 0) {
+        if !is_taking || (is_queued && !has_work) {
             self.close_spared();
         } else if is_queued {
             self.hold_end(InputEnd::Drain);
         }
+    }
+
+    /// Whether the loop may still work on its last message, within the time that a hold would give it.
+    fn has_recent_input(&self) -> bool {
+        matches!(self.life.phase, Phase::Open { quiet_since } if self.now < after(quiet_since, SHORT_HOLD))
     }
 
     pub(super) fn close_spared(&mut self) {

@@ -21,7 +21,7 @@ use crate::closed::EndLimit;
 use crate::connection::deadlines::{TICK, Tick, after};
 
 /// The time that every loop gets for its next step.
-const SHORT_HOLD: Duration = Duration::from_secs(1);
+pub(super) const SHORT_HOLD: Duration = Duration::from_secs(1);
 
 /// How long a working loop may take for all messages. Wingbeat's clients wait as long for the answer to their Close.
 const TOTAL_HOLD: Duration = Duration::from_secs(300);

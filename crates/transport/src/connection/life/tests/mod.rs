@@ -79,10 +79,11 @@ const TABLE: &[(Start, &[Event], &str)] = &[
 
     // A drain closes a loop with its batch if no input waits, or the loop is not taking it.
     (OpenLoop, &[Drain, PeerClose], "0 s: Close 1012, end(Shutdown 1000); 1 s: drop"),
-    (OpenLoop, &[LoopTakes(0), Drain, PeerClose], "0 s: Close 1012, end(Shutdown 1000); 1 s: drop"),
+    (OpenLoop, &[LoopTakes(0), Wait(2), Drain, PeerClose], "2 s: Close 1012, end(Shutdown 1000); 3 s: drop"),
     (OpenLoop, &[LoopIgnores(3), Drain, PeerClose], "0 s: Close 1012, end(Shutdown 1000); 1 s: drop"),
     (OpenLoop, &[Chatter, LoopTakes(3), Wait(61), Drain, PeerClose], "61 s: Close 1012, end(Shutdown 1000); 62 s: drop"),
-    // Otherwise it spares the loop.
+    // Otherwise it spares the loop. That includes a message that has only just come.
+    (OpenLoop, &[LoopTakes(0), Drain, PeerClose], "1 s: Close 1012, end(Shutdown 1000); 2 s: drop"),
     (OpenLoop, &[LoopTakes(1), Drain, Wait(9), LoopTakes(0), Wait(2), LoopReachesEnd, PeerClose],
         "11 s: Close 1012, end(Shutdown 1000); 12 s: drop"),
     (OpenLoop, &[LoopTakes(1), Drain, Wait(2), LoopTakes(0), Wait(9), PeerClose],
