@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use wingbeat_client::callback::{Client, ClientContext, End, Options, Reason, Target, start};
 use wingbeat_client::connection::{Connection, ConnectionOptions};
 use wingbeat_client::{
-    ClientSendError, CloseCode, ConnectOptions, DialOptions, EndCause, Message, OwnedMessage, PingOptions, Received,
-    WebSocket, WebSocketEnd, WebSocketOptions,
+    ClientSendError, CloseCode, ConnectOptions, DialOptions, EndCause, Message, OwnedMessage, PersistentWebSocket,
+    PingOptions, Received, WebSocket, WebSocketEnd, WebSocketOptions,
 };
 
 use crate::support::Peer;
@@ -176,6 +176,7 @@ async fn a_closing_handshake_has_a_limit_even_if_the_server_keeps_sending() {
         let mut socket = WebSocket::open(stream, "ws://server.test/", &options).await.unwrap();
         let begin = Instant::now();
         socket.close(CloseCode::NORMAL, "");
+        while socket.recv().await.is_some() {}
         assert_eq!((socket.closed().await.code, begin.elapsed().as_secs()), (CloseCode::ABNORMAL, 60));
     };
     tokio::join!(server, client);
@@ -270,4 +271,110 @@ async fn stop_gives_up_a_server_that_does_not_read_and_says_so() {
     handle.stop();
     let End::Stopped(Reason::Closed(closed)) = handle.ended().await else { panic!("no callback panics") };
     assert_eq!((closed.is_clean, closed.timeout), (false, Some("write_timeout")));
+}
+
+/// The ways in which an application ends a connection without wanting the server's further messages.
+#[derive(Clone, Copy, Debug)]
+enum Goodbye {
+    Stop,
+    StopAfterNormalClose,
+    DroppedGuard,
+    CallbackClose,
+    CloseAndReceive,
+    NormalCloseAndDiscard,
+    PersistentClose,
+}
+
+async fn say_goodbye(goodbye: Goodbye, target: Target) {
+    match goodbye {
+        Goodbye::Stop | Goodbye::StopAfterNormalClose | Goodbye::DroppedGuard | Goodbye::CallbackClose => {
+            let handle = start(Forwarder(mpsc::unbounded_channel().0), target, Options::default()).await.unwrap();
+            handle.send(Message::Text("subscribe")).await.unwrap();
+            match goodbye {
+                Goodbye::DroppedGuard => drop(handle.linked()),
+                Goodbye::CallbackClose => handle.close(CloseCode::POLICY, ""),
+                Goodbye::StopAfterNormalClose => {
+                    handle.close(CloseCode::NORMAL, "");
+                    handle.stop();
+                }
+                _ => handle.stop(),
+            }
+            handle.ended().await;
+        }
+        Goodbye::CloseAndReceive => {
+            let mut socket = WebSocket::connect(&target.url, &target.options).await.unwrap();
+            socket.close(CloseCode::GOING_AWAY, "");
+            while socket.recv().await.is_some() {}
+        }
+        Goodbye::NormalCloseAndDiscard => {
+            let mut socket = WebSocket::connect(&target.url, &target.options).await.unwrap();
+            socket.close(CloseCode::NORMAL, "");
+            socket.closed().await;
+        }
+        Goodbye::PersistentClose => {
+            let mut socket = PersistentWebSocket::new(move || ready(Ok(target.clone())));
+            socket.recv().await.unwrap();
+            socket.close(CloseCode::GOING_AWAY, "");
+            while socket.recv().await.is_some() {}
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_only_sends_does_not_hold_a_client_that_wants_no_more() {
+    use Goodbye::*;
+
+    // The server repeats a message, a Ping, or a fragment of a message that never ends.
+    for (first, repeated) in [(&b""[..], &b"\x81\x02hi"[..]), (b"", b"\x89\x00"), (b"\x02\x01x", b"\x00\x01x")] {
+        for goodbye in [
+            Stop,
+            StopAfterNormalClose,
+            DroppedGuard,
+            CallbackClose,
+            CloseAndReceive,
+            NormalCloseAndDiscard,
+            PersistentClose,
+        ] {
+            let (dial, mut arrivals) = dial(1 << 16);
+            let server = async {
+                let mut peer = Peer::accept(arrivals.recv().await.unwrap()).await;
+                peer.stream.write_all(first).await.unwrap();
+                while peer.stream.write_all(repeated).await.is_ok() {
+                    sleep(Duration::from_millis(500)).await;
+                }
+            };
+            let client = async {
+                let begin = Instant::now();
+                say_goodbye(goodbye, Target::new("ws://server.test/", ConnectOptions::default().with_dial(dial))).await;
+                assert_eq!(begin.elapsed().as_secs(), 5, "{goodbye:?} {repeated:?}");
+            };
+            tokio::join!(server, client);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_gets_the_end_of_an_upload_whose_answers_are_discarded() {
+    // The upload takes longer than each timeout, and the buffer holds all of it.
+    for options in [WebSocketOptions::default(), WebSocketOptions::default().with_close_timeout(6 * PAUSE)] {
+        let (stream, other) = duplex(1 << 20);
+        let server = async {
+            let mut peer = Peer::accept(other).await;
+            for number in 0..COUNT {
+                sleep(4 * PAUSE).await;
+                receive_slowly(&mut peer, number).await;
+                peer.send_text("stored").await;
+            }
+            peer.recv().await;
+        };
+        let client = async {
+            let mut socket = WebSocket::open(stream, "ws://server.test/", &options).await.unwrap();
+            for number in 0..COUNT {
+                socket.feed(Message::Text(&line(number))).unwrap();
+            }
+            socket.close(CloseCode::NORMAL, "");
+            assert!(socket.closed().await.is_clean);
+        };
+        tokio::join!(server, client);
+    }
 }

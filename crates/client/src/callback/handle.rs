@@ -100,10 +100,9 @@ impl<I> Handle<I> {
     /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
     ///
     /// Without a connection, the client ends at once, and discards the waiting infos. An open connection gets them
-    /// first. By default, the client then gives up a server that reads none of the waiting output for 15 s, or is
-    /// [silent for 5 s](crate::WebSocketOptions::close_timeout) after that output. If the server has been slow to read,
-    /// these 5 s grow up to 60 s, so that it can empty its buffers. Any other server has until the
-    /// [`delivery_timeout`](crate::WebSocketOptions::delivery_timeout).
+    /// first. By default, the client then gives up a server that reads none of the waiting output for 15 s, or has not
+    /// answered the Close [5 s](crate::WebSocketOptions::close_timeout) after that output, whatever else it sends. If
+    /// the server has been slow to read, these 5 s grow up to 60 s, so that it can empty its buffers.
     ///
     /// These times also apply if the connection was already closing. So to finish an upload, call
     /// [`close`](Self::close) with 1000 instead, and await [`ended`](Self::ended) before you drop a [`Linked`].

@@ -28,7 +28,7 @@ use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received,
 use self::buffer::{InputBuffer, OutputBuffer};
 pub use self::connecting::ConnectEvent;
 use self::end::WebSocketEnd;
-use self::life::{CloseAnswer, Deadlines, Phase};
+use self::life::{CloseAnswer, Deadlines, InputUse, Phase};
 use self::options::WebSocketOptions;
 use self::protocol_state::ProtocolState;
 use self::shared_connection::SharedConnection;
@@ -92,6 +92,8 @@ pub struct WebSocket {
     /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
     /// Pings. If not, the next flush also reads the waiting input, to answer them.
     is_reading: bool,
+    /// `Discarded` only while [`closed`](Self::closed) is being polled.
+    input_use: InputUse,
     pub(crate) state: ProtocolState,
     timer: DeadlineTimer,
     subprotocol: Option<String>,
@@ -136,6 +138,7 @@ impl WebSocket {
             input: InputBuffer::new(early),
             unread: UnreadMessages::default(),
             is_reading: false,
+            input_use: InputUse::Received,
             state,
             timer: DeadlineTimer::default(),
             subprotocol: accepted.subprotocol,
@@ -314,13 +317,12 @@ impl WebSocket {
 
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
     /// not start the closing handshake: call [`close`](Self::close) for that. Cancel-safe.
+    ///
+    /// A server that keeps sending does not prolong this wait during a close, except with one answer for each message
+    /// that it may still have to read. If there is no such message, the client waits only for the
+    /// [`close_timeout`](WebSocketOptions::close_timeout) after the first input, also after a close with 1000.
     pub async fn closed(&mut self) -> &WebSocketEnd {
-        loop {
-            while self.take_received().is_some() {}
-            if !self.ready().await {
-                break;
-            }
-        }
+        poll_fn(|cx| self.poll_closed(cx)).await;
         self.outcome().expect("what is not ready any more has ended")
     }
 

@@ -128,15 +128,18 @@ pub struct WebSocketOptions {
     pub handshake_timeout: Duration,
     /// How long the server may neither read nor send during the closing handshake. Default: 5 s.
     ///
-    /// Each byte in either direction restarts this timeout. After both sides have sent a Close frame, it limits the
-    /// time until the server closes the TCP connection. While output waits for the server to read, the client waits
-    /// at least 15 s, or for the [`write_timeout`](Self::write_timeout) that you have set.
+    /// Each written byte restarts this timeout, and so does input, with the exceptions below. After both sides have
+    /// sent a Close frame, it limits the time until the server closes the TCP connection. While output waits for the
+    /// server to read, the client waits at least 15 s, or for the [`write_timeout`](Self::write_timeout) that you have
+    /// set.
     ///
     /// The default does not limit the wait for the answer to a close with 1000, because a slow server may still be
     /// reading your messages. That server may be silent for as long as [`keep_alive`](Self::keep_alive) allows. A
     /// timeout that you set applies to every close.
     ///
-    /// After you close with another code than 1000, the client delivers new messages only for this long.
+    /// After you close with another code than 1000, input does not restart the timeout, so a server that keeps sending
+    /// cannot hold the client. [`WebSocket::closed`](crate::WebSocket::closed) has a similar rule for the messages that
+    /// it discards.
     pub close_timeout: Duration,
     /// The longest total time of the closing handshake, even if data is still transferred; `None`: no limit. Default:
     /// 10 min.

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use wingbeat_base::link;
 use wingbeat_websocket::{CloseCode, CloseFrame, OwnedMessage, Received};
 
-use super::life::{Due, Ending, OutputState, Timeout};
+use super::life::{Due, Ending, InputUse, OutputState, Timeout};
 use super::protocol_state::ProtocolState;
 use super::unread::UnreadMessages;
 use super::{Progress, WebSocket};
@@ -59,6 +59,19 @@ impl WebSocket {
             }
             if ready!(self.poll_progress(cx, None)) == Progress::Closed {
                 return Poll::Ready(None);
+            }
+        }
+    }
+
+    /// Discards all input until the connection has ended.
+    pub(super) fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            while self.take_received().is_some() {}
+            self.input_use = InputUse::Discarded;
+            let progress = self.poll_progress(cx, None);
+            self.input_use = InputUse::Received;
+            if ready!(progress) == Progress::Closed {
+                return Poll::Ready(());
             }
         }
     }
@@ -215,7 +228,7 @@ impl WebSocket {
     fn handle_input(&mut self) {
         let now = Instant::now();
         let ProtocolState { deadlines, phase, .. } = &mut self.state;
-        deadlines.handle_input(phase, now);
+        deadlines.handle_input(phase, self.input_use, now);
         // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
         if let Some(deadline) = deadlines.write_or_close_deadline(phase)
             && self.timer.has_passed(deadline, now)

@@ -58,9 +58,6 @@ impl ProtocolState {
                         let is_clean = !self.output.has_waiting_messages();
                         self.phase.handle_close_frame(frame.clone(), is_clean, Instant::now());
                     }
-                    // Drop a message that arrives too long after the application has closed with a code other than
-                    // 1000.
-                    Some(Received::Text(_) | Received::Binary(_)) if !self.phase.admit_message() => return None,
                     Some(Received::Text(_) | Received::Binary(_) | Received::Ping(_)) => {}
                 }
                 received
@@ -108,6 +105,7 @@ impl ProtocolState {
             })?,
         }
         self.output.messages_until = self.fed_until();
+        self.deadlines.handle_message();
         Ok(())
     }
 

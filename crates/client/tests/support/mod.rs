@@ -78,7 +78,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     }
 
     pub(crate) async fn send_text(&mut self, text: &str) {
-        self.say(|connection, output| connection.send_text(text, output).unwrap()).await;
+        self.try_send_text(text).await.unwrap();
+    }
+
+    /// Fails if the client has dropped the connection.
+    pub(crate) async fn try_send_text(&mut self, text: &str) -> std::io::Result<()> {
+        let mut output = Vec::new();
+        self.connection.send_text(text, &mut output).unwrap();
+        self.stream.write_all(&output).await
     }
 
     pub(crate) async fn close(&mut self, code: u16, reason: &str) {

@@ -5,10 +5,13 @@
 //! | open | 300 s of silence, with a Ping every 30 s | 300 s of silence, or 600 s without a write |
 //! | closed with 1000, no answer yet | 300 s of silence | the same |
 //! | orderly, after the server's Close | 5 s | the same |
-//! | dismissal or failure | 5 s of silence, or 5 s after the final input | 15 s without a write |
+//! | dismissal | 5 s after the last write, or after the final input | 15 s without a write |
+//! | failure | 5 s of silence, or 5 s after the final input | 15 s without a write |
 //!
 //! A close is orderly if the application closes with 1000, or the server closes first. It is a dismissal if the
 //! application closes with another code, and a failure after a protocol error or a failed write.
+//!
+//! Input that the application discards counts as silence, unless it may answer a message; see `unconfirmed.rs`.
 //!
 //! No close takes longer than 600 s in all. Each wait of 300 s ends after 75 s if the kernel shows that the link is
 //! lost.
@@ -20,6 +23,7 @@ use wingbeat_base::link::DeliveryProgress;
 
 use super::link_checks::LinkChecks;
 use super::phase::{CloseKind, Closing, Phase, Timeout};
+use super::unconfirmed::{DiscardedInput, UnconfirmedMessages};
 use crate::websocket::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
 use crate::websocket::timer::Instant;
 
@@ -46,6 +50,7 @@ pub(crate) struct Deadlines {
     last_activity: Instant,
     pings: Pings,
     writes: Writes,
+    unconfirmed: UnconfirmedMessages,
     /// `None` without a TCP socket of its own, or if the application has chosen how long a server may be silent.
     link: Option<LinkChecks>,
 }
@@ -65,6 +70,13 @@ pub(crate) enum Due {
     LinkCheck,
     /// End the connection.
     Timeout(Timeout),
+}
+
+/// What the application does with the messages that arrive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InputUse {
+    Received,
+    Discarded,
 }
 
 /// The times of the options.
@@ -145,7 +157,7 @@ impl Deadlines {
                 };
                 Some(progress.map_or(delivery, |progress| progress.or_earlier(delivery)))
             }
-            Phase::Ended { .. } => None,
+            Phase::Ended(_) => None,
         }
     }
 
@@ -170,7 +182,7 @@ impl Deadlines {
             return stalled(limit);
         }
         let (silence, timeout) = match close {
-            Some(CloseKind::Dismissal(_) | CloseKind::Failure) => return stalled(SHORT_WRITE_TIMEOUT),
+            Some(CloseKind::Dismissal | CloseKind::Failure) => return stalled(SHORT_WRITE_TIMEOUT),
             Some(CloseKind::Orderly) if self.limits.has_own_close_timeout => {
                 (Some(self.limits.close_timeout), Timeout::Close)
             }
@@ -242,6 +254,7 @@ impl Deadlines {
             last_activity: now,
             pings: Pings::default(),
             writes: Writes { last_sent: now, block: None, longest_block: Duration::ZERO, has_caught_up: true },
+            unconfirmed: UnconfirmedMessages::default(),
             link: None,
         }
     }
@@ -259,10 +272,24 @@ impl Deadlines {
         self.link.as_mut()?.check(progress, now).then_some(timeout)
     }
 
+    /// The application has added a message to the output.
+    #[inline]
+    pub(crate) fn handle_message(&mut self) {
+        self.unconfirmed.handle_message();
+    }
+
     /// Bytes have arrived.
-    pub(crate) fn handle_input(&mut self, phase: &mut Phase, now: Instant) {
+    pub(crate) fn handle_input(&mut self, phase: &mut Phase, usage: InputUse, now: Instant) {
         self.handle_activity(now);
-        phase.handle_input(self.limits.close_timeout, now);
+        if usage == InputUse::Received || phase.is_open() || self.is_blocked() {
+            phase.handle_input(now);
+        } else {
+            match self.unconfirmed.handle_discarded_input() {
+                DiscardedInput::PossibleAnswer => phase.handle_input(now),
+                DiscardedInput::NoAnswer => {}
+                DiscardedInput::AfterDelivery => phase.dismiss(now),
+            }
+        }
         if let Some(link) = &mut self.link {
             link.handle_input(now);
         }
@@ -287,6 +314,7 @@ impl Deadlines {
             // The Pong shows that the server has read everything before the Ping, so the timeouts need no more extra
             // time for a slow server.
             self.writes.longest_block = Duration::ZERO;
+            self.unconfirmed.handle_pong();
         }
     }
 
@@ -350,6 +378,7 @@ impl Deadlines {
         self.pings.last_sent = Some(now);
         self.pings.unanswered_since.get_or_insert(now);
         self.pings.count = self.pings.count.wrapping_add(1);
+        self.unconfirmed.handle_ping();
         self.pings.payload()
     }
 }

@@ -10,6 +10,7 @@
 //! - `phase.rs` has every change of phase, and says what the application learns about the end.
 //! - `deadlines.rs` records what the server does, and says what is due next in a phase.
 //! - `link_checks.rs` says when to ask the kernel whether the link is lost.
+//! - `unconfirmed.rs` says whether input that the application discards is a reason to wait.
 //! - `tests.rs` has the table of phase, event and result.
 //!
 //! The caller reports each event with its time, and sleeps until [`Deadlines::next`].
@@ -19,6 +20,7 @@ mod link_checks;
 mod phase;
 #[cfg(test)]
 mod tests;
+mod unconfirmed;
 
-pub(super) use self::deadlines::{Deadline, Deadlines, Due};
+pub(super) use self::deadlines::{Deadline, Deadlines, Due, InputUse};
 pub(super) use self::phase::{CloseAnswer, Ending, OutputState, Phase, Timeout};

@@ -3,7 +3,6 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use wingbeat_base::grace::deadline_after;
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::websocket::end::{EndCause, WebSocketEnd};
@@ -17,8 +16,8 @@ pub(crate) enum Phase {
     Open(CloseAnswer),
     /// The application can send no more. The client still writes the waiting output, and reads.
     Closing(Closing),
-    /// The stream is dropped. The application can still receive the messages that were read, unless they came late.
-    Ended { outcome: WebSocketEnd, is_input_late: bool },
+    /// The stream is dropped. The application can still receive the messages that were read.
+    Ended(WebSocketEnd),
 }
 
 /// Who answers a Close frame that a flush finds. Nothing can be sent after that answer.
@@ -35,14 +34,13 @@ pub(crate) enum CloseAnswer {
 pub(crate) struct Closing {
     pub(super) kind: CloseKind,
     pub(super) started_at: Instant,
-    /// When the stream last accepted output, or input last arrived while it was [`ServerInput::Expected`].
+    /// When the stream last accepted output, or input last arrived that the close waits for.
     pub(super) last_progress: Instant,
     /// Why the client has queued its Close frame. `None` if only a write has failed so far.
     cause: Option<EndCause>,
     /// The code in that frame, unless it answers the server's.
     sent: Option<CloseCode>,
     input: ServerInput,
-    lateness: Lateness,
     /// Whether the client has shut down its side of the stream.
     is_shut_down: bool,
 }
@@ -52,8 +50,8 @@ pub(crate) struct Closing {
 pub(super) enum CloseKind {
     /// The application has closed with 1000, or the server has closed first.
     Orderly,
-    /// The application has closed with another code at this time.
-    Dismissal(Instant),
+    /// The application has closed with another code, or has nothing left to deliver or to receive.
+    Dismissal,
     /// The server has broken the protocol, or writing has failed.
     Failure,
 }
@@ -73,16 +71,6 @@ enum ServerInput {
         /// Whether the server has also closed its side of the stream.
         has_ended: bool,
     },
-}
-
-/// After a dismissal, the application gets new messages only until the close timeout has passed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Lateness {
-    InTime,
-    /// Input has arrived after that time.
-    Late,
-    /// That input had a message, which the client has dropped.
-    Dropped,
 }
 
 /// A timeout, which ends the connection.
@@ -123,12 +111,11 @@ pub(crate) struct OutputState {
 impl Phase {
     /// The application closes with `code`. Returns whether the caller must queue a Close frame.
     ///
-    /// Another code than 1000 also shortens an orderly close that has already begun. No call makes a close longer.
+    /// Another code than 1000 also shortens a close that has already begun. No call makes a close longer.
     pub(crate) fn close(&mut self, code: CloseCode, now: Instant) -> bool {
-        let kind = if code == CloseCode::NORMAL { CloseKind::Orderly } else { CloseKind::Dismissal(now) };
-        let Some(closing) = self.begin_closing(kind, now) else { return false };
-        if closing.kind == CloseKind::Orderly {
-            closing.kind = kind;
+        let Some(closing) = self.begin_closing(CloseKind::Orderly, now) else { return false };
+        if code != CloseCode::NORMAL {
+            closing.kind = CloseKind::Dismissal;
         }
         if closing.cause.is_some() {
             return false;
@@ -169,23 +156,29 @@ impl Phase {
                 cause: None,
                 sent: None,
                 input: ServerInput::Expected,
-                lateness: Lateness::InTime,
                 is_shut_down: false,
             });
         }
         if let Self::Closing(closing) = self { Some(closing) } else { None }
     }
 
-    pub(super) fn handle_input(&mut self, close_timeout: Duration, now: Instant) {
-        let Self::Closing(closing) = self else { return };
-        if closing.expects_input() {
+    /// Input has arrived. After a dismissal it is no progress, because a server that only sends would never let the
+    /// close end.
+    pub(super) fn handle_input(&mut self, now: Instant) {
+        if let Self::Closing(closing) = self
+            && closing.awaits_input()
+        {
             closing.last_progress = now;
         }
-        if let CloseKind::Dismissal(at) = closing.kind
-            && closing.lateness == Lateness::InTime
-            && now > deadline_after(at, close_timeout)
+    }
+
+    /// The close has nothing left to deliver or to receive. The close timeout starts now.
+    pub(super) fn dismiss(&mut self, now: Instant) {
+        if let Self::Closing(closing) = self
+            && closing.awaits_input()
         {
-            closing.lateness = Lateness::Late;
+            closing.kind = CloseKind::Dismissal;
+            closing.last_progress = now;
         }
     }
 
@@ -193,19 +186,6 @@ impl Phase {
     pub(super) fn handle_progress(&mut self, now: Instant) {
         if let Self::Closing(closing) = self {
             closing.last_progress = now;
-        }
-    }
-
-    /// The input has a message. Returns whether the application gets it.
-    #[inline]
-    pub(crate) fn admit_message(&mut self) -> bool {
-        match self {
-            Self::Open(_) | Self::Closing(Closing { lateness: Lateness::InTime, .. }) => true,
-            Self::Closing(closing) => {
-                closing.lateness = Lateness::Dropped;
-                false
-            }
-            Self::Ended { is_input_late, .. } => !*is_input_late,
         }
     }
 
@@ -246,15 +226,12 @@ impl Phase {
     /// Enters `Ended`, and records the [outcome](Self::outcome).
     pub(crate) fn end(&mut self, ending: Ending, output: OutputState) {
         let mut outcome = ending.outcome(output);
-        let is_input_late = match self {
-            Self::Open(_) => false,
-            Self::Closing(closing) => {
-                closing.amend(&mut outcome, output);
-                closing.lateness != Lateness::InTime
-            }
-            Self::Ended { .. } => return,
-        };
-        *self = Self::Ended { outcome, is_input_late };
+        match self {
+            Self::Open(_) => {}
+            Self::Closing(closing) => closing.amend(&mut outcome, output),
+            Self::Ended(_) => return,
+        }
+        *self = Self::Ended(outcome);
     }
 }
 
@@ -284,17 +261,22 @@ impl Phase {
     }
 
     pub(crate) const fn has_ended(&self) -> bool {
-        matches!(self, Self::Ended { .. })
+        matches!(self, Self::Ended(_))
     }
 
     pub(crate) const fn outcome(&self) -> Option<&WebSocketEnd> {
-        if let Self::Ended { outcome, .. } = self { Some(outcome) } else { None }
+        if let Self::Ended(outcome) = self { Some(outcome) } else { None }
     }
 }
 
 impl Closing {
     pub(super) const fn expects_input(&self) -> bool {
         matches!(self.input, ServerInput::Expected)
+    }
+
+    /// Whether further messages of the server are a reason to keep the connection.
+    fn awaits_input(&self) -> bool {
+        self.expects_input() && self.kind != CloseKind::Dismissal
     }
 
     fn handle_final_input(&mut self, input: ServerInput, now: Instant) {
@@ -318,9 +300,6 @@ impl Closing {
         // A timeout cuts nothing off if the client only waits for the end of the stream.
         if !self.expects_input() && output.has_written_messages {
             outcome.timeout = None;
-        }
-        if self.lateness == Lateness::Dropped {
-            outcome.timeout.get_or_insert("close_timeout");
         }
     }
 }

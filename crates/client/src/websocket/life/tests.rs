@@ -8,10 +8,10 @@ use wingbeat_base::link::DeliveryProgress;
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use self::Event::{
-    Abandon, Block, Close, CloseFrameArrives, EndOfStream, Feed, Garbage, LoseLink, Nothing, ReadError, Unblock,
-    WriteError,
+    Abandon, Block, Close, CloseFrameArrives, Discard, EndOfStream, Feed, Garbage, LoseLink, Nothing, PingAndPong,
+    ReadError, Send, Unblock, WriteError,
 };
-use super::{CloseAnswer, Deadlines, Due, Ending, OutputState, Phase};
+use super::{CloseAnswer, Deadlines, Due, Ending, InputUse, OutputState, Phase};
 use crate::websocket::end::EndCause::{self, Local, Lost, Peer, Silent, Stalled};
 use crate::websocket::options::{PingOptions, WebSocketOptions};
 use crate::websocket::timer::Instant;
@@ -19,6 +19,12 @@ use crate::websocket::timer::Instant;
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Nothing,
+    /// The application sends this many messages.
+    Send(u32),
+    /// The server answers an automatic Ping.
+    PingAndPong,
+    /// The application discards all input from now on.
+    Discard,
     /// The application closes with this code.
     Close(u16),
     /// The application drops the connection.
@@ -116,7 +122,7 @@ const TABLE: &[(&[Event], &[Row])] = &[
     (&[Close(1001)], &[
         (Nothing,           Some((5, Local, 1006, CLOSE))),
         (LoseLink,          Some((5, Local, 1006, CLOSE))),
-        (Feed,              Some((600, Local, 1006, DELIVERY))),
+        (Feed,              Some((5, Local, 1006, CLOSE))),
         (Close(1000),       Some((5, Local, 1006, CLOSE))),
         (Close(1001),       Some((5, Local, 1006, CLOSE))),
         (CloseFrameArrives, Some((6, Local, 4000, None))),
@@ -211,6 +217,30 @@ fn each_event_in_each_phase_has_its_result() {
 }
 
 #[test]
+fn a_feed_prolongs_a_close_only_for_a_receiver_or_for_unconfirmed_messages() {
+    let default = WebSocketOptions::default();
+    let own = WebSocketOptions::default().with_close_timeout(20 * SECOND);
+    for (options, phase, expected) in [
+        (&default, &[Discard][..], None),
+        (&default, &[Send(9), Close(1001)], Some((5, Local, 1006, CLOSE))),
+        (&default, &[Send(9), Close(1000), Close(4000)], Some((5, Local, 1006, CLOSE))),
+        (&default, &[WriteError, Close(1001)], Some((5, Local, 1006, CLOSE))),
+        (&default, &[WriteError, Discard], Some((6, RESET, 1006, CLOSE))),
+        (&default, &[Close(1001), Discard], Some((5, Local, 1006, CLOSE))),
+        (&default, &[Close(1000), Discard], Some((6, Local, 1006, CLOSE))),
+        (&default, &[Send(9), PingAndPong, Close(1000), Discard], Some((6, Local, 1006, CLOSE))),
+        (&default, &[Send(9), PingAndPong, Send(2), Close(1000), Discard], Some((302, Local, 1006, KEEP_ALIVE))),
+        (&default, &[Send(1000), Close(1000), Discard], Some((600, Local, 1006, DELIVERY))),
+        (&default, &[Send(1), Block, Close(1000), Discard], Some((600, Local, 1006, WRITE))),
+        (&own, &[Send(1), Close(1000), Discard], Some((21, Local, 1006, CLOSE))),
+        (&own, &[Send(100), Close(1000), Discard], Some((120, Local, 1006, CLOSE))),
+        (&own, &[Close(1000)], Some((600, Local, 1006, DELIVERY))),
+    ] {
+        assert_eq!(run(options, phase, Feed), expected, "{phase:?}");
+    }
+}
+
+#[test]
 fn a_timeout_that_was_set_keeps_its_time() {
     let pings = WebSocketOptions::default().with_keep_alive(Some(PingOptions::new(10 * SECOND, 190 * SECOND)));
     let no_pings = WebSocketOptions::default().with_keep_alive(None);
@@ -253,6 +283,7 @@ fn run(options: &WebSocketOptions, phase: &[Event], event: Event) -> Expected {
         deadlines: Deadlines::new(options, now),
         output: OutputState { has_written_messages: true, write_error: None },
         has_feed: false,
+        usage: InputUse::Received,
         lost_at: None,
         now,
     };
@@ -278,6 +309,7 @@ struct Case {
     deadlines: Deadlines,
     output: OutputState,
     has_feed: bool,
+    usage: InputUse,
     lost_at: Option<Instant>,
     now: Instant,
 }
@@ -288,15 +320,21 @@ impl Case {
         let Self { phase, deadlines, output, .. } = self;
         match event {
             Nothing => {}
+            Send(count) => (0..count).for_each(|_| deadlines.handle_message()),
+            PingAndPong => {
+                let payload = deadlines.ping(now);
+                deadlines.handle_pong(&payload);
+            }
+            Discard => self.usage = InputUse::Discarded,
             Close(code) => _ = phase.close(CloseCode::new(code).unwrap(), now),
             Abandon => phase.end(Ending::Abandoned, *output),
             CloseFrameArrives => {
-                deadlines.handle_input(phase, now);
+                deadlines.handle_input(phase, self.usage, now);
                 let frame = CloseFrame::new(CloseCode::new(4000).unwrap(), "");
                 phase.handle_close_frame(Some(frame), output.has_written_messages, now);
             }
             Garbage => {
-                deadlines.handle_input(phase, now);
+                deadlines.handle_input(phase, self.usage, now);
                 phase.handle_protocol_error(ProtocolError::Masked, now);
             }
             LoseLink => self.lost_at = Some(now),
@@ -340,7 +378,7 @@ impl Case {
 
     fn handle_second(&mut self) {
         if self.has_feed {
-            self.deadlines.handle_input(&mut self.phase, self.now);
+            self.deadlines.handle_input(&mut self.phase, self.usage, self.now);
         }
         while let Some(deadline) = self.deadlines.next(&self.phase)
             && deadline.at <= self.now
