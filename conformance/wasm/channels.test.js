@@ -166,3 +166,19 @@ for (const [name, options] of TRANSPORTS) {
     });
   });
 }
+
+test("no two GETs of long poll look alike to the cache of a service worker", limit, async (t) => {
+  const page = await openProbe(t);
+  const gets = [];
+  page.on("request", (request) => {
+    if (request.method() === "GET" && request.url().includes("/longpoll")) gets.push([request.url(), request.headers().accept]);
+  });
+  await page.evaluate(async () => {
+    for (const token of ["bob", "cleo"]) await probe.connect("/socket", { longPoll: true, token }).channel("room:cache", {}).join();
+  });
+  const opening = gets.map(([url]) => url).filter((url) => !url.includes("token="));
+  assert.equal(new Set(opening).size, 2);
+  const polls = gets.filter(([url]) => url.includes("token="));
+  assert.ok(polls.length >= 2);
+  for (const [, accept] of polls) assert.match(accept, /^application\/json; poll=\d+$/);
+});

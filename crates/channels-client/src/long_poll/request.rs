@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer};
 use crate::error::BoxError;
 use crate::lock::lock;
 use crate::options::ClientSocketOptions;
-use crate::system::{HttpClient, HttpPost, HttpResponse, Instant, now};
+use crate::system::{HttpClient, HttpPost, HttpResponse, Instant, now, random_seed};
 
 /// The query param that tells the server how many messages the client has received. Its prefix avoids a clash with the
 /// application's params.
@@ -118,6 +118,10 @@ impl Requester {
             if let Some(cursor) = cursor {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
+        } else if HttpClient::MAY_MEET_A_CACHE {
+            // All users would otherwise open their sessions with the same URL. Servers ignore a cursor that is no
+            // number.
+            query = format!("&{CURSOR}=new-{:x}", random_seed());
         }
         // Only the response to a poll counts as progress: a POST may succeed on a new TCP connection while the poll
         // waits on a dead one.

@@ -1,5 +1,6 @@
 //! HTTP requests to one URL, by `fetch`.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use js_sys::{Date, Uint8Array};
@@ -20,12 +21,17 @@ use crate::system::http_response::HttpResponse;
 pub(crate) struct HttpClient {
     url: String,
     headers: Headers,
+    /// The number of GETs so far.
+    polls: AtomicU64,
 }
 
 /// Aborts a request when its future is dropped.
 struct AbortOnDrop(AbortController);
 
 impl HttpClient {
+    /// A service worker can answer a GET from its cache, whatever the request and the response say.
+    pub(crate) const MAY_MEET_A_CACHE: bool = true;
+
     /// Creates a client for `url`. It sends `fields` as headers with each request.
     pub(crate) fn new(_: NetworkOptions, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let headers = Headers::new().map_err(to_error)?;
@@ -33,7 +39,7 @@ impl HttpClient {
             // Do not use the exception's message: it may show the header's value, which may be a token.
             headers.set(name, value).map_err(|_| format!("the value of {name} is not allowed in a header"))?;
         }
-        Ok(Self { url: url.to_owned(), headers })
+        Ok(Self { url: url.to_owned(), headers, polls: AtomicU64::new(0) })
     }
 
     /// Appends `query` to the URL, and sends `post`, or else a GET. Fails if the server sends nothing for `limit`.
@@ -55,6 +61,11 @@ impl HttpClient {
             head_limit = limit.saturating_add(upload_time);
             init.set_method("POST");
             init.set_body(&body.into());
+        } else {
+            // Two polls can have the same URL. A Wingbeat server names this header in `Vary`, so a service worker does
+            // not answer the second from its cache.
+            let number = self.polls.fetch_add(1, Ordering::Relaxed);
+            headers.set("accept", &format!("application/json; poll={number}")).map_err(to_error)?;
         }
         init.set_headers(&headers);
         init.set_signal(Some(&abort.0.signal()));

@@ -35,6 +35,8 @@ pub(crate) struct HttpClient {
 }
 
 impl HttpClient {
+    pub(crate) const MAY_MEET_A_CACHE: bool = false;
+
     /// Creates a client for `url`. It sends `fields` as headers with each request.
     pub(crate) fn new(network: NetworkOptions, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let uri = WebSocketUri::parse(&url.replacen("http", "ws", 1))?;
