@@ -129,9 +129,15 @@ pub(crate) fn run(workspace: &Workspace, runner: &mut Command) -> Result<Tally, 
 
 /// The variables that make each simulation run `count` schedules, except those that the user has set.
 fn schedules(count: u32) -> impl Iterator<Item = (&'static str, String)> {
-    let names = ["HISTORY_SCHEDULES", "NETWORK_SCHEDULES", "ONLINE_SCHEDULES", "PRESENCE_SCHEDULES", "ROOMS_SCHEDULES"]
-        .into_iter();
-    names.filter(|name| env::var_os(name).is_none()).map(move |name| (name, count.to_string()))
+    let names = [
+        "HISTORY_SCHEDULES",
+        "NETWORK_SCHEDULES",
+        "ONLINE_SCHEDULES",
+        "PRESENCE_SCHEDULES",
+        "ROOMS_SCHEDULES",
+        "USERS_SCHEDULES",
+    ];
+    names.into_iter().filter(|name| env::var_os(name).is_none()).map(move |name| (name, count.to_string()))
 }
 
 #[cfg(test)]

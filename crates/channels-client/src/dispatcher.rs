@@ -256,6 +256,7 @@ impl Dispatcher {
             | SessionAction::HangUp(..)
             | SessionAction::Release
             | SessionAction::Send(_)
+            | SessionAction::CancelCredentials
             | SessionAction::RequestCredentials(_)
             | SessionAction::RequestRenewal(_)
             | SessionAction::RequestPayload { .. } => {}

@@ -89,6 +89,7 @@ enum DriverConnection {
     /// The driver waits for the application's params.
     Asking {
         credentials: BoxFuture<'static, Result<ConnectCredentials, SocketError>>,
+        call: TokenCall,
         by_long_poll: bool,
     },
     Opening(ConnectFuture),
@@ -99,6 +100,7 @@ enum ConnectionProgress {
     /// The application has provided its params, so the driver can connect.
     Asked {
         credentials: ConnectCredentials,
+        call: TokenCall,
         by_long_poll: bool,
     },
     Opened(Result<Connection, SocketError>),
@@ -175,8 +177,11 @@ impl SocketDriver {
             }
             let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
             let answers_wait = self.must_answers_wait();
+            let discards_input = self.dispatcher.session.needs_no_input() && !self.dispatcher.listeners.want_messages();
             tokio::select! {
-                progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
+                progress = self.connection.progress(discards_input), if self.pause.is_none() => {
+                    self.handle_progress(progress);
+                }
                 Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
                 () = self.inbox.arrived() => {
                     // Hand the empty vector back to the inbox, which reuses its memory.
@@ -214,9 +219,9 @@ impl SocketDriver {
         let now = now();
         match progress {
             ConnectionProgress::Received => self.handle_input(now),
-            ConnectionProgress::Asked { mut credentials, by_long_poll } => {
+            ConnectionProgress::Asked { mut credentials, call, by_long_poll } => {
                 let session = &mut self.dispatcher.session;
-                session.token.handle_fetched();
+                session.handle_login_fetched(call);
                 let login = &mut session.login;
                 login.has_token = credentials.has_token();
                 let may_get_token = session.policy.can_renew && credentials.has_place_for_token();
@@ -329,7 +334,7 @@ impl SocketDriver {
     }
 
     /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
-    /// connection stays open, and the server asks for a renewal again.
+    /// connection stays open, and the server or the session starts another renewal.
     fn handle_renewal(&mut self, call: TokenCall, credentials: Result<ConnectCredentials, SocketError>) {
         match credentials {
             Ok(credentials) => {
@@ -356,9 +361,9 @@ impl SocketDriver {
             match action {
                 SessionAction::Connect { by_long_poll } => {
                     let options = self.options.clone();
-                    let skip_cache = self.dispatcher.session.token.take_skip_cache(now());
-                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options, skip_cache).await });
-                    self.connection = DriverConnection::Asking { credentials, by_long_poll };
+                    let call = self.dispatcher.session.begin_token_call(now());
+                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options, call.skip_cache).await });
+                    self.connection = DriverConnection::Asking { credentials, call, by_long_poll };
                     self.renewing.clear();
                     self.renewing_channels.clear();
                 }
@@ -377,11 +382,11 @@ impl SocketDriver {
                         .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() });
                 }
                 SessionAction::Release => {
-                    if let DriverConnection::Open(connection) =
+                    if let DriverConnection::Open(mut connection) =
                         mem::replace(&mut self.connection, DriverConnection::Down)
                         && self.released.len() < MAX_RELEASED
                     {
-                        self.released.push(Box::pin(connection.end()));
+                        self.released.push(Box::pin(async move { connection.end().await }));
                     }
                     self.dispatcher
                         .listeners
@@ -393,6 +398,7 @@ impl SocketDriver {
                     }
                 }
                 SessionAction::RequestPayload { channel, join } => self.request_payload(channel, join),
+                SessionAction::CancelCredentials => self.renewing.clear(),
                 SessionAction::RequestCredentials(call) => self.request_credentials(call),
                 SessionAction::RequestRenewal(renewal) => self.request_renewal(renewal),
                 action => self.dispatcher.notify(action),
@@ -553,6 +559,7 @@ impl SocketDriver {
             }
             DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
             DriverCommand::Reauth(answer) => session.renew(answer, now),
+            DriverCommand::AwaitRenewed(answer) => session.await_renewed(answer, now),
             DriverCommand::Connect => {
                 session.connect(now);
                 // Let the waiting calls of `disconnect` return now. They wait until there is no connection, and the
@@ -585,15 +592,20 @@ impl Drop for SocketDriver {
 }
 
 impl DriverConnection {
-    /// Waits for the next event of the connection. Cancel-safe.
-    async fn progress(&mut self) -> ConnectionProgress {
+    /// Waits for the next event of the connection. With `discards_input`, an open connection reports only its end.
+    /// Cancel-safe.
+    async fn progress(&mut self, discards_input: bool) -> ConnectionProgress {
         match self {
             Self::Down => std::future::pending().await,
-            Self::Asking { credentials, by_long_poll } => match credentials.await {
-                Ok(credentials) => ConnectionProgress::Asked { credentials, by_long_poll: *by_long_poll },
+            Self::Asking { credentials, call, by_long_poll } => match credentials.await {
+                Ok(credentials) => ConnectionProgress::Asked { credentials, call: *call, by_long_poll: *by_long_poll },
                 Err(error) => ConnectionProgress::Opened(Err(error)),
             },
             Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
+            Self::Open(connection) if discards_input => {
+                connection.end().await;
+                ConnectionProgress::Ended
+            }
             Self::Open(connection) => {
                 if connection.ready().await {
                     ConnectionProgress::Received

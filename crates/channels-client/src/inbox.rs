@@ -65,6 +65,7 @@ pub(crate) enum DriverCommand {
     },
     Ping(oneshot::Sender<Result<Duration, PushError>>),
     Reauth(Responder),
+    AwaitRenewed(Responder),
     Connect,
     Disconnect {
         code: CloseCode,

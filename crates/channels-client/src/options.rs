@@ -13,6 +13,9 @@ use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
 use crate::system::{MaybeSend, MaybeSync};
 
+/// How long a function of the application may take, unless the socket's timeout is longer.
+pub(crate) const MIN_FUNCTION_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// The options of a [`Socket`](crate::Socket). The timeouts are by default those of phoenix.js.
 ///
 /// ```
@@ -295,6 +298,6 @@ impl ClientSocketOptions {
 
     /// How long a function of the application may take in an attempt to connect.
     pub(crate) fn function_timeout(&self) -> Duration {
-        self.timeout.max(Duration::from_secs(20))
+        self.timeout.max(MIN_FUNCTION_TIMEOUT)
     }
 }

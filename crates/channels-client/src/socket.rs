@@ -142,6 +142,12 @@ impl Socket {
     /// changed. Refused channels then try again to join. On the standalone server, joined channels renew their own
     /// tokens. A guest reconnects. Cancel-safe.
     ///
+    /// If your function fails, the client calls it again with the delays of a reconnect, until the server has a new
+    /// token. [`renewed`](Self::renewed) waits for that.
+    ///
+    /// Without a connection, or during a `disconnect`, this call fails the unsent pushes of the channels that you have
+    /// left, because the next connection may be another user's.
+    ///
     /// # Errors
     /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the
     /// error is [`PushError::Disconnected`], and the next connection gets a fresh token. If the token belongs to another
@@ -152,11 +158,35 @@ impl Socket {
         reply.await.unwrap_or(Err(PushError::Closed)).map(drop)
     }
 
+    /// Waits until the server has accepted a token that was fetched after the latest [`reauth`](Self::reauth), whoever
+    /// its user is. Returns at once if that has happened, or if you have not called `reauth`. Cancel-safe.
+    ///
+    /// ```
+    /// # use wingbeat_channels_client::*;
+    /// # async fn example(socket: Socket) -> Result<(), PushError> {
+    /// // This result is only that of the first attempt.
+    /// let _ = socket.reauth().await;
+    /// socket.renewed().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::timeout), and
+    /// [`PushError::Disconnected`] if you disconnect meanwhile. The socket may then still be the former user's. After a
+    /// timeout the client keeps trying, and you can wait again.
+    pub async fn renewed(&self) -> Result<(), PushError> {
+        let (answer, reply) = oneshot::channel();
+        self.0.inbox.send(DriverCommand::AwaitRenewed(Responder::Push(answer)));
+        reply.await.unwrap_or(Err(PushError::Closed)).map(drop)
+    }
+
     /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay
     /// and rejoin after the next connect.
     ///
     /// If pushes wait for a join, the socket first finishes its running attempts to connect and to join. It starts no
-    /// further attempt to connect, and stops waiting when these pushes time out.
+    /// further attempt to connect, and stops waiting when these pushes time out. If you call `reconnect` or
+    /// `reauth` meanwhile, the unsent pushes of the channels that you have left fail.
     ///
     /// Waits until the connection is closed. Once you have polled the future, the socket disconnects even if you drop
     /// it.

@@ -2,6 +2,7 @@
 //! here does not run.
 
 mod bursts;
+mod demand;
 mod flapping;
 mod history;
 mod order;
@@ -19,3 +20,4 @@ mod timeouts;
 mod tokens;
 mod transcripts;
 mod user;
+mod user_simulation;

@@ -252,7 +252,9 @@ async fn a_demand_for_a_fresh_token_lasts_beyond_its_connection_until_it_is_met(
             drop(client);
             let _client = server.accept().await;
             sleep(Duration::from_secs(1)).await;
-            assert_eq!(&backend.calls()[2..], later_calls, "{state}, {is_by_application}");
+            // After a `disconnect`, the cache may hold the token of a former user.
+            let expected = if state == "failed" && is_by_application { &[true] } else { later_calls };
+            assert_eq!(&backend.calls()[2..], expected, "{state}, {is_by_application}");
         }
     }
 }

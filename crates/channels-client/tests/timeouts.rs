@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
-use wingbeat_channels_client::{Channel, PushError, Socket};
+use wingbeat_channels_client::{Channel, CloseCode, PushError, Socket};
 
 use crate::support::{Server, connect, respond};
 
@@ -169,4 +169,25 @@ async fn a_channel_still_joins_after_its_caller_has_timed_out() {
     assert!(matches!(tokio::join!(room.join(), refuse).0, Err(PushError::Timeout)));
     let mut client = server.accept().await;
     assert!(tokio::join!(room.join(), client.accept_join()).0.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_only_sends_does_not_hold_a_disconnect_that_needs_nothing_from_it() {
+    // A channel that stays needs the server's events after a close with 1000. A leave needs its reply for 10 s.
+    for (code, leaves, limit) in [(CloseCode::GOING_AWAY, false, 5), (CloseCode::NORMAL, true, 17)] {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = socket.channel("room:1", json!({}));
+        tokio::join!(room.join(), client.accept_join()).0.unwrap();
+        tokio::spawn(async move {
+            while client.0.try_send_text(r#"[null,null,"room:1","price",{}]"#).await.is_ok() {
+                sleep(SECOND / 2).await;
+            }
+        });
+        if leaves {
+            drop(room.leave());
+        }
+        let begin = Instant::now();
+        socket.disconnect_with(code, "").await;
+        assert!(begin.elapsed().as_secs() <= limit, "{code}: {:?}", begin.elapsed());
+    }
 }

@@ -11,7 +11,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::fallback::NextAttempt;
 use super::login::is_refusal;
-use super::token::{Phase, TokenFault};
+use super::token::{Phase, TokenCall, TokenFault};
 use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError, SocketError};
@@ -24,7 +24,7 @@ impl<A> ProtocolSession<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).
     pub(crate) fn connect(&mut self, now: Instant) {
         // If a `disconnect` still waits for pushes, close its connection now, because the application expects a new
-        // connection. Pushes that still wait for their join are sent on the new connection.
+        // connection. Pushes that still wait for their join are sent on the new one, unless their channel has left.
         self.close_connection(now);
         if self.is_wanted && matches!(self.connection, ConnectionState::Opening | ConnectionState::Open) {
             return;
@@ -41,6 +41,7 @@ impl<A> ProtocolSession<A> {
         self.is_wanted = false;
         let is_attempt = !self.is_open();
         self.end_token(is_attempt);
+        self.suspend_demand();
         Self::reset(&mut self.timers, &mut self.reconnect);
         self.pending_close.get_or_insert((code, reason));
         self.finish_disconnect(now);
@@ -68,6 +69,7 @@ impl<A> ProtocolSession<A> {
     /// Carries out the `disconnect` that waits in `pending_close`. Does nothing if there is none.
     fn close_connection(&mut self, now: Instant) {
         let Some((code, reason)) = self.pending_close.take() else { return };
+        self.close_left_channels();
         self.stop_watching();
         if let Some(fallback) = &mut self.fallback {
             fallback.end_trial();
@@ -81,6 +83,13 @@ impl<A> ProtocolSession<A> {
             ConnectionState::Down => self.fail_joiners(),
             ConnectionState::Closing => {}
         }
+    }
+
+    /// Call this when the application has returned the credentials for an attempt to connect.
+    pub(crate) fn handle_login_fetched(&mut self, call: TokenCall) {
+        self.token.handle_fetched();
+        self.demand.handle_fetched(call);
+        self.login.call = Some(call);
     }
 
     /// Call this when the application has provided its params, and the client starts to connect. The time limit for the
@@ -114,10 +123,13 @@ impl<A> ProtocolSession<A> {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
+        if let Some(call) = self.login.call {
+            self.handle_accepted(call);
+        }
         // Renew at once if a fresh token was demanded too late for this attempt to connect (`Stale`), or if the
         // application's function has not delivered one (`Failed`).
         let may_repeat_call = self.token.phase == Phase::Failed && self.token.backoff.is_none();
-        if self.token.phase == Phase::Stale || may_repeat_call {
+        if self.token.phase == Phase::Stale || may_repeat_call || !self.demand.is_met() {
             self.token.expire();
             self.begin_renewal(now);
         }

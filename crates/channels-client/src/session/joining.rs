@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
-use super::rights::{ChannelRights, text_field};
-use super::timers::DeadlineKey;
+use super::rights::{ChannelRights, SentToken};
 use super::{
     ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
     SessionAction,
@@ -97,7 +96,7 @@ impl<A> ProtocolSession<A> {
             }
         };
         record.rights.token.handle_fetched();
-        record.rights.sent_token = text_field(&payload, "token");
+        record.rights.sent_token = SentToken::of(&payload);
         let payload = match &mut record.cursor {
             Some(cursor) => cursor.begin(payload),
             None => payload,
@@ -141,7 +140,7 @@ impl<A> ProtocolSession<A> {
                 self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
             }
         }
-        self.answer_joiners(joiners, &answer);
+        self.answer_waiters(joiners, &answer);
         self.actions.push_back(SessionAction::Joined(channel, answer));
     }
 
@@ -173,7 +172,9 @@ impl<A> ProtocolSession<A> {
     pub(super) fn handle_rejoin(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.rejoin.timer = None;
-        if self.is_open() {
+        if record.state == ChannelState::Joined {
+            self.renew_channel_again(channel, now);
+        } else if self.is_open() {
             self.begin_join(channel, now);
         }
     }
@@ -230,7 +231,7 @@ impl<A> ProtocolSession<A> {
             self.topics.remove(&record.topic);
         }
         self.fail_all(channel, &PushError::Closed);
-        self.answer_joiners(record.joiners, &Err(PushError::Closed));
+        self.answer_waiters(record.joiners, &Err(PushError::Closed));
         self.actions.push_back(SessionAction::StateChanged(channel, ChannelState::Closed));
         self.actions.push_back(SessionAction::Closed(channel));
         for leaver in record.leavers {
@@ -247,14 +248,7 @@ impl<A> ProtocolSession<A> {
         for record in self.channels.values_mut().filter(|record| record.state == ChannelState::Errored) {
             joiners.append(&mut record.joiners);
         }
-        self.answer_joiners(joiners, &Err(PushError::Disconnected));
-    }
-
-    fn answer_joiners(&mut self, joiners: Vec<(A, Option<DeadlineKey>)>, answer: &Result<Payload, PushError>) {
-        for (joiner, mut timeout) in joiners {
-            self.timers.cancel(&mut timeout);
-            self.actions.push_back(SessionAction::Answer(joiner, answer.clone()));
-        }
+        self.answer_waiters(joiners, &Err(PushError::Disconnected));
     }
 
     /// Begins a new attempt to join: forgets the earlier one, starts the timeout, and requests the payload.
@@ -289,12 +283,12 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
         if can_send {
-            record.rights.round.get_or_insert(self.token.round);
+            record.rights.attempt.handle_join();
             self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
         }
     }
 
-    fn schedule_rejoin(&mut self, channel: ChannelId, retry_after: Option<Duration>, now: Instant) {
+    pub(super) fn schedule_rejoin(&mut self, channel: ChannelId, retry_after: Option<Duration>, now: Instant) {
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else { return };
         self.timers.cancel(&mut record.rejoin.timer);

@@ -63,6 +63,15 @@ impl<A> ProtocolSession<A> {
         self.start_next_join(&topic);
     }
 
+    /// Closes the channels that have left and still wait to send their pushes, which fail. Call this when the next
+    /// connection may be another user's.
+    pub(super) fn close_left_channels(&mut self) {
+        let left = self.channels.iter().filter(|(_, record)| record.unsent_leave.is_some());
+        for channel in Vec::from_iter(left.map(|(channel, _)| *channel)) {
+            self.close(channel);
+        }
+    }
+
     /// Of the channels that have left this topic before their join was sent, returns the one that left first.
     pub(super) fn first_unsent_leave(&self, topic: &Topic) -> Option<ChannelId> {
         let of_topic = self.channels.iter().filter(|(_, record)| record.topic == *topic);

@@ -5,6 +5,8 @@
 
 use wingbeat_websocket::CloseCode;
 
+use super::TokenCall;
+
 /// The close code of a refusal that the client has asked for.
 const REQUESTED_REFUSAL: u16 = 3003;
 
@@ -16,6 +18,8 @@ pub(crate) struct Login {
     pub(crate) asks_for_refusal: bool,
     /// Whether the latest connection has a token. A connection without one, that of a guest, cannot be renewed.
     pub(crate) has_token: bool,
+    /// The call that has given the credentials of the latest attempt.
+    pub(super) call: Option<TokenCall>,
 }
 
 impl Login {

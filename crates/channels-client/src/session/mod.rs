@@ -13,8 +13,10 @@
 
 mod connection;
 mod cursor;
+mod demand;
 mod fallback;
 mod history;
+mod join_attempt;
 mod joining;
 mod leaving;
 mod login;
@@ -38,6 +40,7 @@ use wingbeat_phoenix::{Incoming, Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use self::cursor::HistoryCursor;
+use self::demand::Demand;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
 use self::login::Login;
@@ -96,6 +99,8 @@ pub(crate) enum SessionAction<A> {
         channel: ChannelId,
         join: u64,
     },
+    /// Cancel the calls for credentials that still run.
+    CancelCredentials,
     /// Get fresh credentials from the application, and pass them to [`ProtocolSession::reauth`].
     RequestCredentials(TokenCall),
     /// Get a fresh payload from the application, and pass it to [`ProtocolSession::reauth_channel`].
@@ -152,10 +157,9 @@ pub(crate) struct ProtocolSession<A> {
     /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
     pub(crate) login: Login,
-    pub(crate) token: TokenState,
+    token: TokenState,
     renewal: Option<Renewal<A>>,
-    /// The latest round of `token` that the server has accepted in a renewal; see the module `token`.
-    accepted_round: u64,
+    demand: Demand<A>,
     /// Whether the latest renewal's reply has said that the server's channels accept a `reauth` that it has not asked
     /// for. Another server might treat that message as an ordinary push, and broadcast the token in it.
     renews_channels: bool,
@@ -294,6 +298,8 @@ enum Deadline {
     TrialOverdue,
     ProbeOverdue,
     RenewalOverdue,
+    RenewAgain,
+    RenewedOverdue,
     Rejoin(ChannelId),
     JoinOverdue(ChannelId),
     JoinerOverdue(ChannelId),
@@ -315,7 +321,7 @@ impl<A> ProtocolSession<A> {
             login: Login::default(),
             token: TokenState::default(),
             renewal: None,
-            accepted_round: 0,
+            demand: Demand::new(),
             renews_channels: false,
             fallback,
             by_long_poll,
@@ -360,6 +366,8 @@ impl<A> ProtocolSession<A> {
                 Deadline::TrialOverdue => self.handle_trial_overdue(now),
                 Deadline::ProbeOverdue => self.handle_probe_overdue(now),
                 Deadline::RenewalOverdue => self.finish_renewal(self.token.round, &Err(PushError::Timeout), now),
+                Deadline::RenewAgain => self.handle_renew_again(now),
+                Deadline::RenewedOverdue => self.handle_renewed_overdue(),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
                 Deadline::JoinerOverdue(channel) => self.handle_joiner_overdue(channel),
@@ -452,6 +460,13 @@ impl<A> ProtocolSession<A> {
         !self.is_wanted && self.connection == ConnectionState::Down
     }
 
+    /// Whether the connection is closing, and no channel waits for an event or a reply.
+    pub(crate) fn needs_no_input(&self) -> bool {
+        self.connection == ConnectionState::Closing
+            && self.channels.values().all(|record| record.state == ChannelState::Closed)
+            && self.messages.values().all(|pending| !matches!(pending.purpose, Purpose::Ping(_) | Purpose::Reauth(_)))
+    }
+
     fn is_open(&self) -> bool {
         self.connection == ConnectionState::Open
     }
@@ -467,6 +482,14 @@ impl<A> ProtocolSession<A> {
         {
             record.state = state;
             self.actions.push_back(SessionAction::StateChanged(channel, state));
+        }
+    }
+
+    /// Gives `answer` to callers that each have a timeout of their own.
+    fn answer_waiters(&mut self, waiters: Vec<(A, Option<DeadlineKey>)>, answer: &Result<Payload, PushError>) {
+        for (waiter, mut timeout) in waiters {
+            self.timers.cancel(&mut timeout);
+            self.actions.push_back(SessionAction::Answer(waiter, answer.clone()));
         }
     }
 

@@ -13,12 +13,13 @@
 //! | Confirming | `Some`    | the reply to the `reauth`   | `handle_reauth_reply` |
 //!
 //! `finish_renewal` returns to the idle state, after the reply, an error or a timeout. If a newer token is needed by
-//! then, the renewal goes back to fetching instead.
+//! then, the renewal goes back to fetching instead. `demand.rs` repeats a failed renewal after `Socket::reauth`.
 
 use wingbeat_phoenix::{Incoming, Payload, events};
 use wingbeat_websocket::CloseCode;
 
 use super::refusal::RefusalKind;
+use super::rights::SentToken;
 use super::timers::DeadlineKey;
 use super::token::{Phase, TokenCall, TokenFault};
 use super::{Deadline, ProtocolSession, Purpose, SessionAction};
@@ -56,6 +57,10 @@ enum RenewalMotive {
 impl<A> ProtocolSession<A> {
     /// Renews all tokens for `Socket::reauth`.
     pub(crate) fn renew(&mut self, caller: A, now: Instant) {
+        if !self.is_open() || self.pending_close.is_some() {
+            self.close_left_channels();
+        }
+        self.begin_demand();
         self.expire_tokens();
         self.begin_renewal(now);
         match &mut self.renewal {
@@ -89,7 +94,7 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         // If a channel has no token of its own and no time left, the socket's token was revoked for the channel's topic.
         // So the socket needs the new token.
-        if expires_in_ms == Some(0) && record.rights.sent_token.is_none() {
+        if expires_in_ms == Some(0) && record.rights.sent_token == SentToken::None {
             self.token.expire();
             return self.begin_renewal(now);
         }
@@ -108,6 +113,7 @@ impl<A> ProtocolSession<A> {
         if call.round == self.token.round {
             self.token.handle_fetched();
         }
+        self.demand.handle_fetched(call);
         if self.is_open() && has_token && !self.login.has_token {
             // A connection cannot change its user, so a guest who now has a token needs a new connection.
             self.token.expire();
@@ -127,6 +133,9 @@ impl<A> ProtocolSession<A> {
 
     /// Handles the reply to the `reauth` that carried the credentials from `call`.
     pub(super) fn handle_reauth_reply(&mut self, call: TokenCall, answer: &Result<Payload, PushError>, now: Instant) {
+        if answer.is_ok() {
+            self.handle_accepted(call);
+        }
         let is_other_user = answer.as_ref().is_err_and(|error| RefusalKind::of(error) == RefusalKind::OtherUser);
         if !is_other_user || !self.is_open() {
             // The usual case: the server has accepted the token, or there is an error that needs no reconnect.
@@ -178,13 +187,13 @@ impl<A> ProtocolSession<A> {
 
         self.record_token_result(answer, motive, now);
         self.answer_callers(answer);
+        self.schedule_renewal(answer, now);
         self.resume_channels(answer.is_ok(), motive, now);
     }
 
     fn renewal_motive(&self) -> RenewalMotive {
         let runs_without_callers = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty());
-        // A channel has `rights.held` while its refused join waits for this renewal.
-        if runs_without_callers && self.channels.values().any(|record| record.rights.held.is_some()) {
+        if runs_without_callers && self.channels.values().any(|record| record.rights.attempt.awaits_socket()) {
             RenewalMotive::RefusedJoins
         } else {
             RenewalMotive::Other
@@ -218,8 +227,9 @@ impl<A> ProtocolSession<A> {
             };
             self.token.handle_refusal(fault, now);
         } else if answer.is_ok() && self.token.is_fresh() {
-            // `handle_join_reply` reads this to tell whether a refused join has already had a fresh token.
-            self.accepted_round = self.token.round;
+            for record in self.channels.values_mut() {
+                record.rights.attempt.handle_fresh_token_accepted();
+            }
         }
     }
 
@@ -245,8 +255,26 @@ impl<A> ProtocolSession<A> {
         let renewal = self.renewal.get_or_insert(Renewal { callers: Vec::new(), overdue: None });
         self.timers.cancel(&mut renewal.overdue);
         renewal.overdue = self.timers.set_timeout(now, self.policy.timeout, Deadline::RenewalOverdue);
+        let call = self.begin_token_call(now);
+        if self.demand.begins_with(call) {
+            self.actions.push_back(SessionAction::CancelCredentials);
+        }
+        self.actions.push_back(SessionAction::RequestCredentials(call));
+    }
+
+    /// Call this before each call of the application's function for the socket's credentials.
+    pub(crate) fn begin_token_call(&mut self, now: Instant) -> TokenCall {
+        if self.demand.forbids_cache() {
+            self.token.require_fresh();
+        }
         let skip_cache = self.token.take_skip_cache(now);
-        self.actions.push_back(SessionAction::RequestCredentials(TokenCall { round: self.token.round, skip_cache }));
+        if skip_cache {
+            for record in self.channels.values_mut() {
+                record.rights.attempt.handle_fresh_token_requested();
+            }
+        }
+        let may_be_outdated = !skip_cache && self.demand.is_cache_outdated();
+        TokenCall { round: self.token.round, skip_cache, may_be_outdated }
     }
 }
 

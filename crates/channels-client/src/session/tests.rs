@@ -122,7 +122,9 @@ impl TestClient {
                     format!("{channel} {state:?} at {at}")
                 }
                 SessionAction::HistoryMoved { channel, at, state: None } => format!("{channel} at {at}"),
-                SessionAction::StateChanged(..) | SessionAction::Joined(..) => continue,
+                SessionAction::StateChanged(..) | SessionAction::Joined(..) | SessionAction::CancelCredentials => {
+                    continue;
+                }
             };
             self.actions.push(line);
         }

@@ -21,7 +21,8 @@
 //! | `Waiting`  | A call begins after the pause. It skips the cache.          | `Fetching`              |
 //! | `Refused`  | As for `Waiting`.                                           | `Fetching`              |
 //!
-//! From any phase, `expire` leads to `Stale`. From any phase but `Stale`, `reset` leads back to `Cached`.
+//! From any phase, `expire` and `require_fresh` lead to `Stale`. From any phase but `Stale`, `reset` leads back to
+//! `Cached`.
 
 use std::time::Duration;
 
@@ -55,6 +56,8 @@ pub(crate) struct TokenState {
 pub(crate) struct TokenCall {
     pub(crate) round: u64,
     pub(crate) skip_cache: bool,
+    /// Whether the call may use a cache that has had no new token since the latest `Socket::reauth`.
+    pub(super) may_be_outdated: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -221,6 +224,11 @@ impl TokenState {
     /// Demands a fresh token without a pause.
     pub(super) fn expire(&mut self) {
         self.backoff = None;
+        self.phase = Phase::Stale;
+    }
+
+    /// Lets the next call skip the cache, and keeps the series of failures, so that its pauses go on growing.
+    pub(super) fn require_fresh(&mut self) {
         self.phase = Phase::Stale;
     }
 

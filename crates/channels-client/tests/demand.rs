@@ -1,0 +1,126 @@
+//! Tests what follows a `reauth` whose first attempt fails, and the wait for its token, with a paused clock.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels_client::{PushError, Socket};
+
+use crate::support::{Client, Server, connect};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The argument of each call of a function.
+type Calls = Arc<Mutex<Vec<bool>>>;
+
+/// A function that gives `tokens` in turn, and then repeats the last. `fails`, `hangs` and `slow` do as they say.
+fn function(tokens: &'static [&str]) -> (impl Fn(bool) -> BoxFuture<'static, Result<Value, &'static str>>, Calls) {
+    let calls = Calls::default();
+    let noted = calls.clone();
+    let function = move |skip_cache| -> BoxFuture<'static, _> {
+        let mut calls = noted.lock().unwrap();
+        let token = tokens[calls.len().min(tokens.len() - 1)];
+        calls.push(skip_cache);
+        Box::pin(async move {
+            match token {
+                "fails" => return Err("the backend is down"),
+                "hangs" => pending().await,
+                "slow" => sleep(15 * SECOND).await,
+                _ => {}
+            }
+            Ok(json!({ "token": token }))
+        })
+    };
+    (function, calls)
+}
+
+async fn log_in(tokens: &'static [&str]) -> (Server, Client, Socket, Calls) {
+    let (mut server, options) = Server::start();
+    let (function, calls) = function(tokens);
+    let socket = connect(options.with_cached_params_from(function));
+    let client = server.accept().await;
+    socket.opened().await;
+    (server, client, socket, calls)
+}
+
+async fn answer_reauth(client: &mut Client, token: &str, status: &str, response: Value) {
+    let reauth = client.expect("reauth").await;
+    assert_eq!(reauth[4]["auth_query"], format!("token={token}&vsn=2.0.0"));
+    client.reply(&reauth, status, response).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_function_is_called_again_and_renewed_waits_for_the_next_user() {
+    let (mut server, mut bob, socket, calls) = log_in(&["bob", "fails", "fails", "cleo"]).await;
+    socket.renewed().await.unwrap();
+    let begin = Instant::now();
+    assert!(matches!(socket.reauth().await, Err(PushError::Params(_))));
+    assert_eq!(begin.elapsed(), Duration::ZERO);
+    let script = async {
+        answer_reauth(&mut bob, "cleo", "error", json!({ "other_user": true })).await;
+        sleep(SECOND).await;
+        server.accept().await
+    };
+    let ((renewed, elapsed), _cleo) = tokio::join!(async { (socket.renewed().await, begin.elapsed()) }, script);
+    renewed.unwrap();
+    assert!(elapsed > SECOND, "{elapsed:?}");
+    assert_eq!(*calls.lock().unwrap(), [false, true, true, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_function_is_awaited_and_one_that_hangs_is_called_again() {
+    for (tokens, token, seconds) in [(&["bob", "slow", "new"], "slow", 15), (&["bob", "hangs", "new"], "new", 20)] {
+        let (_server, mut client, socket, _) = log_in(tokens).await;
+        let begin = Instant::now();
+        let (first, waited) = tokio::join!(biased; socket.reauth(), socket.renewed());
+        assert!(matches!((first, waited), (Err(PushError::Timeout), Err(PushError::Timeout))));
+        assert_eq!(begin.elapsed().as_secs(), 10);
+        answer_reauth(&mut client, token, "ok", json!({})).await;
+        socket.renewed().await.unwrap();
+        assert_eq!(begin.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_refusal_of_a_stale_token_is_repeated() {
+    for (refusal, is_repeated) in [(json!({ "stale": "token" }), true), (json!({ "reason": "banned" }), false)] {
+        let (_server, mut client, socket, _) = log_in(&["bob"]).await;
+        tokio::join!(socket.reauth(), answer_reauth(&mut client, "bob", "error", refusal)).0.unwrap_err();
+        let repeat = timeout(9 * SECOND, answer_reauth(&mut client, "bob", "ok", json!({})));
+        let (renewed, repeated) = tokio::join!(socket.renewed(), repeat);
+        assert_eq!((renewed.is_ok(), repeated.is_ok()), (is_repeated, is_repeated));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disconnect_ends_the_wait_and_no_connection_uses_the_cache_afterwards() {
+    let (mut server, client, socket, calls) = log_in(&["bob", "hangs", "fails", "fails", "cleo"]).await;
+    let log_out = async {
+        sleep(SECOND).await;
+        drop(client);
+        socket.disconnect().await;
+    };
+    let (_, renewed, ()) = tokio::join!(biased; socket.reauth(), socket.renewed(), log_out);
+    assert!(matches!(renewed, Err(PushError::Disconnected)), "{renewed:?}");
+    socket.reconnect();
+    tokio::join!(socket.renewed(), server.accept()).0.unwrap();
+    assert_eq!(*calls.lock().unwrap(), [false, true, true, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_whose_function_fails_in_a_reauth_is_asked_again() {
+    let (_server, mut client, socket, _) = log_in(&["bob"]).await;
+    let (function, calls) = function(&["old", "fails", "fails", "new"]);
+    let channel = socket.channel_with_cached("doc:1", function);
+    tokio::join!(channel.join(), client.accept_join()).0.unwrap();
+    let renew = answer_reauth(&mut client, "bob", "ok", json!({ "renews_channels": true }));
+    tokio::join!(socket.reauth(), renew).0.unwrap();
+    let reauth = client.expect("reauth").await;
+    assert_eq!((&reauth[2], &reauth[4]), (&json!("doc:1"), &json!({ "token": "new" })));
+    client.reply(&reauth, "ok", json!({})).await;
+    client.expect("heartbeat").await;
+    assert_eq!(*calls.lock().unwrap(), [false, true, true, true]);
+}
