@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { after } from "node:test";
 import { fileURLToPath } from "node:url";
+import { chromium } from "playwright-core";
 
 import { launchChromium } from "../kit/chromium.js";
+import { holdPort } from "../kit/port.js";
 import { referenceAppForFile } from "../kit/program.js";
 
 /** The options of the probe for each transport. */
@@ -15,12 +17,26 @@ const browser = await launchChromium();
 after(() => browser.close());
 
 /**
+ * Returns a context whose pages can be frozen. Playwright keeps those of its own contexts visible, and a visible page
+ * ignores the command to freeze.
+ * @param {import("node:test").TestContext} t
+ */
+export async function freezableContext(t) {
+  const port = await holdPort();
+  const own = await launchChromium({ args: [`--remote-debugging-port=${port}`] });
+  t.after(() => own.close());
+  const attached = await chromium.connectOverCDP(`http://127.0.0.1:${port}`, { noDefaults: true });
+  return attached.contexts()[0];
+}
+
+/**
  * Opens a page of the reference app, in which `/wasm/` is this folder. The test fails if the page has an uncaught
  * exception, which includes a panic and the call of a dropped closure.
  * @param {import("node:test").TestContext} t
+ * @param {import("playwright-core").BrowserContext} [given]
  */
-export async function openPage(t) {
-  const context = await browser.newContext();
+export async function openPage(t, given) {
+  const context = given ?? (await browser.newContext());
   /** @type {string[]} */
   const faults = [];
   t.after(async () => {
@@ -40,9 +56,10 @@ export async function openPage(t) {
 /**
  * The same as `openPage`, with the exports of `page.js` in the global `probe`.
  * @param {import("node:test").TestContext} t
+ * @param {import("playwright-core").BrowserContext} [context]
  */
-export async function openProbe(t) {
-  const page = await openPage(t);
+export async function openProbe(t, context) {
+  const page = await openPage(t, context);
   await page.evaluate(async (path) => void Object.assign(globalThis, { probe: await import(path) }), "/wasm/page.js");
   return page;
 }

@@ -4,8 +4,10 @@
 Object.assign(globalThis, { FinalizationRegistry: undefined });
 
 const path = "./probe/pkg/probe.js";
-const { default: init, Client, heldValues } = await import(path);
+const { default: init, Client, followInbox, heldValues } = await import(path);
 await init();
+
+export { followInbox };
 
 /** @type {WebSocket[]} */
 const sockets = [];

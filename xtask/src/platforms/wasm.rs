@@ -30,5 +30,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         return Ok(built);
     }
     let mut node = node_test(workspace, "wasm");
-    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
+    node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }

@@ -2,6 +2,7 @@
 //! client accepts callbacks that are not `Send`.
 
 mod client;
+mod inbox;
 mod report;
 mod room;
 mod value;
