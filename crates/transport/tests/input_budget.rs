@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
-use wingbeat_testkit::{PATIENCE, Peer, eventually};
+use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
 use wingbeat_transport::{
     BodyError, Cause, DeflateConfig, HttpAnswer, HttpMount, MemoryLimits, Message, MessageKind, Request, RequestBody,
     ResponseBody, Server, Upgrade, WebSocket, memory,
@@ -158,4 +158,27 @@ fn bodies_count_until_they_are_dropped() {
     clock.advance(Duration::from_secs(1));
     drop(kept);
     assert_eq!(next().expect("space").len(), 70 * KB);
+}
+
+#[test]
+fn a_short_budget_leaves_one_inflated_message_in_the_queue_of_a_loop() {
+    let (open, _events) = probe(silent);
+    let (sender, sockets) = channel();
+    let keep = move |socket| std::future::ready(sender.send(socket).expect("the test waits"));
+    let server = server().handler("/", options(), open);
+    let server = TestServer::start(server.socket("/loop", options().with_deflate(DeflateConfig::DEFAULT), keep));
+    let mut upload = server.open("/");
+    begin_upload(&server, &mut upload, 600 * KB);
+
+    let (mut peer, _) = Peer::open_deflating(server.addr(), "/loop", DeflateConfig::DEFAULT);
+    let mut socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+    let release = crate::support::hold(server.workers());
+    (0..10).for_each(|_| peer.send_binary(&vec![0; 60 * KB]));
+    drop(release);
+    for _ in 0..10 {
+        eventually("a message is queued", || socket.waiting_messages() > 0);
+        in_turn(&server, |_| ());
+        assert_eq!(socket.waiting_messages(), 1);
+        block_on(socket.recv()).expect("a message");
+    }
 }
