@@ -88,13 +88,15 @@ fn ch_l1_l14_the_first_poll_opens_a_session() {
         assert!(head.starts_with("http/1.1 200 ok\r\n"), "{head}");
         for line in [
             "cache-control: no-store",
+            "vary: accept, authorization, cookie, last-event-id, x-phoenix-authtoken, x-phoenix-longpoll-token",
             "access-control-allow-origin: *",
             "content-type: application/json; charset=utf-8",
         ] {
             assert!(head.contains(line), "{line} in {head}");
         }
     }
-    let poller = Poller::open(address, "/ws/7/longpoll?vsn=2.0.0&n[m]=1");
+    // The application does not get the random part with which the browser client avoids caches.
+    let poller = Poller::open(address, "/ws/7/longpoll?vsn=2.0.0&n[m]=1&_wingbeat_cursor=new-k3x");
     poller.post(r#"["1","1","room:whoami","phx_join",{}]"#);
     let whoami = r#"{"id":"users:7","params":{"n":{"m":"1"},"uid":"7","vsn":"2.0.0"}}"#;
     assert_eq!(poller.poll().messages(), [ok("1", "room:whoami", whoami)]);

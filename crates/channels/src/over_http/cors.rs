@@ -3,7 +3,7 @@
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL,
+    ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL, VARY,
 };
 use http::{HeaderMap, HeaderValue, StatusCode};
 use wingbeat_transport::ResponseBody;
@@ -11,6 +11,12 @@ use wingbeat_transport::ResponseBody;
 pub(crate) type Response = http::Response<ResponseBody>;
 
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=utf-8");
+
+/// The header fields that can tell the requests of two clients apart, or two requests of one client. The cache of a
+/// service worker ignores `Cache-Control`, but obeys `Vary`. With `*`, its `put` would reject.
+const VARYING_FIELDS: HeaderValue = HeaderValue::from_static(
+    "accept, authorization, cookie, last-event-id, x-phoenix-authtoken, x-phoenix-longpoll-token",
+);
 
 /// Answers a CORS preflight. As in Phoenix, the origin has been checked before.
 pub(crate) fn preflight(headers: &HeaderMap) -> Response {
@@ -31,5 +37,6 @@ pub(crate) fn bare(status: StatusCode, body: ResponseBody) -> Response {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(VARY, VARYING_FIELDS);
     response
 }

@@ -17,6 +17,7 @@ fn a_client_gets_its_replies_and_then_the_broadcasts_in_every_way() {
         for (name, value) in [
             ("content-type", "text/event-stream; charset=utf-8"),
             ("cache-control", "no-cache, no-transform"),
+            ("vary", "accept, authorization, cookie, last-event-id, x-phoenix-authtoken, x-phoenix-longpoll-token"),
             ("x-accel-buffering", "no"),
             ("access-control-allow-origin", "*"),
         ] {
