@@ -87,6 +87,8 @@ test("passes the tests of its sources", async () => {
   // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
   await rm(join(home, "tests/refusal.test.js"));
+  // This test imports the kit, which the application lacks.
+  await rm(join(home, "tests/two_users"), { recursive: true });
   await writeFile(join(home, "wingbeat.js"), 'export * from "wingbeat";');
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_OPTIONS: undefined };
   const { stdout } = await run("node", ["--test", "--test-reporter=tap"], { cwd: home, env }).catch((failed) => failed);

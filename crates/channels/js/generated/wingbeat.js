@@ -225,6 +225,10 @@ var Deadline = class {
 	}
 };
 // crates/channels/js/wingbeat/push.js
+const noReply = () => ({
+	source: "client",
+	reason: "no_reply"
+});
 function isControl(event) {
 	return event.startsWith("phx_") || event === "reauth";
 }
@@ -233,6 +237,7 @@ var Push = class {
 	received = null;
 	_id = Symbol();
 	_hooks = [];
+	_promises;
 	_handlesError = false;
 	_handlesTimeout = false;
 	_deadline = new Deadline();
@@ -257,7 +262,22 @@ var Push = class {
 		this._handlesError = true;
 		this._handlesTimeout = true;
 		return new Promise((resolve, reject) => {
-			this.whenAnswered((answer) => answer.status === "ok" ? resolve(answer.response) : reject(answer));
+			const deadline = new Deadline();
+			const end = (answer) => {
+				deadline.cancel();
+				this._promises?.delete(end);
+				if (answer.status === "ok") resolve(answer.response);
+				else reject(answer);
+			};
+			if (this.received) return end(this.received);
+			this._promises ??= new Set();
+			this._promises.add(end);
+			if (this.event !== "phx_join") return;
+			if (this.channel._hasEnded()) this.endPromises();
+			else deadline.start(this.timeout, () => end({
+				status: "timeout",
+				response: {}
+			}));
 		});
 	}
 	resend(timeout) {
@@ -308,10 +328,13 @@ var Push = class {
 		this.channel.forget(this);
 	}
 	giveUp() {
-		this.settle("timeout", {
-			source: "client",
-			reason: "no_reply"
-		});
+		this.settle("timeout", noReply());
+	}
+	endPromises(answer = {
+		status: "timeout",
+		response: noReply()
+	}) {
+		for (const end of this._promises ?? []) end(answer);
 	}
 	fail(reason, more) {
 		this.settle("error", {
@@ -327,6 +350,7 @@ var Push = class {
 			status,
 			response
 		};
+		this.endPromises(answer);
 		for (const hook of this._hooks) callSafely(hook, answer);
 		this.channel.handleReply();
 	}
@@ -477,6 +501,9 @@ function decodeBinary(frame) {
 	throw new TypeError(`unknown kind of binary message: ${bytes[0]}`);
 }
 // crates/channels/js/wingbeat/request.js
+function nonce() {
+	return Math.random().toString(36).slice(2);
+}
 async function request(address, init, handleProgress) {
 	if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
 	const response = await fetch(address, init);
@@ -540,6 +567,7 @@ var LongPoll = class {
 	_token = null;
 	_cursor = 0;
 	_repeats = false;
+	_polls = 0;
 	_posts = 0;
 	_lines = [];
 	_flushing = null;
@@ -637,8 +665,10 @@ var LongPoll = class {
 		const isPoll = body === void 0;
 		const headers = { ...this._headers };
 		const controller = new AbortController();
-		if (isPoll) this._waiting = controller;
-		else {
+		if (isPoll) {
+			this._waiting = controller;
+			if (this._token !== null) headers.Accept = `application/json; poll=${++this._polls}`;
+		} else {
 			this._posting = controller;
 			Object.assign(headers, {
 				Accept: `application/json; post=${++this._posts}`,
@@ -671,10 +701,10 @@ var LongPoll = class {
 		}
 	}
 	_addressOf(isPoll) {
-		if (this._token === null) return this._address;
+		if (this._token === null) return withParam(this._address, `${CURSOR}=new-${nonce()}`);
 		const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
 		const cursor = isPoll && this._cursor !== void 0 ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
-		return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
+		return withParam(address, `token=${encodeURIComponent(this._token)}${cursor}`);
 	}
 	_fail(status, code = 1011, reason = "internal server error") {
 		if (this.readyState > 1) return;
@@ -694,6 +724,9 @@ var LongPoll = class {
 		}));
 	}
 };
+function withParam(address, pair) {
+	return `${address}${address.includes("?") ? "&" : "?"}${pair}`;
+}
 function bytesFrom(message) {
 	try {
 		return decodeBase64(message).buffer;
@@ -856,6 +889,9 @@ var TokenState = class {
 		this.backoff = void 0;
 		if (this.phase !== "stale") this.phase = "cached";
 	}
+	outdate() {
+		this.phase = "stale";
+	}
 	expire() {
 		this.backoff = void 0;
 		this.phase = "stale";
@@ -888,14 +924,27 @@ var Rights = class {
 		};
 		const serverTakesReauth = isAsked || channel.socket._renewal.renewsChannels;
 		if (!isCurrent() || !isFunction(channel.params) || !serverTakesReauth) return;
+		const failCall = (cause) => {
+			if (isCurrent() && !isAsked) {
+				this.token.handleFailure();
+				channel._rejoinTimer.scheduleTimeout();
+			}
+			fail(cause);
+		};
+		if (!isAsked) channel._rejoinTimer.scheduleTimeout(channel.socket.connectTimeoutMs);
 		whenGiven(channel.params, (payload) => {
 			if (!isCurrent()) return;
+			if (!isAsked) channel._rejoinTimer.reset();
 			this.token.handleFetched();
 			const token = payload?.token;
 			if (!token && !isAsked) return;
 			if (token === this.sentToken && /^eyJ/.test(token)) return;
 			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal("invalid")).receive("error", fail).send();
-		}, fail, this.token.takeSkipCache());
+		}, failCall, this.token.takeSkipCache());
+	}
+	renewAgain() {
+		this.token.outdate();
+		this.renew();
 	}
 	handleJoinReply({ status, response }) {
 		const channel = this._channel;
@@ -993,7 +1042,8 @@ var Channel = class {
 			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
 		};
 		this._rejoinTimer = new Timer(() => {
-			if (socket.isConnected()) this._rejoin();
+			if (this.isJoined()) this._rights.renewAgain();
+			else if (socket.isConnected()) this._rejoin();
 		}, delayOf);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
@@ -1293,6 +1343,7 @@ var Channel = class {
 		this.state = "closed";
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
+		this._joinPush.endPromises();
 		this.socket.remove(this);
 		for (const push of this.unanswered()) push.giveUp();
 		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
@@ -1478,6 +1529,7 @@ var Connector = class {
 	_unwatch;
 	_stopCode;
 	_transport;
+	_demand = 0;
 	_hasOpened = false;
 	login = new Login();
 	_fallback;
@@ -1551,8 +1603,9 @@ var Connector = class {
 		this._timer.cancel();
 		this._await("the params");
 		const fail = (cause) => this._fail(cause);
-		this.withCredentials((params, token) => {
+		this.withCredentials((params, token, call) => {
 			this.params = params;
+			this._demand = call.demand;
 			const url = this._socket.endPointURL();
 			const proceed = (isDown) => {
 				if (attempt !== this._attempt) return;
@@ -1572,18 +1625,23 @@ var Connector = class {
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
+		const { demands } = this._socket._renewal;
+		if (demands.isCacheOutdated()) this._socket._token.outdate();
 		const skipCache = this._socket._token.takeSkipCache();
 		const { round } = this._socket._token;
+		const demand = skipCache ? demands.latest : demands.cached;
 		const fail = (cause) => {
 			if (attempt === this._attempt) handleFailure(cause, round);
 		};
 		const withParams = (params) => {
 			const withToken = (token) => {
+				demands.cached = demand;
 				if (attempt !== this._attempt) return;
 				if (round === this._socket._token.round) this._socket._token.handleFetched();
 				then(sendable(params), token ?? void 0, {
 					round,
-					skipCache
+					skipCache,
+					demand
 				});
 			};
 			whenGiven(this._socket.authToken, withToken, fail, skipCache);
@@ -1637,7 +1695,7 @@ var Connector = class {
 		if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
 		this._outage.handleOpen();
 		this._fallback.handleOpen();
-		this._socket._handleOpen();
+		this._socket._handleOpen(this._demand);
 	}
 	_handleError(cause) {
 		const attempt = this._attempt;
@@ -1872,6 +1930,46 @@ var Heartbeat = class {
 		});
 	}
 };
+// crates/channels/js/wingbeat/demands.js
+var Demands = class {
+	latest = 0;
+	accepted = 0;
+	cached = 0;
+	required = 0;
+	_waiters = new Set();
+	add(isLogin) {
+		this.latest += 1;
+		if (isLogin) this.required = this.latest;
+	}
+	isMet() {
+		return this.accepted === this.latest;
+	}
+	isCacheOutdated() {
+		return this.cached < this.required;
+	}
+	handleAccepted(number) {
+		this.accepted = Math.max(this.accepted, number);
+		this.required = Math.max(this.required, number);
+		if (this.isMet()) this.endWaits();
+	}
+	wait(timeout) {
+		return new Promise((resolve, reject) => {
+			if (this.isMet()) return resolve();
+			const deadline = new Deadline();
+			const end = (error) => {
+				deadline.cancel();
+				this._waiters.delete(end);
+				if (error) reject(error);
+				else resolve();
+			};
+			this._waiters.add(end);
+			deadline.start(timeout, () => end(new Error(`expected the server to accept a new token within ${timeout} ms`)));
+		});
+	}
+	endWaits(error) {
+		for (const end of this._waiters) end(error);
+	}
+};
 // crates/channels/js/wingbeat/renewal.js
 const URGENT_MS = 2e4;
 var Renewal = class {
@@ -1881,8 +1979,21 @@ var Renewal = class {
 	user = 0;
 	_sent;
 	_deadline = new Deadline();
+	demands = new Demands();
 	constructor(socket) {
 		this._socket = socket;
+		const retry = () => {
+			socket._token.outdate();
+			this.begin(() => {});
+		};
+		this._retryTimer = new Timer(retry, (tries) => socket._token.pauseLeft() + socket.reconnectAfterMs(tries));
+	}
+	handleOpen(demand) {
+		const { _token: token } = this._socket;
+		this.demands.handleAccepted(demand);
+		if (token.phase === "failed" && !token.backoff) token.expire();
+		if (token.phase === "stale") this.begin();
+		else this._retryLater();
 	}
 	handleMessage({ event, ref, payload }) {
 		const socket = this._socket;
@@ -1923,11 +2034,18 @@ var Renewal = class {
 		if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
 		this.waiters = void 0;
 		this._deadline.cancel();
+		const graceMs = round === void 0 ? socket.connectTimeoutMs - socket.timeout : 0;
+		if (!isRefused || refusalKind(reply.response) === "invalid token") this._retryLater(graceMs);
 		for (const waiter of waiters) waiter(isRenewed);
 		for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
 	}
+	_retryLater(extraMs) {
+		if (this.demands.isMet() || !this._socket.isConnected()) this._retryTimer.reset();
+		else this._retryTimer.scheduleTimeout(extraMs);
+	}
 	_handleReply(call, reply) {
 		const socket = this._socket;
+		if (reply?.status === "ok") this.demands.handleAccepted(call.demand);
 		if (!(reply?.status === "error" && refusalKind(reply.response) === "other user") || !socket.isConnected()) this.finish(call.round, reply);
 		else if (socket._token.isNewest(call)) this._changeUser();
 		else if (call.round === socket._token.round) {
@@ -1947,6 +2065,7 @@ var Renewal = class {
 		const socket = this._socket;
 		const { _connector: connector, _token: token } = socket;
 		this.waiters = waiters;
+		this._retryTimer.cancel();
 		if (!socket.isConnected()) return this.finish();
 		this._deadline.start(socket.timeout, () => this.finish());
 		connector.withCredentials((params, auth_token, call) => {
@@ -2028,6 +2147,7 @@ var Socket = class {
 	}
 	connect(params) {
 		this._disconnect(true);
+		if (this._connector.isStopped()) this._finishLeaves();
 		if (params) this.params = callable(params);
 		this._connector.start();
 	}
@@ -2042,12 +2162,24 @@ var Socket = class {
 			this._connector.stop(code, reason);
 			if (!conn) callSafely(done);
 		});
+		this._renewal.demands.endWaits(new Error("the socket was disconnected before it had a new token"));
 		for (const channel of this.channels) channel.awaitAnswers();
 		this._disconnect();
 	}
 	reauth() {
+		const isLogin = this._disconnects.length > 0 || this._connector.isStopped();
+		this._renewal.demands.add(isLogin);
 		this._expireTokens();
+		this._disconnect(true);
+		if (this._connector.isStopped()) this._connector.abandon();
+		if (!this.isConnected()) this._finishLeaves();
 		return new Promise((resolve) => this._renewal.begin(resolve));
+	}
+	renewed(timeout = this.timeout) {
+		return this._renewal.demands.wait(timeout);
+	}
+	_finishLeaves() {
+		for (const channel of this.channels) if (channel.isLeaving()) channel._finishLeave();
 	}
 	_expireTokens() {
 		this._token.expire();
@@ -2141,9 +2273,8 @@ var Socket = class {
 		if (!now && waits && this._connector.isLive()) return;
 		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
-	_handleOpen() {
-		if (this._token.phase === "failed" && !this._token.backoff) this._token.expire();
-		if (this._token.phase === "stale") this._renewal.begin();
+	_handleOpen(demand) {
+		this._renewal.handleOpen(demand);
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
 		for (const channel of [...this.channels]) channel.handleOpen();
 		this._callbacks.call("open");
@@ -2205,6 +2336,7 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		const fresh = await (state.takeSkipCache() ? token(true) : token());
 		if (!signal.aborted) state.handleFetched();
 		if (fresh) query.set("token", fresh);
+		query.set("_wingbeat_nonce", nonce());
 		const response = await fetch(`${url}&${query}`, {
 			headers: { Accept: "text/event-stream" },
 			signal,

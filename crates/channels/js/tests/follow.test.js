@@ -23,7 +23,8 @@ async function pass(ms) {
 
 /** A client and its server. The streams ignore an abort, like those that a browser has dropped without an error. */
 class Run {
-  /** @type {string[]} */ urls = [];
+  /** @type {string[]} without their random part */ urls = [];
+  /** @type {(string | undefined)[]} */ nonces = [];
   /** @type {string[]} */ texts = [];
   /** @type {(string | number)[]} */ errors = [];
   /** @type {ReadableStreamDefaultController | undefined} */ stream;
@@ -38,7 +39,9 @@ class Run {
     globalThis.fetch = async (url, { signal } = {}) => {
       signal?.throwIfAborted();
       this.signal = signal;
-      this.urls.push(`${url}`);
+      const [address = "", nonce] = `${url}`.split(/&_wingbeat_nonce=/);
+      this.urls.push(address);
+      this.nonces.push(nonce);
       const body = new ReadableStream({ start: (stream) => Object.assign(this, { stream }) });
       return new Response(this.status === 200 ? body : this.refusal, { status: this.status });
     };
@@ -125,7 +128,7 @@ test("it tries again after a refusal, and after a token that fails or never come
   Object.assign(run, { status: 200, token: () => undefined });
   await pass(5000);
   assert.deepEqual(run.errors, [LATER, "offline", "expected input within 35000 ms, got none"]);
-  assert.equal(run.urls[1], "/sse?topic=a&");
+  assert.equal(run.urls[1], "/sse?topic=a");
 });
 
 test("nothing happens after a stop, within an event or between two requests", async () => {
@@ -155,4 +158,12 @@ test("a function that fails with the argument is next called without it", async 
   await run.start();
   for (const ms of [5000, 5000]) await pass(ms);
   assert.deepEqual(run.errors, [LATER, "no such path", LATER]);
+});
+
+test("no two requests have the same URL, even with the same token", async () => {
+  const run = Object.assign(new Run(), { status: 502, token: async () => "t" });
+  await run.start();
+  await pass(5000);
+  assert.equal(run.urls[0], run.urls[1]);
+  assert.notEqual(run.nonces[0], run.nonces[1]);
 });

@@ -8,6 +8,9 @@ beforeEach(() => {
   mock.timers.enable({ apis: ["setTimeout", "Date"] });
 });
 
+/** The URL of a request that opens a session, without its random part. @param {URL} url */
+const withoutNonce = (url) => url.href.replace(/.?_wingbeat_cursor=new-\w+$/, "");
+
 /**
  * A transport that has started to poll, and all its events.
  * @param {import("node:test").TestContext} t
@@ -38,7 +41,7 @@ test("cl_a_long_poll_opens_with_a_session_and_polls_on", async (t) => {
   const { server, transport, heard } = await polling(t);
   assert.equal(transport.readyState, 0);
   assert.throws(() => transport.send("[]"), /still connecting/);
-  assert.equal(server.poll.url.href, "http://server/socket/longpoll?a=1&vsn=2.0.0");
+  assert.equal(withoutNonce(server.poll.url), "http://server/socket/longpoll?a=1&vsn=2.0.0");
   assert.equal(server.poll.headers["Accept"], "application/json");
   await server.poll.answer({ status: 410, token: "S", messages: [] });
   assert.deepEqual([heard, transport.readyState], [[["open"]], 1]);
@@ -57,7 +60,7 @@ test("cl_a_long_poll_is_asked_over_the_scheme_of_its_address", async (t) => {
   ]) {
     new LongPoll(String(address));
     await settle();
-    assert.equal(server.poll.url.href, expected);
+    assert.equal(withoutNonce(server.poll.url), expected);
   }
 });
 
@@ -422,7 +425,7 @@ test("cl_a_socket_joins_by_long_poll", async (t) => {
   const socket = new Socket("ws://server/socket", { transport: LongPoll, params: { token: "mine" }, authToken: "x" });
   socket.connect();
   await settle();
-  assert.equal(server.poll.url.href, "http://server/socket/longpoll?token=mine&vsn=2.0.0");
+  assert.equal(withoutNonce(server.poll.url), "http://server/socket/longpoll?token=mine&vsn=2.0.0");
   const channel = socket.channel("room:1");
   channel.join();
   await server.poll.answer({ status: 410, token: "S", messages: [] });
@@ -471,7 +474,7 @@ test("a message that is too big for the server closes with 1009", async (t) => {
   }
 });
 
-test("each POST has the next number, and a poll has none", async (t) => {
+test("each POST and each poll has the next number", async (t) => {
   const { server, transport } = await open(t);
   for (const number of [1, 2, 3]) {
     transport.send("[1]");
@@ -480,7 +483,15 @@ test("each POST has the next number, and a poll has none", async (t) => {
     await server.post.answer({ status: 200 });
   }
   await server.poll.answer({ status: 204, token: "S", messages: [] });
-  assert.equal(server.poll.headers["Accept"], "application/json");
+  assert.equal(server.poll.headers["Accept"], "application/json; poll=2");
+});
+
+test("no two sessions are opened with the same URL", async (t) => {
+  const { server } = await polling(t);
+  const first = server.poll.url.href;
+  new LongPoll("ws://server/socket/websocket?a=1&vsn=2.0.0");
+  await settle();
+  assert.notEqual(server.poll.url.href, first);
 });
 
 test("a response may take any time while its bytes keep coming", async (t) => {

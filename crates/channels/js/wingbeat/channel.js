@@ -161,7 +161,8 @@ export class Channel {
       return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
     };
     this._rejoinTimer = new Timer(() => {
-      if (socket.isConnected()) this._rejoin();
+      if (this.isJoined()) this._rights.renewAgain();
+      else if (socket.isConnected()) this._rejoin();
     }, delayOf);
     /** @type {Push<T["join"]>} */
     this._joinPush = new Push(this, "phx_join", {}, this.timeout);
@@ -681,6 +682,7 @@ export class Channel {
     this.state = "closed";
     this._rejoinTimer.reset();
     this._joinPush.cancel();
+    this._joinPush.endPromises();
     this.socket.remove(this);
     for (const push of this.unanswered()) push.giveUp();
     for (const push of this._pushes()) {

@@ -42,6 +42,8 @@ export class Connector {
   _stopCode;
   /** The transport that the application has chosen. The socket's `transport` is the current one. @internal */
   _transport;
+  /** The number in `demands.js` of the latest connection's token. @internal */
+  _demand = 0;
   /** Whether the current connection has opened. @internal */
   _hasOpened = false;
   /** @internal */ login = new Login();
@@ -158,8 +160,9 @@ export class Connector {
     this._timer.cancel();
     this._await("the params");
     const fail = (/** @type {unknown} */ cause) => this._fail(cause);
-    this.withCredentials((params, token) => {
+    this.withCredentials((params, token, call) => {
       this.params = params;
+      this._demand = call.demand;
       const url = this._socket.endPointURL();
       const proceed = (/** @type {boolean} */ isDown) => {
         if (attempt !== this._attempt) return;
@@ -184,16 +187,20 @@ export class Connector {
    */
   withCredentials(then, handleFailure) {
     const attempt = this._attempt;
+    const { demands } = this._socket._renewal;
+    if (demands.isCacheOutdated()) this._socket._token.outdate();
     const skipCache = this._socket._token.takeSkipCache();
     const { round } = this._socket._token;
+    const demand = skipCache ? demands.latest : demands.cached;
     const fail = (/** @type {unknown} */ cause) => {
       if (attempt === this._attempt) handleFailure(cause, round);
     };
     const withParams = (/** @type {Params} */ params) => {
       const withToken = (/** @type {string | null | undefined} */ token) => {
+        demands.cached = demand;
         if (attempt !== this._attempt) return;
         if (round === this._socket._token.round) this._socket._token.handleFetched();
-        then(sendable(params), token ?? undefined, { round, skipCache });
+        then(sendable(params), token ?? undefined, { round, skipCache, demand });
       };
       whenGiven(this._socket.authToken, withToken, fail, skipCache);
     };
@@ -267,7 +274,7 @@ export class Connector {
     if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
     this._outage.handleOpen();
     this._fallback.handleOpen();
-    this._socket._handleOpen();
+    this._socket._handleOpen(this._demand);
   }
 
   /** @param {unknown} cause @internal */

@@ -5,6 +5,7 @@
 
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
+import { nonce } from "./request.js";
 import { TokenState } from "./token.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} StreamEvent */
@@ -52,6 +53,8 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     const fresh = await (state.takeSkipCache() ? token(true) : token());
     if (!signal.aborted) state.handleFetched();
     if (fresh) query.set("token", fresh);
+    // A service worker's cache ignores `no-store`, and cannot see a cookie. It could replay the former user's stream.
+    query.set("_wingbeat_nonce", nonce());
     const headers = { Accept: "text/event-stream" };
     const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
     const { status, body } = response;

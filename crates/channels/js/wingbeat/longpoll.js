@@ -4,7 +4,7 @@
 import { decodeBase64, encodeBase64 } from "./base64.js";
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
-import { request } from "./request.js";
+import { nonce, request } from "./request.js";
 import { bytesOf } from "./serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
@@ -68,7 +68,7 @@ export class LongPoll {
   readyState = CONNECTING;
   /** The number of characters that wait to be sent or are being sent. */
   bufferedAmount = 0;
-  /** @type {BinaryType} binary messages are always an ArrayBuffer */
+  /** @type {"arraybuffer" | "blob"} binary messages are always an ArrayBuffer */
   binaryType = "arraybuffer";
   /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
   timeout = 20_000;
@@ -97,6 +97,8 @@ export class LongPoll {
   _cursor = 0;
   /** Whether the server sends lost messages again. @internal */
   _repeats = false;
+  /** The number of polls so far, without the request that opens the session. @internal */
+  _polls = 0;
   /** The number of POSTs so far. @internal */
   _posts = 0;
   /** @type {Line[]} the frames that are not sent yet @internal */
@@ -262,6 +264,8 @@ export class LongPoll {
     const controller = new AbortController();
     if (isPoll) {
       this._waiting = controller;
+      // An empty poll and the next one have the same URL. With this header, a cache that obeys `Vary` tells them apart.
+      if (this._token !== null) headers.Accept = `application/json; poll=${++this._polls}`;
     } else {
       this._posting = controller;
       // Number each POST in its `Accept` header, so that a Wingbeat server can recognize a POST that the browser or a
@@ -298,13 +302,14 @@ export class LongPoll {
    * @param {boolean} isPoll
    */
   _addressOf(isPoll) {
-    // The request that opens a session has only the application's params.
-    if (this._token === null) return this._address;
+    // The request that opens a session has a random URL, or a service worker's cache could answer it with the session of
+    // the page's former user. Wingbeat servers ignore a cursor that is no number, and hide it from the application.
+    if (this._token === null) return withParam(this._address, `${CURSOR}=new-${nonce()}`);
     // The session's token replaces the application's own param `token`, if there is one.
     const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
     // A poll tells the server how many messages the client has received, so that the server sends only the later ones.
     const cursor = isPoll && this._cursor !== undefined ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
-    return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
+    return withParam(address, `token=${encodeURIComponent(this._token)}${cursor}`);
   }
 
   /**
@@ -335,6 +340,11 @@ export class LongPoll {
     this._waiting?.abort();
     callSafely(() => this.onclose?.({ code, reason, wasClean }));
   }
+}
+
+/** @param {string} address @param {string} pair */
+function withParam(address, pair) {
+  return `${address}${address.includes("?") ? "&" : "?"}${pair}`;
 }
 
 /**

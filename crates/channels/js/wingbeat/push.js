@@ -15,6 +15,9 @@ import { Deadline } from "./deadline.js";
 
 /** @typedef {{status: string, response: any}} Answer */
 
+/** The response of a "timeout" that comes early, because the reply can no longer come. */
+const noReply = () => ({ source: "client", reason: "no_reply" });
+
 /**
  * Whether an event is sent even if the connection's buffer is full. If a join, a leave or a `reauth` were refused, client
  * and server would disagree about their state.
@@ -35,6 +38,8 @@ export class Push {
   _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
+  /** @type {Set<(answer: Answer) => void> | undefined} settle the pending promises of `answer` @internal */
+  _promises;
   /** Whether the application listens for an error. @internal */
   _handlesError = false;
   /** Whether the application listens for a timeout. @internal */
@@ -80,14 +85,28 @@ export class Push {
 
   /**
    * Returns a promise for the reply. It resolves with the response of "ok", and rejects with `{status, response}` for
-   * any other status.
+   * any other status. For a join, it rejects with "timeout" after the join's timeout even without a connection, while the
+   * channel keeps trying, and earlier if the channel closes.
    * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
    */
   answer() {
     this._handlesError = true;
     this._handlesTimeout = true;
     return new Promise((resolve, reject) => {
-      this.whenAnswered((answer) => (answer.status === "ok" ? resolve(answer.response) : reject(answer)));
+      const deadline = new Deadline();
+      const end = (/** @type {Answer} */ answer) => {
+        deadline.cancel();
+        this._promises?.delete(end);
+        if (answer.status === "ok") resolve(answer.response);
+        else reject(answer);
+      };
+      if (this.received) return end(this.received);
+      this._promises ??= new Set();
+      this._promises.add(end);
+      if (this.event !== "phx_join") return;
+      // The join's own timeout stops with each failed attempt to connect, as in phoenix.js.
+      if (this.channel._hasEnded()) this.endPromises();
+      else deadline.start(this.timeout, () => end({ status: "timeout", response: {} }));
     });
   }
 
@@ -170,7 +189,12 @@ export class Push {
 
   /** Ends a sent push whose reply can no longer come. It is no error, because the server may have handled it. @internal */
   giveUp() {
-    this.settle("timeout", { source: "client", reason: "no_reply" });
+    this.settle("timeout", noReply());
+  }
+
+  /** Settles the promises of `answer`, without the callbacks of `receive`. @internal @param {Answer} [answer] */
+  endPromises(answer = { status: "timeout", response: noReply() }) {
+    for (const end of this._promises ?? []) end(answer);
   }
 
   /**
@@ -192,6 +216,7 @@ export class Push {
     if (this.received) return;
     this.cancel();
     const answer = (this.received = { status, response });
+    this.endPromises(answer);
     for (const hook of this._hooks) callSafely(hook, answer);
     this.channel.handleReply();
   }

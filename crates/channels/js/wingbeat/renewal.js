@@ -3,11 +3,14 @@
 // A connection cannot change its user, so the credentials of another user lead to a new connection.
 //
 // `_fetch` asks the application for the credentials and sends them in a `reauth`. `finish` ends the renewal after the
-// reply, an error or a timeout. `token.js` explains the rounds and phases of a token.
+// reply, an error or a timeout. A renewal that the application has demanded is repeated until it succeeds, unless the
+// server refuses it for another reason than an invalid token. `token.js` explains the rounds and phases of a token.
 
 import { Deadline } from "./deadline.js";
+import { Demands } from "./demands.js";
 import { queryOf } from "./params.js";
 import { refusalKind } from "./refusal.js";
+import { Timer } from "./timer.js";
 
 /** @import { TokenCall } from "./token.js" */
 
@@ -30,10 +33,30 @@ export class Renewal {
   /** @type {{ref: string, call: TokenCall} | undefined} the latest `reauth`, until its reply */
   _sent;
   _deadline = new Deadline();
+  demands = new Demands();
 
   /** @param {import("./socket.js").Socket} socket */
   constructor(socket) {
     this._socket = socket;
+    const retry = () => {
+      socket._token.outdate();
+      // With a waiter, the renewal counts as the application's, and not as one for refused joins.
+      this.begin(() => {});
+    };
+    this._retryTimer = new Timer(retry, (tries) => socket._token.pauseLeft() + socket.reconnectAfterMs(tries));
+  }
+
+  /**
+   * Renews a new connection if it still needs a fresh token: `reauth` was called too late for its attempt, or the
+   * application's function has failed to return a fresh token.
+   * @param {number} demand the number of the connection's token
+   */
+  handleOpen(demand) {
+    const { _token: token } = this._socket;
+    this.demands.handleAccepted(demand);
+    if (token.phase === "failed" && !token.backoff) token.expire();
+    if (token.phase === "stale") this.begin();
+    else this._retryLater();
   }
 
   /** @param {import("./serializer.js").Message} message of the topic `phoenix` */
@@ -92,15 +115,25 @@ export class Renewal {
     if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
     this.waiters = undefined;
     this._deadline.cancel();
+    // After a timeout, the application's function gets as much time as in an attempt to connect.
+    const graceMs = round === undefined ? socket.connectTimeoutMs - socket.timeout : 0;
+    if (!isRefused || refusalKind(reply.response) === "invalid token") this._retryLater(graceMs);
     for (const waiter of waiters) waiter(isRenewed);
     // A renewal for joins does not end the pauses of other channels. Otherwise each refused channel would make all
     // others call the application's backend again.
     for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
   }
 
+  /** Plans the next renewal if the open connection lacks a demanded token. @param {number} [extraMs] */
+  _retryLater(extraMs) {
+    if (this.demands.isMet() || !this._socket.isConnected()) this._retryTimer.reset();
+    else this._retryTimer.scheduleTimeout(extraMs);
+  }
+
   /** @param {TokenCall} call that gave the credentials @param {any} reply */
   _handleReply(call, reply) {
     const socket = this._socket;
+    if (reply?.status === "ok") this.demands.handleAccepted(call.demand);
     const isOtherUser = reply?.status === "error" && refusalKind(reply.response) === "other user";
     if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
     else if (socket._token.isNewest(call)) this._changeUser();
@@ -128,6 +161,7 @@ export class Renewal {
     const socket = this._socket;
     const { _connector: connector, _token: token } = socket;
     this.waiters = waiters;
+    this._retryTimer.cancel();
     if (!socket.isConnected()) return this.finish();
     this._deadline.start(socket.timeout, () => this.finish());
     connector.withCredentials(

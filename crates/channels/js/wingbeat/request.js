@@ -9,6 +9,11 @@
  * @property {boolean} keepalive
  */
 
+/** Random text that makes a URL unique, so that no cache has a response for it. It need not be secret. @internal */
+export function nonce() {
+  return Math.random().toString(36).slice(2);
+}
+
 /**
  * @param {string} address
  * @param {Init} init

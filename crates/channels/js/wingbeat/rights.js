@@ -30,7 +30,8 @@ export class Rights {
 
   /**
    * Gets fresh params from the application, and sends them in a `reauth` of the joined channel.
-   * @param {boolean} [isAsked] whether the server has asked for them; if not, they are sent only if they have a token
+   * @param {boolean} [isAsked] whether the server has asked for them; if not, they are sent only if they have a token.
+   *   A server repeats its request. Otherwise the channel's timer repeats a call that fails or hangs.
    */
   renew(isAsked = false) {
     const channel = this._channel;
@@ -41,8 +42,17 @@ export class Rights {
     };
     const serverTakesReauth = isAsked || channel.socket._renewal.renewsChannels;
     if (!isCurrent() || !isFunction(channel.params) || !serverTakesReauth) return;
+    const failCall = (/** @type {unknown} */ cause) => {
+      if (isCurrent() && !isAsked) {
+        this.token.handleFailure();
+        channel._rejoinTimer.scheduleTimeout();
+      }
+      fail(cause);
+    };
+    if (!isAsked) channel._rejoinTimer.scheduleTimeout(channel.socket.connectTimeoutMs);
     whenGiven(channel.params, (payload) => {
       if (!isCurrent()) return;
+      if (!isAsked) channel._rejoinTimer.reset();
       this.token.handleFetched();
       const token = payload?.token;
       if (!token && !isAsked) return;
@@ -55,7 +65,13 @@ export class Rights {
         .receive("error", () => this.token.handleRefusal("invalid"))
         .receive("error", fail)
         .send();
-    }, fail, this.token.takeSkipCache());
+    }, failCall, this.token.takeSkipCache());
+  }
+
+  /** Repeats a renewal whose call has failed or hangs. */
+  renewAgain() {
+    this.token.outdate();
+    this.renew();
   }
 
   /**

@@ -59,7 +59,7 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB;
  *   the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
  * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
- * @property {BinaryType} [binaryType] default "arraybuffer"
+ * @property {"arraybuffer" | "blob"} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
  *   phoenix.js
  * @property {Decode} [decode] replaces the serializer's `decode`; also ignored if the transport is `LongPoll`
@@ -133,13 +133,15 @@ export class Socket {
    */
   connect(params) {
     this._disconnect(true);
+    if (this._connector.isStopped()) this._finishLeaves();
     if (params) this.params = callable(params);
     this._connector.start();
   }
 
   /**
    * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-   * wait for a running join, the socket sends them first.
+   * wait for a running join, the socket sends them first. `connect` and `reauth` end that wait; the waiting pushes of
+   * channels that have left then fail.
    * @param {(() => void) | null} [callback] called when the connection is closed
    * @param {number} [code] of the close frame
    * @param {string} [reason] of the close frame
@@ -155,6 +157,7 @@ export class Socket {
       this._connector.stop(code, reason);
       if (!conn) callSafely(done);
     });
+    this._renewal.demands.endWaits(new Error("the socket was disconnected before it had a new token"));
     for (const channel of this.channels) channel.awaitAnswers();
     this._disconnect();
   }
@@ -162,12 +165,36 @@ export class Socket {
   /**
    * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
    * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
-   * If the token belongs to another user, the socket reconnects as that user.
+   * If the token belongs to another user, the socket reconnects as that user. If a function fails, it is called again
+   * until it succeeds. To wait for the new token in all these cases, use `renewed`.
    * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
    */
   reauth() {
+    // A disconnect before this call is a logout. Its connection may still be open or closing, and delivering messages.
+    const isLogin = this._disconnects.length > 0 || this._connector.isStopped();
+    this._renewal.demands.add(isLogin);
     this._expireTokens();
+    this._disconnect(true);
+    if (this._connector.isStopped()) this._connector.abandon();
+    if (!this.isConnected()) this._finishLeaves();
     return new Promise((resolve) => this._renewal.begin(resolve));
+  }
+
+  /**
+   * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
+   * connection. From then on, the socket belongs to that token's user.
+   * @param {number} [timeout] milliseconds
+   * @returns {Promise<void>} rejects at `disconnect`, and after the timeout; the socket keeps trying after a timeout
+   */
+  renewed(timeout = this.timeout) {
+    return this._renewal.demands.wait(timeout);
+  }
+
+  /** Fails the waiting pushes of channels that have left, because the next connection may be another user's. @internal */
+  _finishLeaves() {
+    for (const channel of this.channels) {
+      if (channel.isLeaving()) channel._finishLeave();
+    }
   }
 
   /** Demands fresh tokens for the socket and for all channels. @internal */
@@ -338,7 +365,8 @@ export class Socket {
   /**
    * Carries out the calls of `disconnect`, unless pushes still wait for a running join, or a channel awaits answers.
    * @internal
-   * @param {boolean} [now] whether to do so in any case; these pushes are then sent after the next join
+   * @param {boolean} [now] whether to do so in any case; a channel that has not left sends these pushes after its next
+   *   join
    */
   _disconnect(now) {
     if (!this._disconnects.length) return;
@@ -349,12 +377,9 @@ export class Socket {
 
   // The methods below are called by the `Connector`, which opens and closes the connections.
 
-  /** @internal */
-  _handleOpen() {
-    // Renew the new connection if it still needs a fresh token: `reauth` was called too late for this attempt, or the
-    // application's function has failed to return a fresh token.
-    if (this._token.phase === "failed" && !this._token.backoff) this._token.expire();
-    if (this._token.phase === "stale") this._renewal.begin();
+  /** @param {number} demand the number of the connection's token in `demands.js` @internal */
+  _handleOpen(demand) {
+    this._renewal.handleOpen(demand);
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
     for (const channel of [...this.channels]) channel.handleOpen();
     this._callbacks.call("open");

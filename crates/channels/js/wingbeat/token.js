@@ -25,8 +25,9 @@ const MAX_INVALID_PAUSE_MS = 30_000;
 const RETRY_WITHIN_MS = 16_000;
 
 /**
- * A call of the application's function. A call that may use the cache belongs to the latest round.
- * @typedef {{round: number, skipCache: boolean}} TokenCall
+ * A call of the application's function. A call that may use the cache belongs to the latest round. `demand` is the
+ * number of its token in `demands.js`.
+ * @typedef {{round: number, skipCache: boolean, demand: number}} TokenCall
  */
 
 /** @internal */
@@ -137,6 +138,11 @@ export class TokenState {
   reset() {
     this.backoff = undefined;
     if (this.phase !== "stale") this.phase = "cached";
+  }
+
+  /** Demands a fresh token, and continues the series of failures. */
+  outdate() {
+    this.phase = "stale";
   }
 
   /** Demands a fresh token without a pause. */

@@ -8,7 +8,7 @@
  * @property {number} readyState
  * @property {number} [bufferedAmount] React Native and mock-socket do not have it
  * @property {string} [protocol] the subprotocol that the server has selected
- * @property {BinaryType} binaryType
+ * @property {string} binaryType npm `ws` has other values than a browser
  * @property {((event: any) => any) | null} onopen
  * @property {((event: any) => any) | null} onmessage
  * @property {((event: any) => any) | null} onerror

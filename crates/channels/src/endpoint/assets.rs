@@ -25,6 +25,7 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/channel.js", include_str!("../../js/wingbeat/channel.js")),
     ("/wingbeat/connector.js", include_str!("../../js/wingbeat/connector.js")),
     ("/wingbeat/deadline.js", include_str!("../../js/wingbeat/deadline.js")),
+    ("/wingbeat/demands.js", include_str!("../../js/wingbeat/demands.js")),
     ("/wingbeat/fallback.js", include_str!("../../js/wingbeat/fallback.js")),
     ("/wingbeat/follow.js", include_str!("../../js/wingbeat/follow.js")),
     ("/wingbeat/heartbeat.js", include_str!("../../js/wingbeat/heartbeat.js")),

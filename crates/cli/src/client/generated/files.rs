@@ -9,6 +9,7 @@
     ("wingbeat/channel.d.ts", include_str!("wingbeat/channel.d.ts")),
     ("wingbeat/connector.d.ts", include_str!("wingbeat/connector.d.ts")),
     ("wingbeat/deadline.d.ts", include_str!("wingbeat/deadline.d.ts")),
+    ("wingbeat/demands.d.ts", include_str!("wingbeat/demands.d.ts")),
     ("wingbeat/fallback.d.ts", include_str!("wingbeat/fallback.d.ts")),
     ("wingbeat/follow.d.ts", include_str!("wingbeat/follow.d.ts")),
     ("wingbeat/heartbeat.d.ts", include_str!("wingbeat/heartbeat.d.ts")),

@@ -30,8 +30,8 @@ export declare class LongPoll {
     readyState: number;
     /** The number of characters that wait to be sent or are being sent. */
     bufferedAmount: number;
-    /** @type {BinaryType} binary messages are always an ArrayBuffer */
-    binaryType: BinaryType;
+    /** @type {"arraybuffer" | "blob"} binary messages are always an ArrayBuffer */
+    binaryType: "arraybuffer" | "blob";
     /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
     timeout: number;
     /** @type {((event: any) => void) | null} */

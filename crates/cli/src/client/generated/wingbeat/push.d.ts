@@ -41,7 +41,8 @@ export declare class Push<E = any> {
     receive<S extends Exclude<keyof E, "payload"> | "ok" | "error" | "timeout">(status: S, callback: (response: S extends keyof E ? E[S] : any) => void): this;
     /**
      * Returns a promise for the reply. It resolves with the response of "ok", and rejects with `{status, response}` for
-     * any other status.
+     * any other status. For a join, it rejects with "timeout" after the join's timeout even without a connection, while the
+     * channel keeps trying, and earlier if the channel closes.
      * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
      */
     answer(): Promise<"ok" extends keyof E ? E["ok"] : any>;

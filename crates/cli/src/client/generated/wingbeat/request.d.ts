@@ -6,14 +6,6 @@ export type Init = {
     keepalive: boolean;
 };
 /**
- * @typedef {object} Init
- * @property {string} method
- * @property {Record<string, string>} headers
- * @property {string | undefined} body
- * @property {AbortSignal} signal
- * @property {boolean} keepalive
- */
-/**
  * @param {string} address
  * @param {Init} init
  * @param {(retryAfter?: string | null) => void} handleProgress called when a part of the response arrives, with its header

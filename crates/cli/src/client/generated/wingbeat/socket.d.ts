@@ -98,7 +98,7 @@ export type SocketOptions = {
     /**
      * default "arraybuffer"
      */
-    binaryType?: BinaryType;
+    binaryType?: "arraybuffer" | "blob";
     /**
      * replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
      * phoenix.js
@@ -140,7 +140,7 @@ export declare class Socket<R extends Route[] = any> {
     maxBufferedMessages: number;
     maxBufferedBytes: number;
     vsn: string;
-    binaryType: BinaryType;
+    binaryType: "arraybuffer" | "blob";
     encode: Encode;
     decode: Decode;
     logger: ((...data: any[]) => void) | null;
@@ -161,7 +161,8 @@ export declare class Socket<R extends Route[] = any> {
     connect(params?: import("./params.js").Given<Params>): void;
     /**
      * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-     * wait for a running join, the socket sends them first.
+     * wait for a running join, the socket sends them first. `connect` and `reauth` end that wait; the waiting pushes of
+     * channels that have left then fail.
      * @param {(() => void) | null} [callback] called when the connection is closed
      * @param {number} [code] of the close frame
      * @param {string} [reason] of the close frame
@@ -170,10 +171,18 @@ export declare class Socket<R extends Route[] = any> {
     /**
      * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
      * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
-     * If the token belongs to another user, the socket reconnects as that user.
+     * If the token belongs to another user, the socket reconnects as that user. If a function fails, it is called again
+     * until it succeeds. To wait for the new token in all these cases, use `renewed`.
      * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
      */
     reauth(): Promise<boolean>;
+    /**
+     * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
+     * connection. From then on, the socket belongs to that token's user.
+     * @param {number} [timeout] milliseconds
+     * @returns {Promise<void>} rejects at `disconnect`, and after the timeout; the socket keeps trying after a timeout
+     */
+    renewed(timeout?: number): Promise<void>;
     /**
      * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
      * @template {Topics<R>} [N=Topics<R>]

@@ -1,4 +1,5 @@
 export type TokenCall = {
     round: number;
     skipCache: boolean;
+    demand: number;
 };

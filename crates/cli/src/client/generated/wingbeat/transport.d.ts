@@ -9,7 +9,10 @@ export type Connection = {
      * the subprotocol that the server has selected
      */
     protocol?: string;
-    binaryType: BinaryType;
+    /**
+     * npm `ws` has other values than a browser
+     */
+    binaryType: string;
     onopen: ((event: any) => any) | null;
     onmessage: ((event: any) => any) | null;
     onerror: ((event: any) => any) | null;
@@ -43,7 +46,7 @@ export type Closed = {
  * @property {number} readyState
  * @property {number} [bufferedAmount] React Native and mock-socket do not have it
  * @property {string} [protocol] the subprotocol that the server has selected
- * @property {BinaryType} binaryType
+ * @property {string} binaryType npm `ws` has other values than a browser
  * @property {((event: any) => any) | null} onopen
  * @property {((event: any) => any) | null} onmessage
  * @property {((event: any) => any) | null} onerror
