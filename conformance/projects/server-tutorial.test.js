@@ -2,7 +2,7 @@
 // The test runs every block of the pages, and changes nothing in them but the two ports.
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
@@ -12,6 +12,7 @@ import { holdPort } from "../kit/port.js";
 import { variable } from "../kit/program.js";
 import { checkField, checkUserText } from "../kit/text.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
+import { now, sign } from "../standalone/server.js";
 import { Reader } from "./reader.js";
 import { say, shows } from "./user.js";
 
@@ -129,11 +130,31 @@ async function reconnect(tutorial, ann) {
   await cleo.close();
 }
 
+/** The backend's tokens last ten minutes, so the test signs shorter ones. @param {Tutorial} tutorial @param {Page} ann */
+async function outlastToken(tutorial, ann) {
+  const secret = /JWT_SECRET=(\w+)/.exec(readFileSync(join(tutorial.reader.folder, ".env"), "utf8"))?.[1];
+  const bob = await browser.newPage();
+  /** @type {number[]} */
+  const expiries = [];
+  await bob.route("**/token", (route) => {
+    const exp = now() + 4;
+    expiries.push(exp);
+    const token = sign({ sub: "bob", exp, info: { name: "Bob" }, topics: { "team:1": ["presence"] } }, secret);
+    return route.fulfill({ json: { id: "bob", name: "Bob", token } });
+  });
+  await bob.goto(`${tutorial.backend.url}/?user=bob`);
+  await shows(bob, "Online: Ann, Bob");
+  const expiry = Math.max(...expiries);
+  await eventually("the page's token has expired", () => now() > expiry);
+  await notify(ann, "bob", "Later");
+  await bob.getByRole("listitem").getByText("Later").waitFor();
+  await bob.close();
+}
+
 /** @param {Tutorial} tutorial */
 async function refuseBadRequests(tutorial) {
   const ann = { "X-Fake-User": "ann" };
-  const now = `${Math.floor(Date.now() / 1000)}`;
-  const wronglySigned = { "webhook-id": "1", "webhook-timestamp": now, "webhook-signature": "v1,AAAA" };
+  const wronglySigned = { "webhook-id": "1", "webhook-timestamp": String(now()), "webhook-signature": "v1,AAAA" };
   const event = { type: "user.offline", data: { id: "ann" } };
   for (const [path, fields, body, expected] of /** @type {const} */ ([
     ["/notify", {}, { to: "bob", text: "a" }, 401],
@@ -174,6 +195,7 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       const ann = await open(tutorial, "ann");
       await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
       await t.test("a page reconnects with a new token, and gets what it has missed once", () => reconnect(tutorial, ann));
+      await t.test("a page outlasts its token", () => outlastToken(tutorial, ann));
       await t.test("the backend refuses strangers, bad messages and unsigned events", () => refuseBadRequests(tutorial));
       await t.test("a notification has its own direction, and stays in its place", async () => {
         await checkField(ann.getByRole("textbox"));

@@ -82,7 +82,7 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     let options: &[&str] = match suite {
         "distance" | "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "deploy" | "peers" | "proxies" | "sse" => &["--test-force-exit"],
+        "deploy" | "peers" | "proxies" | "recipes" | "sse" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -239,12 +239,23 @@ pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests the browser client: its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     let sources = workspace.root.join("crates/channels/js");
-    let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(sources))?;
+    let mut node = workspace.command("node");
+    if workspace.is_thorough && std::env::var_os("USERS_SCHEDULES").is_none() {
+        node.env("USERS_SCHEDULES", "10000");
+    }
+    let modules = workspace.try_run(node.arg("--test").current_dir(sources))?;
     let tarball = pack::run(workspace)?;
     let mut package = node_test(workspace, "package");
     package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?).envs(install::browser_for_pages());
     together([modules, workspace.try_run(&mut package)?])
+}
+
+/// Runs the manual's JavaScript recipes against `wingbeat serve`, and pages whose service worker caches their requests.
+pub(crate) fn recipes(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "recipes");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).envs(install::browser_for_pages());
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests the chat in a browser, with the program that `cargo run` builds.

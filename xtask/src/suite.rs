@@ -37,7 +37,7 @@ const OTHERS: &[Stage] = &[
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"], &["links"]],
+    &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse", "recipes"], &["links"]],
     // These steps have upper bounds on real time, so nothing runs beside them.
     &[&["in-time", "timeouts", "distance"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default

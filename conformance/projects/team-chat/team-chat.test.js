@@ -249,6 +249,16 @@ async function outlastTokens(t, site, tabs) {
   t.diagnostic(`each tab has got all ${sent.length} messages`);
 }
 
+/** @param {Site} site @param {[Tab, Tab]} tabs */
+async function outlastRestart(site, tabs) {
+  const [node] = site.nodes;
+  await node.stop("SIGTERM");
+  await site.startNode(node.port);
+  const { access } = await call(site, "", "POST /login", { username: "cleo", password: "demo" });
+  await call(site, access, "POST /teams/3/messages", { text: "Restarted" });
+  for (const tab of tabs) await tab.shows("Night", "cleo: Restarted");
+}
+
 /** @param {TestContext} t @param {Chat} chat */
 async function changeMembers(t, chat) {
   await t.test("a new member reads within 2 s, without a reconnect", (t) => addMember(t, chat));
@@ -276,4 +286,5 @@ test("the team chat with Django", { concurrency: true, timeout: 10 * PATIENCE },
     t.test("ten expiries of a team's token lose no message, and change no list of presences", (t) => outlastTokens(t, site, tabs)),
     t.test("members change", { concurrency: false }, (t) => changeMembers(t, chat)),
   ]);
+  await t.test("the pages get messages after a restart of a node", () => outlastRestart(site, tabs));
 });
