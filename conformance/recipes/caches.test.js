@@ -104,7 +104,10 @@ async function stream(token) {
     return void follow("/socket/sse?topic=news", () => null, (event) => (text += JSON.stringify(event)));
   }
   const response = await fetch("/socket/sse?topic=news", { headers: { Authorization: `Bearer ${token}` } });
-  response.body.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write: (chunk) => void (text += chunk) }));
+  const write = (chunk) => {
+    text += chunk;
+  };
+  response.body.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write }));
 }
 
 /** Runs in the page. */
