@@ -1,8 +1,9 @@
 //! The server's input budget. A server with 4 MiB of memory has 1 MiB for it, and admits large messages to
 //! three quarters of that.
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,8 @@ use wingbeat_transport::{
     ResponseBody, Server, Upgrade, WebSocket, memory,
 };
 
-use crate::support::{Event, TestServer, config, in_turn, options, probe, silent};
+use crate::support::clock::poll_once;
+use crate::support::{Event, Events, TestServer, config, in_turn, options, probe, silent};
 
 const KB: usize = 1000;
 
@@ -160,25 +162,77 @@ fn bodies_count_until_they_are_dropped() {
     assert_eq!(next().expect("space").len(), 70 * KB);
 }
 
-#[test]
-fn a_short_budget_leaves_one_inflated_message_in_the_queue_of_a_loop() {
-    let (open, _events) = probe(silent);
+/// A server whose loops at `/loop` only hand their sockets to the test.
+fn with_loops() -> (TestServer, Receiver<WebSocket>, Events) {
+    let (open, events) = probe(silent);
     let (sender, sockets) = channel();
     let keep = move |socket| std::future::ready(sender.send(socket).expect("the test waits"));
     let server = server().handler("/", options(), open);
-    let server = TestServer::start(server.socket("/loop", options().with_deflate(DeflateConfig::DEFAULT), keep));
-    let mut upload = server.open("/");
-    begin_upload(&server, &mut upload, 600 * KB);
+    (TestServer::start(server.socket("/loop", options().with_deflate(DeflateConfig::DEFAULT), keep)), sockets, events)
+}
 
-    let (mut peer, _) = Peer::open_deflating(server.addr(), "/loop", DeflateConfig::DEFAULT);
-    let mut socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+/// Lets the server handle what `send` writes in one read.
+fn send_at_once(server: &TestServer, send: impl FnOnce()) {
     let release = crate::support::hold(server.workers());
-    (0..10).for_each(|_| peer.send_binary(&vec![0; 60 * KB]));
+    send();
     drop(release);
-    for _ in 0..10 {
-        eventually("a message is queued", || socket.waiting_messages() > 0);
-        in_turn(&server, |_| ());
-        assert_eq!(socket.waiting_messages(), 1);
-        block_on(socket.recv()).expect("a message");
+    server.clock().advance(Duration::from_secs(1));
+}
+
+#[test]
+fn a_short_budget_keeps_a_large_or_compressed_message_from_a_loop_until_it_asks_or_the_budget_recovers() {
+    for (is_compressed, asks) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (server, sockets, _events) = with_loops();
+        let mut upload = server.open("/");
+        let last_byte = begin_upload(&server, &mut upload, 600 * KB);
+        let open_deflating = || Peer::open_deflating(server.addr(), "/loop", DeflateConfig::DEFAULT).0;
+        let mut peer = if is_compressed { open_deflating() } else { server.open("/loop") };
+        let mut socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+        send_at_once(&server, || (0..2).for_each(|_| peer.send_binary(&vec![0; 20 * KB])));
+        assert_eq!(socket.waiting_messages(), 0);
+        if asks {
+            block_on(socket.recv()).expect("a message");
+            server.clock().advance(Duration::from_secs(1));
+            assert_eq!(socket.waiting_messages(), 0);
+        } else {
+            upload.write(&[last_byte]);
+            server.clock().advance_until("the server reads on", || socket.waiting_messages() == 2);
+        }
     }
+}
+
+#[test]
+fn the_queue_of_a_loop_is_full_once_the_budget_is_short() {
+    let (server, sockets, _events) = with_loops();
+    let (mut peer, _) = Peer::open_deflating(server.addr(), "/loop", DeflateConfig::DEFAULT);
+    let socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+    send_at_once(&server, || (0..16).for_each(|_| peer.send_binary(&vec![0; 60 * KB])));
+    assert_eq!(socket.waiting_messages(), 9, "they take just over half of the budget");
+}
+
+#[test]
+fn the_message_of_a_loop_waits_while_the_queue_moves_and_ends_no_stalled_loop_meanwhile() {
+    let (server, sockets, _events) = with_loops();
+    let clock = server.clock();
+    let mut stalled = server.open("/loop");
+    let _stalled_socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+    send_at_once(&server, || stalled.send_binary(&vec![0; 60 * KB]));
+    clock.advance(Duration::from_secs(61));
+
+    // One of these messages fits at a time, and each takes 4 s to arrive.
+    let mut uploads = [(); 6].map(|()| {
+        let mut peer = server.open("/loop");
+        let mut socket = sockets.recv_timeout(PATIENCE).expect("a socket");
+        let rest = begin_waiting(&server, &mut peer, 450 * KB);
+        assert!(poll_once(pin!(socket.recv())).is_none());
+        clock.advance(Duration::ZERO);
+        (peer, rest, socket)
+    });
+    for (peer, rest, socket) in &mut uploads {
+        peer.write(&rest[..100 * KB]);
+        clock.advance(Duration::from_secs(4));
+        peer.write(&rest[100 * KB..]);
+        assert!(block_on(socket.recv()).is_some());
+    }
+    assert!(!stalled.has_input(), "the stalled loop's client is still connected");
 }

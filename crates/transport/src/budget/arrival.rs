@@ -54,6 +54,8 @@ pub(crate) struct ArrivingMessage {
     elapsed: Duration,
     /// How much had arrived at the beginning of the period.
     paced_bytes: usize,
+    /// The ledger's `turns` at the last check, if the message may wait for as long as the queue moves.
+    seen_turns: Option<u64>,
 }
 
 impl ArrivingMessage {
@@ -68,7 +70,14 @@ impl ArrivingMessage {
             state: MessageState::Admitted,
             elapsed: Duration::ZERO,
             paced_bytes: 0,
+            seen_turns: None,
         }
+    }
+
+    /// Limits only the time in which no waiting message is admitted. That suits the client of a loop: all loops ask at
+    /// once after a stall of the application, and their clients have no protocol for sending a message again.
+    pub(crate) fn wait_while_queue_moves(&mut self) {
+        self.seen_turns = Some(0);
     }
 
     pub(crate) fn state(&self) -> MessageState {
@@ -127,9 +136,19 @@ impl ArrivingMessage {
 
     /// Tries again to admit a waiting message. If its time is over, this is the last try.
     fn check_wait(&mut self, max_wait: Duration) {
+        if let Some(seen_turns) = &mut self.seen_turns {
+            let turns = self.claim.holder.with_ledger(|ledger, _| ledger.turns);
+            if std::mem::replace(seen_turns, turns) != turns {
+                self.elapsed = Duration::ZERO;
+            }
+        }
         let waited = self.elapsed;
+        // While the queue moves, such a message gets its memory without another client losing its messages.
+        let needs_stuck_memory = self.seen_turns.is_none() || waited >= PACE_PERIOD;
         self.decide(|ledger, key| {
-            ledger.end_stuck_holders();
+            if needs_stuck_memory {
+                ledger.end_stuck_holders();
+            }
             // In a long queue, each message comes first just before its time is over. It then needs more time to
             // collect its memory, or only the smallest messages would get through.
             let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };

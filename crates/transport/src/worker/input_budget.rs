@@ -8,7 +8,7 @@ use crate::budget::{ArrivingMessage, Claim, InputBudget, MAX_WAIT, MessageProgre
 use crate::closed::EndLimit;
 use crate::connection::Connection;
 use crate::connection::deadlines::TICK;
-use crate::connection::life::Recipient;
+use crate::connection::life::{PauseReason, Recipient};
 use crate::context::Context;
 use crate::stream::Stream;
 use crate::worker::inbox::Command;
@@ -52,18 +52,19 @@ impl Context<'_> {
     pub(crate) fn count_kept_input(&mut self) {
         let connection = self.connection_ref();
         let progress = connection.message_progress();
-        let is_unasked = connection.saves_memory(&self.turn.state.input_budget) && self.is_unasked(progress);
-        if is_unasked {
-            self.connection().change_life(|life| life.wait_until_asked());
+        let reserved_bytes = connection.arrival().map_or(0, ArrivingMessage::reserved_bytes);
+        if progress.announced_bytes > reserved_bytes.max(Claim::UNCOUNTED_BYTES) {
+            self.pause_unless_asked();
         }
 
         let connection = self.connection_ref();
+        let is_unasked = connection.life.waits_until_asked();
         // The input that was kept at a pause, and the arriving message, count only if they are large enough.
         let rest_bytes = connection.rest.capacity();
         let counts_rest = connection.left_over && rest_bytes > Claim::UNCOUNTED_BYTES;
         let counts_message = progress.buffer_bytes > Claim::UNCOUNTED_BYTES;
         let has_claim = connection.rare.as_ref().is_some_and(|rare| rare.input.is_some());
-        if !counts_message && !counts_rest && !has_claim {
+        if !counts_message && !counts_rest && !has_claim && !is_unasked {
             return;
         }
 
@@ -76,21 +77,29 @@ impl Context<'_> {
             return self.refuse_input();
         }
 
-        if !counts_message {
+        if is_unasked {
+            // The message reserves nothing more, but its checks notice when the budget has recovered.
+            self.arriving_message();
+        } else if !counts_message {
             self.stop_counting_message();
         } else if is_long_poll {
             self.change_arrival(|message| message.count(progress.buffer_bytes));
-        } else if !is_unasked {
+        } else {
             self.change_arrival(|message| message.handle_progress(progress));
         }
     }
 
-    /// Whether the arriving message needs more memory than it has reserved, and no loop has asked for it.
-    fn is_unasked(&self, progress: MessageProgress) -> bool {
-        let connection = self.connection_ref();
-        let reserved_bytes = connection.arrival().map_or(0, ArrivingMessage::reserved_bytes);
-        let needs_memory = progress.announced_bytes > reserved_bytes.max(Claim::UNCOUNTED_BYTES);
-        needs_memory && !connection.is_asked_for && !connection.life.drops_input(self.turn.state.deadlines.now)
+    /// Call this before a message takes memory of the budget. Returns whether that must wait until the loop asks for it.
+    #[cold]
+    pub(crate) fn pause_unless_asked(&mut self) -> bool {
+        let mut connection = self.connection();
+        let must_wait = connection.saves_memory(&connection.turn.input_budget)
+            && !connection.is_asked_for
+            && !connection.life.drops_input(connection.turn.deadlines.now);
+        if must_wait {
+            connection.change_life(|life| life.wait_until_asked());
+        }
+        must_wait
     }
 
     /// Drops the record of the arriving message, and also the connection's claim if that is no longer used.
@@ -132,6 +141,10 @@ impl Context<'_> {
             return;
         }
         connection.rare_mut().check_at = next;
+        if connection.life.waits_until_asked() && !connection.turn.input_budget.is_short() {
+            connection.change_life(|life| life.resume(PauseReason::NotAsked));
+            return self.count_kept_input();
+        }
         let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
         let is_paused = connection.life.is_paused() || (connection.readable && connection.may_read());
         // A message waits for memory for at most a sixth of the idle timeout, which is `MAX_WAIT` by default. The
@@ -172,7 +185,10 @@ impl Context<'_> {
     fn arriving_message(&mut self) -> &mut ArrivingMessage {
         if self.connection_ref().arrival().is_none() {
             let copies = 1;
-            let message = Box::new(ArrivingMessage::new(self.own_claim(), copies));
+            let mut message = Box::new(ArrivingMessage::new(self.own_claim(), copies));
+            if self.connection_ref().life.recipient() == Recipient::Loop {
+                message.wait_while_queue_moves();
+            }
             let mut connection = self.connection();
             connection.rare_mut().check_at = connection.turn.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
             connection.rare_mut().arrival = Some(message);

@@ -23,6 +23,9 @@ use crate::worker::callbacks::Panicked;
 use crate::worker::inbox::has_commands;
 use crate::worker::watchdog::WorkerActivity;
 
+/// The bit in the first byte of a frame that marks a compressed message (RFC 7692 §6).
+const RSV1: u8 = 0x40;
+
 /// Why the worker has stopped delivering the messages of the current input.
 enum RunEnd {
     /// No further message can be delivered now.
@@ -192,6 +195,20 @@ impl Context<'_> {
             && connection.change_life(|life| life.hold_end(InputEnd::Close))
     }
 
+    /// Whether `input` begins with a compressed message that must wait until its loop asks for it. Only inflating it
+    /// would show how much memory it takes.
+    #[inline]
+    fn holds_compressed(&mut self, input: &[u8]) -> bool {
+        let connection = self.connection_ref();
+        let is_compressed = connection.pool.is_some() && input.first().is_some_and(|first| first & RSV1 != 0);
+        if !is_compressed || connection.protocol.is_receiving() || connection.life.recipient() != Recipient::Loop {
+            return false;
+        }
+        let must_wait = self.pause_unless_asked();
+        self.connection().is_asked_for = false;
+        must_wait
+    }
+
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
     #[cold]
     fn take_watched(&mut self, input: &mut [u8]) -> Option<usize> {
@@ -286,7 +303,7 @@ impl Context<'_> {
     /// complete. Returns `Break` if the delivery must stop: after a Close or an error, or if more input is needed.
     #[inline(never)]
     fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> ControlFlow<RunEnd> {
-        if self.holds_close(input) {
+        if self.holds_close(input) || self.holds_compressed(input) {
             return ControlFlow::Break(RunEnd::Over);
         }
         let connection = &mut self.turn.slots[self.index as usize].connection;

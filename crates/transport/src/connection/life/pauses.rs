@@ -12,6 +12,7 @@ pub(crate) enum PauseReason {
     /// The application reads the connection in a `recv` loop, and the queue of messages for that loop is full.
     LoopFull,
     /// The arriving message needs memory while the input budget is short, and the `recv` loop has not asked for it yet.
+    /// The pause also ends when the budget has recovered, because a loop that only sends never asks.
     NotAsked,
     /// The input has reached an end, and the `recv` loop has not taken the messages before it yet.
     HeldEnd,
@@ -41,6 +42,10 @@ impl Life {
     #[inline]
     pub(crate) fn is_paused(&self) -> bool {
         self.pauses != PauseReasons::NONE
+    }
+
+    pub(crate) fn waits_until_asked(&self) -> bool {
+        self.pauses.contains(PauseReason::NotAsked)
     }
 
     pub(crate) fn pause(&mut self, reason: PauseReason) {

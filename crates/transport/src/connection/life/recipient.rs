@@ -79,7 +79,7 @@ impl Life {
 
     /// Whether reading is paused until the loop finds its queue empty.
     pub(crate) fn waits_for_empty_queue(&self) -> bool {
-        self.pauses.contains(PauseReason::HeldEnd) || self.pauses.contains(PauseReason::NotAsked)
+        self.pauses.contains(PauseReason::HeldEnd) || self.waits_until_asked()
     }
 }
 
