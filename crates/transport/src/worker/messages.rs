@@ -16,6 +16,7 @@ use wingbeat_websocket::{
 };
 
 use crate::clock;
+use crate::connection::InputVolume;
 use crate::connection::life::{EndAction, InputEnd, PING_PAYLOAD, Recipient};
 use crate::context::Context;
 use crate::handler::Handler;
@@ -205,7 +206,13 @@ impl Context<'_> {
             return false;
         }
         let must_wait = self.pause_unless_asked();
-        self.connection().is_asked_for = false;
+        let mut connection = self.connection();
+        connection.is_asked_for = false;
+        if must_wait {
+            // Many loops may ask at once. As uploads, only a few of their messages are inflated in one turn, so the
+            // loops can take them before the budget overflows.
+            connection.volume = InputVolume::Bulk;
+        }
         must_wait
     }
 
