@@ -231,7 +231,6 @@ impl Feeder {
         queue.note_time(cx.turn.state.deadlines.now);
         queue.push(incoming);
         if bytes > Claim::UNCOUNTED_BYTES {
-            cx.connection().is_asked_for = false;
             let claim = self.claim.get_or_insert_with(|| Box::new(cx.claim_input()));
             claim.set(claim.bytes() + bytes);
         }

@@ -115,6 +115,7 @@ impl Context<'_> {
     /// be dropped.
     #[inline]
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
+        self.connection().is_asked_for = false;
         // A message that has come in one read was never counted. Only decompression can make it large.
         let is_counted = self.connection_ref().arrival().is_some();
         let needs_budget = is_counted || (bytes > Claim::UNCOUNTED_BYTES && self.is_compressed());

@@ -196,24 +196,20 @@ impl Context<'_> {
             && connection.change_life(|life| life.hold_end(InputEnd::Close))
     }
 
-    /// Whether `input` begins with a compressed message that must wait until its loop asks for it. Only inflating it
-    /// would show how much memory it takes.
+    /// Whether `input` begins or continues a compressed message that must wait until its loop asks for it. Only
+    /// inflating it would show how much memory it takes.
     #[inline]
     fn holds_compressed(&mut self, input: &[u8]) -> bool {
         let connection = self.connection_ref();
-        let is_compressed = connection.pool.is_some() && input.first().is_some_and(|first| first & RSV1 != 0);
-        if !is_compressed || connection.protocol.is_receiving() || connection.life.recipient() != Recipient::Loop {
+        let begins_compressed = input.first().is_some_and(|first| first & RSV1 != 0);
+        let may_inflate = connection.pool.is_some() && (connection.protocol.is_receiving() || begins_compressed);
+        if !may_inflate || connection.life.recipient() != Recipient::Loop || !self.pause_unless_asked() {
             return false;
         }
-        let must_wait = self.pause_unless_asked();
-        let mut connection = self.connection();
-        connection.is_asked_for = false;
-        if must_wait {
-            // Many loops may ask at once. As uploads, only a few of their messages are inflated in one turn, so the
-            // loops can take them before the budget overflows.
-            connection.volume = InputVolume::Bulk;
-        }
-        must_wait
+        // Many loops may ask at once. As uploads, only a few of their messages are inflated in one turn, so the loops
+        // can take them before the budget overflows.
+        self.connection().volume = InputVolume::Bulk;
+        true
     }
 
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
