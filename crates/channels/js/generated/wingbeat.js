@@ -209,6 +209,7 @@ var Timer = class {
 };
 // crates/channels/js/wingbeat/deadline.js
 const MAX_GRACE_MS = 1e3;
+const MAX_DELAY_MS = 2 ** 31 - 1;
 var Deadline = class {
 	_timer;
 	start(ms, expire, expectsMessage = () => true) {
@@ -218,7 +219,10 @@ var Deadline = class {
 			const late = Date.now() - due;
 			if (late > 0 && expectsMessage()) this._timer = setTimeout(expire, Math.min(late, MAX_GRACE_MS));
 			else expire();
-		}, ms);
+		}, Math.min(ms, MAX_DELAY_MS));
+	}
+	unref() {
+		this._timer?.unref?.();
 	}
 	cancel() {
 		clearTimeout(this._timer);
@@ -278,6 +282,7 @@ var Push = class {
 				status: "timeout",
 				response: {}
 			}));
+			deadline.unref();
 		});
 	}
 	resend(timeout) {
@@ -563,11 +568,10 @@ var LongPoll = class {
 	onprogress;
 	_address;
 	_retryAfterMs = 0;
-	_headers = { Accept: "application/json" };
+	_headers = {};
 	_token = null;
 	_cursor = 0;
 	_repeats = false;
-	_polls = 0;
 	_posts = 0;
 	_lines = [];
 	_flushing = null;
@@ -667,7 +671,7 @@ var LongPoll = class {
 		const controller = new AbortController();
 		if (isPoll) {
 			this._waiting = controller;
-			if (this._token !== null) headers.Accept = `application/json; poll=${++this._polls}`;
+			headers.Accept = `application/json; poll=${nonce()}`;
 		} else {
 			this._posting = controller;
 			Object.assign(headers, {
@@ -801,6 +805,9 @@ function refusalKind(response) {
 	}
 	if (stale) return "invalid token";
 	return response?.reason === "too many channels joined" ? "too many channels" : "other";
+}
+function isTemporary(response) {
+	return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
 }
 function staleIn(reason) {
 	if (/revoked for this topic$/.test(reason)) return "socket";
@@ -1440,6 +1447,7 @@ function kindOf(cause) {
 const REFUSAL = "wingbeat.refusal";
 var Login = class {
 	hasToken = false;
+	mayOpenToRefuse = false;
 	_asksInUrl = false;
 	_hasAsked = false;
 	dial(socket, url, token) {
@@ -1447,13 +1455,16 @@ var Login = class {
 		const params = Object(socket._connector.params);
 		this.hasToken = Boolean(token || params.token);
 		if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
+		this.mayOpenToRefuse = false;
 		if (token) return new transport(url, [
 			"phoenix",
 			BEARER + encodeToken(token),
 			REFUSAL
 		]);
 		const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
-		return new transport(this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken) ? `${url}&_wingbeat_refusal=1` : url, void 0);
+		const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
+		this.mayOpenToRefuse = Boolean(asks);
+		return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, void 0);
 	}
 	handleClose(code, hasOpened) {
 		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._hasAsked;
@@ -1716,6 +1727,7 @@ var Connector = class {
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
 		const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
 		const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
+		if (isFinal) this._socket._renewal.demands.handleRefusal(this._demand, closed.reason);
 		if (this._hasOpened && !isRefusal) this._endToken(false);
 		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
 		let fallsBack = false;
@@ -1936,9 +1948,11 @@ var Demands = class {
 	accepted = 0;
 	cached = 0;
 	required = 0;
+	refusal;
 	_waiters = new Set();
 	add(isLogin) {
 		this.latest += 1;
+		this.refusal = void 0;
 		if (isLogin) this.required = this.latest;
 	}
 	isMet() {
@@ -1950,11 +1964,21 @@ var Demands = class {
 	handleAccepted(number) {
 		this.accepted = Math.max(this.accepted, number);
 		this.required = Math.max(this.required, number);
-		if (this.isMet()) this.endWaits();
+		if (this.isMet()) this._endWaits();
+	}
+	handleRefusal(number, reason) {
+		if (number !== this.latest) return;
+		this.refusal = new Error(`expected the server to accept a new token, but it refused: ${reason}`);
+		this._endWaits(this.refusal);
+	}
+	handleDisconnect() {
+		this.required = this.latest;
+		this._endWaits(new Error("the socket was disconnected before it had a new token"));
 	}
 	wait(timeout) {
 		return new Promise((resolve, reject) => {
 			if (this.isMet()) return resolve();
+			if (this.refusal) return reject(this.refusal);
 			const deadline = new Deadline();
 			const end = (error) => {
 				deadline.cancel();
@@ -1966,7 +1990,7 @@ var Demands = class {
 			deadline.start(timeout, () => end(new Error(`expected the server to accept a new token within ${timeout} ms`)));
 		});
 	}
-	endWaits(error) {
+	_endWaits(error) {
 		for (const end of this._waiters) end(error);
 	}
 };
@@ -1989,6 +2013,10 @@ var Renewal = class {
 		this._retryTimer = new Timer(retry, (tries) => socket._token.pauseLeft() + socket.reconnectAfterMs(tries));
 	}
 	handleOpen(demand) {
+		if (this._socket._connector.login.mayOpenToRefuse && demand > this.demands.accepted) this._socket.ping(() => this._handleAccepted(demand));
+		else this._handleAccepted(demand);
+	}
+	_handleAccepted(demand) {
 		const { _token: token } = this._socket;
 		this.demands.handleAccepted(demand);
 		if (token.phase === "failed" && !token.backoff) token.expire();
@@ -2009,9 +2037,9 @@ var Renewal = class {
 			if (isForSocket) this.begin();
 			else channel?._rights.renew(true);
 		} else if (this._sent && ref === this._sent.ref) {
-			const { call } = this._sent;
+			const sent = this._sent;
 			this._sent = void 0;
-			this._handleReply(call, payload);
+			this._handleReply(sent, payload);
 		}
 	}
 	begin(...waiters) {
@@ -2030,23 +2058,32 @@ var Renewal = class {
 		if (isRefused && !isExpected) socket._report("reauth_error", reply.response);
 		if (round !== void 0 && round !== token.round) return;
 		if (token.phase === "stale" && socket.isConnected()) return this._fetch();
-		if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
+		if (isRefused) {
+			const kind = isTemporary(reply.response) ? "temporary" : "invalid";
+			token.handleRefusal(isForJoins ? "no right" : kind);
+		}
 		if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
 		this.waiters = void 0;
 		this._deadline.cancel();
 		const graceMs = round === void 0 ? socket.connectTimeoutMs - socket.timeout : 0;
-		if (!isRefused || refusalKind(reply.response) === "invalid token") this._retryLater(graceMs);
+		this._retryLater(isRefused ? reply.response?.retry_after_ms : graceMs);
 		for (const waiter of waiters) waiter(isRenewed);
 		for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
 	}
 	_retryLater(extraMs) {
-		if (this.demands.isMet() || !this._socket.isConnected()) this._retryTimer.reset();
+		const { demands } = this;
+		if (demands.isMet() || demands.refusal || !this._socket.isConnected()) this._retryTimer.reset();
 		else this._retryTimer.scheduleTimeout(extraMs);
 	}
-	_handleReply(call, reply) {
+	_handleReply({ call, lacksToken }, reply) {
 		const socket = this._socket;
 		if (reply?.status === "ok") this.demands.handleAccepted(call.demand);
-		if (!(reply?.status === "error" && refusalKind(reply.response) === "other user") || !socket.isConnected()) this.finish(call.round, reply);
+		const kind = reply?.status === "error" && refusalKind(reply.response);
+		const isOtherUser = kind === "other user";
+		if (kind && !isOtherUser && !isTemporary(reply.response)) {
+			if (kind !== "invalid token" || lacksToken) this.demands.handleRefusal(call.demand, reply.response?.reason ?? JSON.stringify(reply.response));
+		}
+		if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
 		else if (socket._token.isNewest(call)) this._changeUser();
 		else if (call.round === socket._token.round) {
 			socket._token.expire();
@@ -2070,7 +2107,8 @@ var Renewal = class {
 		this._deadline.start(socket.timeout, () => this.finish());
 		connector.withCredentials((params, auth_token, call) => {
 			if (!socket.isConnected()) return;
-			if (!connector.login.hasToken && (auth_token || params?.token)) {
+			const hasToken = auth_token || params?.token;
+			if (!connector.login.hasToken && hasToken) {
 				token.expire();
 				return connector.abandon();
 			}
@@ -2082,9 +2120,11 @@ var Renewal = class {
 				}),
 				auth_token
 			};
+			const lacksToken = connector.login.hasToken && !hasToken;
 			this._sent = {
 				ref: socket.makeRef(),
-				call
+				call,
+				lacksToken
 			};
 			socket.push({
 				join_ref: null,
@@ -2162,17 +2202,17 @@ var Socket = class {
 			this._connector.stop(code, reason);
 			if (!conn) callSafely(done);
 		});
-		this._renewal.demands.endWaits(new Error("the socket was disconnected before it had a new token"));
+		this._renewal.demands.handleDisconnect();
 		for (const channel of this.channels) channel.awaitAnswers();
 		this._disconnect();
 	}
 	reauth() {
-		const isLogin = this._disconnects.length > 0 || this._connector.isStopped();
+		const isLogin = this._disconnects.length > 0 || !this._connector._wanted;
 		this._renewal.demands.add(isLogin);
 		this._expireTokens();
-		this._disconnect(true);
+		if (isLogin || !this.isConnected()) this._finishLeaves();
+		this._disconnect();
 		if (this._connector.isStopped()) this._connector.abandon();
-		if (!this.isConnected()) this._finishLeaves();
 		return new Promise((resolve) => this._renewal.begin(resolve));
 	}
 	renewed(timeout = this.timeout) {
@@ -2337,8 +2377,9 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		if (!signal.aborted) state.handleFetched();
 		if (fresh) query.set("token", fresh);
 		query.set("_wingbeat_nonce", nonce());
+		const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
 		const response = await fetch(`${url}&${query}`, {
-			headers: { Accept: "text/event-stream" },
+			headers,
 			signal,
 			cache: "no-store"
 		});

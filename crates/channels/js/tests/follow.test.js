@@ -25,6 +25,7 @@ async function pass(ms) {
 class Run {
   /** @type {string[]} without their random part */ urls = [];
   /** @type {(string | undefined)[]} */ nonces = [];
+  /** @type {string[]} */ accepts = [];
   /** @type {string[]} */ texts = [];
   /** @type {(string | number)[]} */ errors = [];
   /** @type {ReadableStreamDefaultController | undefined} */ stream;
@@ -36,8 +37,9 @@ class Run {
   stop = () => {};
 
   async start() {
-    globalThis.fetch = async (url, { signal } = {}) => {
+    globalThis.fetch = async (url, { signal, headers } = {}) => {
       signal?.throwIfAborted();
+      this.accepts.push(Object(headers).Accept);
       this.signal = signal;
       const [address = "", nonce] = `${url}`.split(/&_wingbeat_nonce=/);
       this.urls.push(address);
@@ -160,10 +162,12 @@ test("a function that fails with the argument is next called without it", async 
   assert.deepEqual(run.errors, [LATER, "no such path", LATER]);
 });
 
-test("no two requests have the same URL, even with the same token", async () => {
+test("no two requests have the same URL or Accept, even with the same token", async () => {
   const run = Object.assign(new Run(), { status: 502, token: async () => "t" });
   await run.start();
   await pass(5000);
   assert.equal(run.urls[0], run.urls[1]);
   assert.notEqual(run.nonces[0], run.nonces[1]);
+  assert.notEqual(run.accepts[0], run.accepts[1]);
+  assert.match(run.accepts[0] ?? "", /^text\/event-stream; nonce=[a-z0-9]+$/);
 });

@@ -42,7 +42,7 @@ test("cl_a_long_poll_opens_with_a_session_and_polls_on", async (t) => {
   assert.equal(transport.readyState, 0);
   assert.throws(() => transport.send("[]"), /still connecting/);
   assert.equal(withoutNonce(server.poll.url), "http://server/socket/longpoll?a=1&vsn=2.0.0");
-  assert.equal(server.poll.headers["Accept"], "application/json");
+  assert.match(server.poll.headers["Accept"] ?? "", /^application\/json; poll=[a-z0-9]+$/);
   await server.poll.answer({ status: 410, token: "S", messages: [] });
   assert.deepEqual([heard, transport.readyState], [[["open"]], 1]);
   assert.equal(server.poll.url.searchParams.get("token"), "S");
@@ -474,7 +474,7 @@ test("a message that is too big for the server closes with 1009", async (t) => {
   }
 });
 
-test("each POST and each poll has the next number", async (t) => {
+test("each POST has the next number", async (t) => {
   const { server, transport } = await open(t);
   for (const number of [1, 2, 3]) {
     transport.send("[1]");
@@ -482,8 +482,20 @@ test("each POST and each poll has the next number", async (t) => {
     assert.equal(server.post.headers["Accept"], `application/json; post=${number}`);
     await server.post.answer({ status: 200 });
   }
-  await server.poll.answer({ status: 204, token: "S", messages: [] });
-  assert.equal(server.poll.headers["Accept"], "application/json; poll=2");
+});
+
+test("no two GETs have the same Accept, even in different sessions", async (t) => {
+  const { server } = await polling(t);
+  const accepts = new Set();
+  for (const _session of [1, 2]) {
+    for (const status of [410, 204, 204]) {
+      accepts.add(server.poll.headers.Accept);
+      await server.poll.answer({ status, token: "S", messages: [] });
+    }
+    new LongPoll("ws://server/socket/websocket?a=1&vsn=2.0.0");
+    await settle();
+  }
+  assert.equal(accepts.size, 6);
 });
 
 test("no two sessions are opened with the same URL", async (t) => {

@@ -100,9 +100,12 @@ test("renewed rejects after its timeout and at a disconnect, and a call that han
   assert.match(await long(), /disconnected/);
 });
 
-test("a refused renewal is repeated only if its token was invalid", () => {
+test("a refused renewal is repeated only if its token was invalid, or the refusal is temporary", () => {
   for (const { response, renewals } of [
     { response: { stale: "token" }, renewals: 2 },
+    { response: { reason: "reauth timeout" }, renewals: 2 },
+    { response: { reason: "reauth crashed" }, renewals: 2 },
+    { response: { reason: "rate_limited", retry_after_ms: 0 }, renewals: 2 },
     { response: { reason: "unmatched topic" }, renewals: 1 },
   ]) {
     beforeCleo().socket.reauth();
@@ -110,6 +113,105 @@ test("a refused renewal is repeated only if its token was invalid", () => {
     mock.timers.tick(5000);
     assert.equal(latest().events.length, renewals);
   }
+});
+
+test("a renewal is repeated after the time that the server names", async () => {
+  const { socket } = beforeCleo();
+  socket.reauth();
+  const state = watch(socket.renewed());
+  latest().reply("error", { reason: "token cannot be verified yet", retry_after_ms: 2000 });
+  mock.timers.tick(1999);
+  assert.deepEqual(latest().events, ["reauth"]);
+  mock.timers.tick(1101);
+  assert.deepEqual(latest().events, ["reauth", "reauth"]);
+  latest().reply();
+  assert.equal(await state(), "resolved");
+});
+
+for (const { name, before, after, response } of [
+  { name: "the server cannot renew", before: "bob", after: "cleo", response: { reason: "reauth is not supported" } },
+  { name: "a user has no token", before: "bob", after: null, response: { reason: "token is missing", stale: "token" } },
+  { name: "a guest stays a guest", before: null, after: null, response: { reason: "unmatched topic" } },
+]) {
+  test(`if ${name}, renewed rejects with the reason until the next reauth or connection`, async () => {
+    let token = before;
+    const socket = connected({ authToken: () => token, heartbeatIntervalMs: 3_600_000 });
+    token = after;
+    for (const renewals of [1, 2]) {
+      socket.reauth();
+      const state = watch(socket.renewed());
+      assert.equal(await state(), "pending");
+      latest().reply("error", response);
+      assert.match(await state(), RegExp(response.reason));
+      mock.timers.tick(60_000);
+      assert.match(await watch(socket.renewed())(), RegExp(response.reason));
+      assert.equal(latest().events.length, renewals);
+    }
+    latest().drop();
+    mock.timers.tick(1000);
+    latest().open();
+    assert.equal(await watch(socket.renewed())(), "resolved");
+  });
+}
+
+test("the refusal of a cached token is not final for a later reauth", async () => {
+  const { socket } = beforeCleo(fails);
+  socket.reauth();
+  const state = watch(socket.renewed());
+  latest().say(null, null, "phoenix", "phx_expiring", { expires_in_ms: 150_000 });
+  latest().reply("error", { reason: "the account is closed" });
+  mock.timers.tick(5000);
+  latest().reply();
+  assert.equal(await state(), "resolved");
+});
+
+test("a connection that may have opened only for a refusal counts after its first reply", async () => {
+  const { socket } = beforeCleo();
+  latest().drop(1001);
+  socket.reauth();
+  const state = watch(socket.renewed(Infinity));
+  const open = () => {
+    mock.timers.tick(5000);
+    assert.match(latest().url, /_wingbeat_refusal=1/);
+    latest().open();
+  };
+  open();
+  assert.equal(await state(), "pending");
+  latest().drop(3003, "token is invalid");
+  open();
+  latest().drop(3003, "token is invalid");
+  assert.match(await state(), /refused: token is invalid/);
+  open();
+  latest().reply();
+  assert.equal(await watch(socket.renewed())(), "resolved");
+});
+
+test("renewed can wait without a limit", async () => {
+  mock.timers.reset();
+  const socket = fakeSocket();
+  socket.reauth();
+  const state = watch(socket.renewed(Infinity));
+  await new Promise((resolve) => setTimeout(resolve, 10));
+  socket.disconnect();
+  assert.match(await state(), /disconnected/);
+});
+
+test("a new socket does not connect with the cached token after reauth", () => {
+  const { backend } = beforeCleo(fails, fails);
+  const socket = fakeSocket({ params: backend.params });
+  socket.reauth();
+  socket.connect();
+  for (const ms of [100, 200]) mock.timers.tick(ms);
+  assert.deepEqual(users(), ["cleo"]);
+});
+
+test("a disconnect after reauth also forbids the cached token", () => {
+  const { socket } = beforeCleo(fails, fails);
+  socket.reauth();
+  socket.disconnect();
+  socket.connect();
+  for (const ms of [100, 200]) mock.timers.tick(ms);
+  assert.deepEqual(users(), ["bob", "cleo"]);
 });
 
 test("after a logout, a failed call does not lead to a connection with the cached token", () => {
@@ -157,11 +259,23 @@ for (const verb of /** @type {const} */ (["connect", "reauth"])) {
     socket.disconnect();
     assert.equal(latest().closedWith, null);
     socket[verb]();
-    assert.ok(FakeTransport.dialled[0]?.closedWith);
+    assert.equal(Boolean(FakeTransport.dialled[0]?.closedWith), verb === "connect");
     assert.equal(left?.received?.response.reason, "channel_closed");
     assert.equal(kept?.received, null);
   });
 }
+
+test("after reauth, a disconnect still waits for the pushes of a channel that has not left", () => {
+  const socket = fakeSocket();
+  socket.connect();
+  socket.channel("kept").join().channel.push("say");
+  socket.disconnect();
+  socket.reauth();
+  latest().open();
+  latest().reply();
+  assert.equal(latest().events.at(-1), "say");
+  assert.ok(latest().closedWith);
+});
 
 test("connect fails the pushes of a channel that has left after the disconnect", () => {
   const socket = connected();
@@ -204,6 +318,24 @@ test("the promise of a join rejects with timeout without a connection, while the
   latest().open();
   latest().reply("ok", { n: 1 });
   assert.deepEqual(await again, { n: 1 });
+});
+
+test("the promise of a join keeps no timer of Node after a disconnect, and resolves after the next connect", async () => {
+  mock.timers.reset();
+  const timers = () => process.getActiveResourcesInfo().filter((name) => name === "Timeout").length;
+  const before = timers();
+  const socket = fakeSocket();
+  socket.connect();
+  const state = watch(socket.channel("room:1").join().answer());
+  latest().refuse();
+  socket.disconnect();
+  assert.equal(timers(), before);
+  socket.connect();
+  latest().open();
+  latest().reply();
+  socket.disconnect();
+  latest().drop(1000);
+  assert.equal(await state(), "resolved");
 });
 
 test("the promise of a join rejects when its channel leaves, and after that", async () => {

@@ -169,10 +169,10 @@ test("a channel does not send the same JWT again", () => {
 
 test("a function that fails with the argument is next called without it", () => {
   const give = (/** @type {any} */ path = "/token") => ({ token: path.slice(1) });
-  const socket = fakeSocket({ params: give });
+  const socket = connected({ params: give });
+  latest().drop();
   socket.reauth();
-  socket.connect();
-  mock.timers.tick(100);
+  for (const ms of [100, 200]) mock.timers.tick(ms);
   const handleError = mock.fn();
   socket.onError(({ reason }) => handleError(reason));
   latest().open();
@@ -300,7 +300,8 @@ for (const { state, give = () => "t", reply, calls = ["true"] } of [
       if (isByPage) socket.connect();
       mock.timers.tick(100);
       latest().open();
-      assert.deepEqual(argumentsOf(authToken), calls);
+      // A disconnect may be a logout, so the cached token is not used after it.
+      assert.deepEqual(argumentsOf(authToken), isByPage ? calls.slice(-1) : calls);
     }
   });
 }

@@ -303,6 +303,7 @@ export class Connector {
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
     const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
     const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
+    if (isFinal) this._socket._renewal.demands.handleRefusal(this._demand, closed.reason);
     if (this._hasOpened && !isRefusal) this._endToken(false);
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.

@@ -2,6 +2,8 @@
 
 /** The longest extra time, in milliseconds, that a late timer waits so that received messages are handled first. */
 const MAX_GRACE_MS = 1000;
+/** The longest delay of `setTimeout`, almost 25 days. A timer with a longer one fires at once. */
+const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /**
  * A timeout that tolerates pauses: a stopped process, a frozen tab, a suspended computer. After a pause, timers run
@@ -26,7 +28,12 @@ export class Deadline {
       const late = Date.now() - due;
       if (late > 0 && expectsMessage()) this._timer = setTimeout(expire, Math.min(late, MAX_GRACE_MS));
       else expire();
-    }, ms);
+    }, Math.min(ms, MAX_DELAY_MS));
+  }
+
+  /** Lets Node exit although the timeout is running. @internal */
+  unref() {
+    /** @type {any} */ (this._timer)?.unref?.();
   }
 
   cancel() {

@@ -14,12 +14,15 @@ export class Demands {
   cached = 0;
   /** No connection may have a token with a lower number. */
   required = 0;
+  /** @type {Error | undefined} the server's final refusal of the latest demand */
+  refusal;
   /** @type {Set<(error?: Error) => void>} the callers of `wait` */
   _waiters = new Set();
 
   /** @param {boolean} isLogin whether the socket must not connect with an older token, even if it gets no new one */
   add(isLogin) {
     this.latest += 1;
+    this.refusal = undefined;
     if (isLogin) this.required = this.latest;
   }
 
@@ -36,13 +39,27 @@ export class Demands {
   handleAccepted(number) {
     this.accepted = Math.max(this.accepted, number);
     this.required = Math.max(this.required, number);
-    if (this.isMet()) this.endWaits();
+    if (this.isMet()) this._endWaits();
+  }
+
+  /** Called at a final refusal. @param {number} number of the refused token @param {unknown} reason */
+  handleRefusal(number, reason) {
+    if (number !== this.latest) return;
+    this.refusal = new Error(`expected the server to accept a new token, but it refused: ${reason}`);
+    this._endWaits(this.refusal);
+  }
+
+  /** A disconnect after a demand may be a logout, like one before it. So the next connection needs the new token. */
+  handleDisconnect() {
+    this.required = this.latest;
+    this._endWaits(new Error("the socket was disconnected before it had a new token"));
   }
 
   /** @param {number} timeout milliseconds @returns {Promise<void>} resolves when the latest demand is met */
   wait(timeout) {
     return new Promise((resolve, reject) => {
       if (this.isMet()) return resolve();
+      if (this.refusal) return reject(this.refusal);
       const deadline = new Deadline();
       const end = (/** @type {Error | undefined} */ error) => {
         deadline.cancel();
@@ -56,7 +73,7 @@ export class Demands {
   }
 
   /** @param {Error} [error] rejects the promises of `wait`; without it, they resolve */
-  endWaits(error) {
+  _endWaits(error) {
     for (const end of this._waiters) end(error);
   }
 }

@@ -55,7 +55,8 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     if (fresh) query.set("token", fresh);
     // A service worker's cache ignores `no-store`, and cannot see a cookie. It could replay the former user's stream.
     query.set("_wingbeat_nonce", nonce());
-    const headers = { Accept: "text/event-stream" };
+    // A service worker may also ignore the query, but the response has `Vary: accept`.
+    const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
     const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
     const { status, body } = response;
     if (status === 401 || status === 403) {

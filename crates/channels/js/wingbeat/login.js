@@ -19,6 +19,8 @@ export const TOLD = 3003;
 export class Login {
   /** Whether the latest connection has a token. Without one, the user is a guest, whose connection cannot be renewed. */
   hasToken = false;
+  /** Whether the latest connection has asked in its URL. Then it opens even if the server refuses its token. */
+  mayOpenToRefuse = false;
   /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
   _asksInUrl = false;
   /** The value of `_asksInUrl` at the latest handshake. Attempts with long polling may lie between two handshakes. */
@@ -30,6 +32,7 @@ export class Login {
     const params = Object(socket._connector.params);
     this.hasToken = Boolean(token || params.token);
     if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
+    this.mayOpenToRefuse = false;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), REFUSAL]);
 
     // Without `authToken`, ask in the URL: the server may select no subprotocol, and a browser that has offered one then
@@ -37,6 +40,7 @@ export class Login {
     // server, and may include a signature of the whole URL.
     const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
     const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
+    this.mayOpenToRefuse = Boolean(asks);
     return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, undefined);
   }
 

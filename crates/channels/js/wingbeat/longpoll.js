@@ -87,7 +87,7 @@ export class LongPoll {
   /** The `Retry-After` of the latest response, in milliseconds; 0 or NaN without one. @internal */
   _retryAfterMs = 0;
   /** @type {Record<string, string>} @internal */
-  _headers = { Accept: "application/json" };
+  _headers = {};
   /** @type {string | null} identifies the session, if there is one @internal */
   _token = null;
   /**
@@ -97,8 +97,6 @@ export class LongPoll {
   _cursor = 0;
   /** Whether the server sends lost messages again. @internal */
   _repeats = false;
-  /** The number of polls so far, without the request that opens the session. @internal */
-  _polls = 0;
   /** The number of POSTs so far. @internal */
   _posts = 0;
   /** @type {Line[]} the frames that are not sent yet @internal */
@@ -264,8 +262,9 @@ export class LongPoll {
     const controller = new AbortController();
     if (isPoll) {
       this._waiting = controller;
-      // An empty poll and the next one have the same URL. With this header, a cache that obeys `Vary` tells them apart.
-      if (this._token !== null) headers.Accept = `application/json; poll=${++this._polls}`;
+      // An empty poll and the next one have the same URL, and a service worker may ignore the query. With this header, a
+      // cache that obeys `Vary` tells all polls apart.
+      headers.Accept = `application/json; poll=${nonce()}`;
     } else {
       this._posting = controller;
       // Number each POST in its `Accept` header, so that a Wingbeat server can recognize a POST that the browser or a

@@ -107,6 +107,8 @@ export class Push {
       // The join's own timeout stops with each failed attempt to connect, as in phoenix.js.
       if (this.channel._hasEnded()) this.endPromises();
       else deadline.start(this.timeout, () => end({ status: "timeout", response: {} }));
+      // A socket that tries to connect keeps Node running by itself. After `disconnect`, nothing should.
+      deadline.unref();
     });
   }
 

@@ -29,6 +29,15 @@ export function refusalKind(response) {
   return response?.reason === "too many channels joined" ? "too many channels" : "other";
 }
 
+/**
+ * Whether the server may accept the same renewal later.
+ * @internal
+ * @param {any} response of a reply with the status "error"
+ */
+export function isTemporary(response) {
+  return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
+}
+
 /** Servers up to 0.1.1 name the stale token only in the reason. @param {any} reason */
 function staleIn(reason) {
   if (/revoked for this topic$/.test(reason)) return "socket";

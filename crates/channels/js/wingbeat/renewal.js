@@ -3,13 +3,13 @@
 // A connection cannot change its user, so the credentials of another user lead to a new connection.
 //
 // `_fetch` asks the application for the credentials and sends them in a `reauth`. `finish` ends the renewal after the
-// reply, an error or a timeout. A renewal that the application has demanded is repeated until it succeeds, unless the
-// server refuses it for another reason than an invalid token. `token.js` explains the rounds and phases of a token.
+// reply, an error or a timeout. A renewal that the application has demanded is repeated until it succeeds, or the server's
+// refusal is final. `token.js` explains the rounds and phases of a token.
 
 import { Deadline } from "./deadline.js";
 import { Demands } from "./demands.js";
 import { queryOf } from "./params.js";
-import { refusalKind } from "./refusal.js";
+import { isTemporary, refusalKind } from "./refusal.js";
 import { Timer } from "./timer.js";
 
 /** @import { TokenCall } from "./token.js" */
@@ -30,7 +30,7 @@ export class Renewal {
   renewsChannels = false;
   /** Counts the changes of the user. A push is sent only for the user for whom it was made. */
   user = 0;
-  /** @type {{ref: string, call: TokenCall} | undefined} the latest `reauth`, until its reply */
+  /** @type {{ref: string, call: TokenCall, lacksToken: boolean} | undefined} the latest `reauth`, until its reply */
   _sent;
   _deadline = new Deadline();
   demands = new Demands();
@@ -46,12 +46,20 @@ export class Renewal {
     this._retryTimer = new Timer(retry, (tries) => socket._token.pauseLeft() + socket.reconnectAfterMs(tries));
   }
 
+  /** @param {number} demand the number of the connection's token */
+  handleOpen(demand) {
+    // If the server may have opened the connection only to refuse it, only a reply shows that it accepts a new token.
+    const needsProof = this._socket._connector.login.mayOpenToRefuse && demand > this.demands.accepted;
+    if (needsProof) this._socket.ping(() => this._handleAccepted(demand));
+    else this._handleAccepted(demand);
+  }
+
   /**
    * Renews a new connection if it still needs a fresh token: `reauth` was called too late for its attempt, or the
    * application's function has failed to return a fresh token.
    * @param {number} demand the number of the connection's token
    */
-  handleOpen(demand) {
+  _handleAccepted(demand) {
     const { _token: token } = this._socket;
     this.demands.handleAccepted(demand);
     if (token.phase === "failed" && !token.backoff) token.expire();
@@ -76,9 +84,9 @@ export class Renewal {
       if (isForSocket) this.begin();
       else channel?._rights.renew(true);
     } else if (this._sent && ref === this._sent.ref) {
-      const { call } = this._sent;
+      const sent = this._sent;
       this._sent = undefined;
-      this._handleReply(call, payload);
+      this._handleReply(sent, payload);
     }
   }
 
@@ -111,13 +119,16 @@ export class Renewal {
     if (round !== undefined && round !== token.round) return;
     // If an even newer token was demanded meanwhile, the renewal goes on with that.
     if (token.phase === "stale" && socket.isConnected()) return this._fetch();
-    if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
+    if (isRefused) {
+      const kind = isTemporary(reply.response) ? "temporary" : "invalid";
+      token.handleRefusal(isForJoins ? "no right" : kind);
+    }
     if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
     this.waiters = undefined;
     this._deadline.cancel();
     // After a timeout, the application's function gets as much time as in an attempt to connect.
     const graceMs = round === undefined ? socket.connectTimeoutMs - socket.timeout : 0;
-    if (!isRefused || refusalKind(reply.response) === "invalid token") this._retryLater(graceMs);
+    this._retryLater(isRefused ? reply.response?.retry_after_ms : graceMs);
     for (const waiter of waiters) waiter(isRenewed);
     // A renewal for joins does not end the pauses of other channels. Otherwise each refused channel would make all
     // others call the application's backend again.
@@ -126,15 +137,22 @@ export class Renewal {
 
   /** Plans the next renewal if the open connection lacks a demanded token. @param {number} [extraMs] */
   _retryLater(extraMs) {
-    if (this.demands.isMet() || !this._socket.isConnected()) this._retryTimer.reset();
+    const { demands } = this;
+    if (demands.isMet() || demands.refusal || !this._socket.isConnected()) this._retryTimer.reset();
     else this._retryTimer.scheduleTimeout(extraMs);
   }
 
-  /** @param {TokenCall} call that gave the credentials @param {any} reply */
-  _handleReply(call, reply) {
+  /** @param {{call: TokenCall, lacksToken: boolean}} sent the `reauth` @param {any} reply */
+  _handleReply({ call, lacksToken }, reply) {
     const socket = this._socket;
     if (reply?.status === "ok") this.demands.handleAccepted(call.demand);
-    const isOtherUser = reply?.status === "error" && refusalKind(reply.response) === "other user";
+    const kind = reply?.status === "error" && refusalKind(reply.response);
+    const isOtherUser = kind === "other user";
+    if (kind && !isOtherUser && !isTemporary(reply.response)) {
+      // The application may replace an invalid token. If it gives none, it has no user.
+      const isFinal = kind !== "invalid token" || lacksToken;
+      if (isFinal) this.demands.handleRefusal(call.demand, reply.response?.reason ?? JSON.stringify(reply.response));
+    }
     if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
     else if (socket._token.isNewest(call)) this._changeUser();
     else if (call.round === socket._token.round) {
@@ -167,7 +185,8 @@ export class Renewal {
     connector.withCredentials(
       (params, auth_token, call) => {
         if (!socket.isConnected()) return;
-        if (!connector.login.hasToken && (auth_token || params?.token)) {
+        const hasToken = auth_token || params?.token;
+        if (!connector.login.hasToken && hasToken) {
           // A connection cannot change its user, so a guest who now has a token needs a new one.
           token.expire();
           return connector.abandon();
@@ -175,7 +194,8 @@ export class Renewal {
         // The reply to the newest token says who the user is. A cached or late token must not take its place.
         if (this._sent && token.isNewest(this._sent.call)) return;
         const payload = { auth_query: queryOf({ ...params, vsn: socket.vsn }), auth_token };
-        this._sent = { ref: socket.makeRef(), call };
+        const lacksToken = connector.login.hasToken && !hasToken;
+        this._sent = { ref: socket.makeRef(), call, lacksToken };
         socket.push({ join_ref: null, ref: this._sent.ref, topic: "phoenix", event: "reauth", payload });
       },
       (cause, round) => {

@@ -9,7 +9,7 @@
  * @property {boolean} keepalive
  */
 
-/** Random text that makes a URL unique, so that no cache has a response for it. It need not be secret. @internal */
+/** Random text that makes a request unique, so that no cache has a response for it. It need not be secret. @internal */
 export function nonce() {
   return Math.random().toString(36).slice(2);
 }

@@ -140,8 +140,8 @@ export class Socket {
 
   /**
    * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-   * wait for a running join, the socket sends them first. `connect` and `reauth` end that wait; the waiting pushes of
-   * channels that have left then fail.
+   * wait for a running join, the socket sends them first. `connect` ends that wait. `connect` and `reauth` fail the
+   * waiting pushes of channels that have left.
    * @param {(() => void) | null} [callback] called when the connection is closed
    * @param {number} [code] of the close frame
    * @param {string} [reason] of the close frame
@@ -157,7 +157,7 @@ export class Socket {
       this._connector.stop(code, reason);
       if (!conn) callSafely(done);
     });
-    this._renewal.demands.endWaits(new Error("the socket was disconnected before it had a new token"));
+    this._renewal.demands.handleDisconnect();
     for (const channel of this.channels) channel.awaitAnswers();
     this._disconnect();
   }
@@ -171,12 +171,13 @@ export class Socket {
    */
   reauth() {
     // A disconnect before this call is a logout. Its connection may still be open or closing, and delivering messages.
-    const isLogin = this._disconnects.length > 0 || this._connector.isStopped();
+    // Before the first `connect`, the application's cache may hold the token of an earlier socket's user.
+    const isLogin = this._disconnects.length > 0 || !this._connector._wanted;
     this._renewal.demands.add(isLogin);
     this._expireTokens();
-    this._disconnect(true);
+    if (isLogin || !this.isConnected()) this._finishLeaves();
+    this._disconnect();
     if (this._connector.isStopped()) this._connector.abandon();
-    if (!this.isConnected()) this._finishLeaves();
     return new Promise((resolve) => this._renewal.begin(resolve));
   }
 
@@ -184,7 +185,8 @@ export class Socket {
    * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
    * connection. From then on, the socket belongs to that token's user.
    * @param {number} [timeout] milliseconds
-   * @returns {Promise<void>} rejects at `disconnect`, and after the timeout; the socket keeps trying after a timeout
+   * @returns {Promise<void>} rejects at `disconnect`, at a final refusal, and after the timeout; the socket keeps trying
+   *   after a timeout
    */
   renewed(timeout = this.timeout) {
     return this._renewal.demands.wait(timeout);

@@ -25,6 +25,10 @@ export class Page {
   unsettled = [];
   /** @type {string[]} the messages that were meant for another user than the present one */
   foreign = [];
+  /** Whether `renewed` has resolved on a connection that the server refuses. */
+  isMisled = false;
+  /** Whether the backend has given no token or an invalid one. Only that excuses a final refusal. */
+  hasBadBackend = false;
 
   /** @param {Schedule} schedule @param {any} transport */
   constructor({ option, hasCache }, transport) {
@@ -48,7 +52,9 @@ export class Page {
     if (mishap === "hangs") await new Promise(() => {});
     await sleep(Number(mishap) || 1);
     if (!user || mishap === "fails") throw new Error("the backend gives no token");
-    return mishap === "forgets" ? undefined : user;
+    if (mishap !== "forgets" && mishap !== "missigns") return user;
+    this.hasBadBackend = true;
+    return mishap === "missigns" ? "invalid" : undefined;
   }
 
   /** @param {string} name @param {Promise<unknown>} promise */
@@ -61,16 +67,27 @@ export class Page {
     return promise;
   }
 
-  /** @param {string} user */
-  async logIn(user) {
+  /** @param {string} user @param {boolean} [disconnectsLate] whether to disconnect between `reauth` and `connect` */
+  async logIn(user, disconnectsLate = false) {
     if (this.login) return;
-    const login = { user, isReady: this.isDisconnected };
+    const login = { user, isReady: this.isDisconnected || disconnectsLate };
     this.login = login;
     // A new connection calls the function anyway, so without a cache, `connect` must be enough.
     if (this.hasCache || !this.isDisconnected) this.watch("reauth", this.socket.reauth());
+    if (disconnectsLate) this.disconnect();
     this.connect();
     while (this.login === login && !login.isReady) {
-      login.isReady = await this.watch("renewed", this.socket.renewed()).then(() => true, () => false);
+      try {
+        await this.watch("renewed", this.socket.renewed());
+        login.isReady = true;
+        this.isMisled ||= Object(this.socket.conn).isRefused === true;
+      } catch (error) {
+        if (!/refused/.test(String(error))) continue;
+        // After a final refusal, the user tries again.
+        if (!this.hasBadBackend) return;
+        await sleep(1000);
+        if (this.login === login) this.watch("reauth", this.socket.reauth());
+      }
     }
   }
 

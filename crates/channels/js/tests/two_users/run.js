@@ -63,7 +63,7 @@ class Run {
       case "switch": {
         const next = page.login?.user === "bob" ? "cleo" : "bob";
         this.take(`logout ${argument}`);
-        return this.take(`login ${next}`);
+        return void page.logIn(next, argument === "late");
       }
       case "join":
       case "leave":
@@ -78,6 +78,8 @@ class Run {
         return void page.watch("reauth", page.socket.reauth());
       case "backend":
         return page.mishaps.push(argument);
+      case "trouble":
+        return server.troubles.push(Number(argument) ? { retry_after_ms: Number(argument) } : { reason: `reauth ${argument}` });
       case "outage":
         server.downUntil = clock.now + Number(argument);
         return server.dropAll();
@@ -99,6 +101,7 @@ class Run {
   async finish() {
     const { page, server, clock } = this;
     page.mishaps = [];
+    server.troubles = [];
     this.take("connect");
     await clock.pass(RECOVERY_MS);
     server.notify();
@@ -117,6 +120,7 @@ class Run {
     const [unsettled] = page.unsettled;
     if (wrong) return `wrong sender: a ${wrong.event} of ${wrong.by} goes out as ${wrong.as}`;
     if (page.foreign.length) return `wrong receiver: the next user gets a message in ${page.foreign[0]}`;
+    if (page.isMisled) return "misled: `renewed` resolves although the server has not accepted the connection";
     if (unsettled) return `unsettled: the promise of a ${unsettled}`;
     if (isStuck) return "stuck: the last user cannot push";
     return clock.timers.size ? "timer: one still runs after the disconnect" : undefined;

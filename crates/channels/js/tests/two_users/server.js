@@ -8,6 +8,8 @@ export class Server {
   downUntil = 0;
   /** @type {Link[]} */
   links = [];
+  /** @type {object[]} the responses with which the server refuses its next renewals */
+  troubles = [];
   /** @type {{event: string, by: string, as: string}[]} who has made each join and push, and whose connection carried it */
   received = [];
 
@@ -37,6 +39,9 @@ export class Server {
 class Link extends FakeTransport {
   /** Empty unless the server serves this connection. */
   user = "";
+  /** Whether the server has opened this connection only to refuse its token. */
+  isRefused = false;
+  protocol = "";
   /** @type {Set<string>} */
   topics = new Set();
 
@@ -50,10 +55,14 @@ class Link extends FakeTransport {
     const bearer = protocols?.[1]?.split(".").at(-1);
     this.later(() => {
       const user = userIn(url, bearer && atob(bearer));
-      if (!user || Date.now() < server.downUntil) return this.end(1006);
+      const asksForRefusal = bearer || url.includes("_wingbeat_refusal=1");
+      if ((!user && !asksForRefusal) || Date.now() < server.downUntil) return this.end(1006);
       if (this.readyState !== 0) return;
-      this.user = user;
+      this.user = user ?? "";
+      this.isRefused = !user;
+      if (!user && bearer) this.protocol = "wingbeat.refusal";
       this.open();
+      if (!user) this.later(() => this.end(3003));
     });
   }
 
@@ -88,6 +97,7 @@ class Link extends FakeTransport {
 
   /** @param {any[]} message */
   handleMessage([joinRef, ref, topic, event, payload]) {
+    if (!this.user) return;
     if (payload.by) this.server.received.push({ event, by: payload.by, as: this.user });
     const refusal = this.refusalOf(topic, event, payload);
     if (event === "phx_join" && !refusal) this.topics.add(topic);
@@ -98,6 +108,7 @@ class Link extends FakeTransport {
   /** @param {string} topic @param {string} event @param {any} payload */
   refusalOf(topic, event, payload) {
     if (event === "reauth") {
+      if (this.server.troubles.length) return this.server.troubles.shift();
       const user = userIn(payload.auth_query, payload.auth_token);
       if (!user) return { stale: "token" };
       return user === this.user ? undefined : { other_user: true };
@@ -109,5 +120,6 @@ class Link extends FakeTransport {
 
 /** @param {string} query @param {string} [authToken] */
 function userIn(query, authToken) {
-  return authToken ?? /token=(\w+)/.exec(query)?.[1];
+  const token = authToken ?? /token=(\w+)/.exec(query)?.[1];
+  return token === "invalid" ? undefined : token;
 }

@@ -161,8 +161,8 @@ export declare class Socket<R extends Route[] = any> {
     connect(params?: import("./params.js").Given<Params>): void;
     /**
      * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
-     * wait for a running join, the socket sends them first. `connect` and `reauth` end that wait; the waiting pushes of
-     * channels that have left then fail.
+     * wait for a running join, the socket sends them first. `connect` ends that wait. `connect` and `reauth` fail the
+     * waiting pushes of channels that have left.
      * @param {(() => void) | null} [callback] called when the connection is closed
      * @param {number} [code] of the close frame
      * @param {string} [reason] of the close frame
@@ -180,7 +180,8 @@ export declare class Socket<R extends Route[] = any> {
      * Waits until the server has accepted the token that the latest `reauth` has asked for, in a renewal or for a new
      * connection. From then on, the socket belongs to that token's user.
      * @param {number} [timeout] milliseconds
-     * @returns {Promise<void>} rejects at `disconnect`, and after the timeout; the socket keeps trying after a timeout
+     * @returns {Promise<void>} rejects at `disconnect`, at a final refusal, and after the timeout; the socket keeps trying
+     *   after a timeout
      */
     renewed(timeout?: number): Promise<void>;
     /**
