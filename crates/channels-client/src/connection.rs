@@ -110,15 +110,10 @@ impl Connection {
         }
     }
 
-    /// Sends the queued output and waits until the connection has ended. Discards received messages. Cancel-safe.
-    pub(crate) async fn end(&mut self) {
-        match self {
-            Self::WebSocket(socket) => socket.closed().await,
-            Self::LongPoll(poll) => {
-                while poll.ready().await {
-                    while poll.take_received().is_some() {}
-                }
-            }
+    /// Sends the queued output and waits until the connection has ended. Discards received messages.
+    pub(crate) async fn end(mut self) {
+        while self.ready().await {
+            while self.take_received().is_some() {}
         }
     }
 

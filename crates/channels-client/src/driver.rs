@@ -177,11 +177,8 @@ impl SocketDriver {
             }
             let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
             let answers_wait = self.must_answers_wait();
-            let discards_input = self.dispatcher.session.needs_no_input() && !self.dispatcher.listeners.want_messages();
             tokio::select! {
-                progress = self.connection.progress(discards_input), if self.pause.is_none() => {
-                    self.handle_progress(progress);
-                }
+                progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
                 Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
                 () = self.inbox.arrived() => {
                     // Hand the empty vector back to the inbox, which reuses its memory.
@@ -382,11 +379,11 @@ impl SocketDriver {
                         .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() });
                 }
                 SessionAction::Release => {
-                    if let DriverConnection::Open(mut connection) =
+                    if let DriverConnection::Open(connection) =
                         mem::replace(&mut self.connection, DriverConnection::Down)
                         && self.released.len() < MAX_RELEASED
                     {
-                        self.released.push(Box::pin(async move { connection.end().await }));
+                        self.released.push(Box::pin(connection.end()));
                     }
                     self.dispatcher
                         .listeners
@@ -592,9 +589,8 @@ impl Drop for SocketDriver {
 }
 
 impl DriverConnection {
-    /// Waits for the next event of the connection. With `discards_input`, an open connection reports only its end.
-    /// Cancel-safe.
-    async fn progress(&mut self, discards_input: bool) -> ConnectionProgress {
+    /// Waits for the next event of the connection. Cancel-safe.
+    async fn progress(&mut self) -> ConnectionProgress {
         match self {
             Self::Down => std::future::pending().await,
             Self::Asking { credentials, call, by_long_poll } => match credentials.await {
@@ -602,10 +598,6 @@ impl DriverConnection {
                 Err(error) => ConnectionProgress::Opened(Err(error)),
             },
             Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
-            Self::Open(connection) if discards_input => {
-                connection.end().await;
-                ConnectionProgress::Ended
-            }
             Self::Open(connection) => {
                 if connection.ready().await {
                     ConnectionProgress::Received

@@ -10,6 +10,7 @@ use wingbeat_channels_client::{Channel, CloseCode, PushError, Socket};
 
 use crate::support::{Server, connect, respond};
 
+const BROADCAST: &str = r#"[null,null,"room:1","price",{}]"#;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
@@ -172,22 +173,48 @@ async fn a_channel_still_joins_after_its_caller_has_timed_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_only_sends_does_not_hold_a_disconnect_that_needs_nothing_from_it() {
-    // A channel that stays needs the server's events after a close with 1000. A leave needs its reply for 10 s.
-    for (code, leaves, limit) in [(CloseCode::GOING_AWAY, false, 5), (CloseCode::NORMAL, true, 17)] {
+async fn a_server_that_only_sends_does_not_hold_a_disconnect_with_another_code_than_1000() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    tokio::join!(room.join(), client.accept_join()).0.unwrap();
+    tokio::spawn(async move {
+        while client.0.try_send_text(BROADCAST).await.is_ok() {
+            sleep(SECOND / 2).await;
+        }
+    });
+    let begin = Instant::now();
+    socket.disconnect_with(CloseCode::GOING_AWAY, "").await;
+    assert_eq!(begin.elapsed().as_secs(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_that_broadcasts_gets_all_pushes_before_a_close_with_1000() {
+    for goodbye in ["disconnect", "reconnect", "leave", "drop"] {
         let (_server, mut client, socket) = Server::with_client().await;
         let room = socket.channel("room:1", json!({}));
         tokio::join!(room.join(), client.accept_join()).0.unwrap();
+        for number in 0..12 {
+            drop(room.push("say", json!(number)));
+        }
+        let _kept = (goodbye != "drop").then(|| (socket.clone(), room.clone()));
         tokio::spawn(async move {
-            while client.0.try_send_text(r#"[null,null,"room:1","price",{}]"#).await.is_ok() {
-                sleep(SECOND / 2).await;
+            if goodbye == "leave" {
+                drop(room.leave());
+            }
+            if goodbye != "drop" {
+                let _ = timeout(SECOND / 10, socket.disconnect()).await;
+            }
+            if goodbye == "reconnect" {
+                socket.reconnect();
             }
         });
-        if leaves {
-            drop(room.leave());
+        for number in 0..12 {
+            for _ in 0..15 {
+                sleep(SECOND / 5).await;
+                // Over TCP, a write to a client that has gone destroys the pushes that the server has not read.
+                assert!(client.0.try_send_text(BROADCAST).await.is_ok(), "{goodbye}: gone before push {number}");
+            }
+            assert_eq!(client.expect("say").await[4], number);
         }
-        let begin = Instant::now();
-        socket.disconnect_with(code, "").await;
-        assert!(begin.elapsed().as_secs() <= limit, "{code}: {:?}", begin.elapsed());
     }
 }

@@ -314,6 +314,7 @@ async fn say_goodbye(goodbye: Goodbye, target: Target) {
         Goodbye::PersistentClose => {
             let mut socket = PersistentWebSocket::new(move || ready(Ok(target.clone())));
             socket.recv().await.unwrap();
+            socket.send(Message::Text("subscribe")).await.unwrap();
             socket.close(CloseCode::GOING_AWAY, "");
             while socket.recv().await.is_some() {}
         }
@@ -354,16 +355,18 @@ async fn a_server_that_only_sends_does_not_hold_a_client_that_wants_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_server_gets_the_end_of_an_upload_whose_answers_are_discarded() {
+async fn a_slow_server_gets_the_end_of_an_upload_while_its_messages_are_discarded() {
     // The upload takes longer than each timeout, and the buffer holds all of it.
     for options in [WebSocketOptions::default(), WebSocketOptions::default().with_close_timeout(6 * PAUSE)] {
         let (stream, other) = duplex(1 << 20);
         let server = async {
             let mut peer = Peer::accept(other).await;
             for number in 0..COUNT {
-                sleep(4 * PAUSE).await;
+                for _ in 0..4 {
+                    sleep(PAUSE).await;
+                    peer.send_text("news").await;
+                }
                 receive_slowly(&mut peer, number).await;
-                peer.send_text("stored").await;
             }
             peer.recv().await;
         };

@@ -460,13 +460,6 @@ impl<A> ProtocolSession<A> {
         !self.is_wanted && self.connection == ConnectionState::Down
     }
 
-    /// Whether the connection is closing, and no channel waits for an event or a reply.
-    pub(crate) fn needs_no_input(&self) -> bool {
-        self.connection == ConnectionState::Closing
-            && self.channels.values().all(|record| record.state == ChannelState::Closed)
-            && self.messages.values().all(|pending| !matches!(pending.purpose, Purpose::Ping(_) | Purpose::Reauth(_)))
-    }
-
     fn is_open(&self) -> bool {
         self.connection == ConnectionState::Open
     }

@@ -318,9 +318,9 @@ impl WebSocket {
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
     /// not start the closing handshake: call [`close`](Self::close) for that. Cancel-safe.
     ///
-    /// A server that keeps sending does not prolong this wait during a close, except with one answer for each message
-    /// that it may still have to read. If there is no such message, the client waits only for the
-    /// [`close_timeout`](WebSocketOptions::close_timeout) after the first input, also after a close with 1000.
+    /// After a close with 1000, input prolongs this wait as long as the server may still have to read one of your
+    /// messages. If you have sent none, or the server has answered an automatic Ping that followed the last one, the
+    /// client waits only for the [`close_timeout`](WebSocketOptions::close_timeout) after the first input.
     pub async fn closed(&mut self) -> &WebSocketEnd {
         poll_fn(|cx| self.poll_closed(cx)).await;
         self.outcome().expect("what is not ready any more has ended")

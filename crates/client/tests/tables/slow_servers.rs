@@ -83,9 +83,8 @@ async fn each_timeout_names_its_option_and_a_chosen_one_keeps_its_meaning() {
     for (options, bytes, code, pause, expected) in [
         (default(), 1, None, 1000, (300, "keep_alive")),
         (default(), 1, normal, 1000, (300, "keep_alive")),
-        (default(), 1, normal, 70, (300, "keep_alive")),
+        (default(), 1, normal, 70, (600, "delivery_timeout")),
         (default(), 1, other, 1, (5, "close_timeout")),
-        (default().with_delivery_timeout(Some(90 * SECOND)), 1, normal, 70, (90, "delivery_timeout")),
         (default(), 1, other, 1000, (5, "close_timeout")),
         (default(), LARGE_BYTES, None, 1000, (300, "keep_alive")),
         (default(), LARGE_BYTES, None, 70, (600, "write_timeout")),

@@ -68,13 +68,6 @@ impl WebSocket {
         self.end.is_none()
     }
 
-    /// Discards input until the connection has ended.
-    pub(crate) async fn closed(&mut self) {
-        while self.ready().await {
-            while self.take_received().is_some() {}
-        }
-    }
-
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.socket.buffered_amount() as usize
     }

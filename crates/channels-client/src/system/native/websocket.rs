@@ -60,11 +60,6 @@ impl WebSocket {
         self.0.close(code, reason);
     }
 
-    /// Discards input until the connection has ended.
-    pub(crate) async fn closed(&mut self) {
-        self.0.closed().await;
-    }
-
     pub(crate) fn outcome(&self) -> Option<ConnectionEnd> {
         self.0.outcome().map(|closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() })
     }

@@ -11,7 +11,8 @@
 //! A close is orderly if the application closes with 1000, or the server closes first. It is a dismissal if the
 //! application closes with another code, and a failure after a protocol error or a failed write.
 //!
-//! Input that the application discards counts as silence, unless it may answer a message; see `unconfirmed.rs`.
+//! Input that the application discards turns a close into a dismissal, unless a message is unconfirmed; see
+//! `unconfirmed.rs`.
 //!
 //! No close takes longer than 600 s in all. Each wait of 300 s ends after 75 s if the kernel shows that the link is
 //! lost.
@@ -23,7 +24,7 @@ use wingbeat_base::link::DeliveryProgress;
 
 use super::link_checks::LinkChecks;
 use super::phase::{CloseKind, Closing, Phase, Timeout};
-use super::unconfirmed::{DiscardedInput, UnconfirmedMessages};
+use super::unconfirmed::UnconfirmedMessages;
 use crate::websocket::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
 use crate::websocket::timer::Instant;
 
@@ -254,7 +255,7 @@ impl Deadlines {
             last_activity: now,
             pings: Pings::default(),
             writes: Writes { last_sent: now, block: None, longest_block: Duration::ZERO, has_caught_up: true },
-            unconfirmed: UnconfirmedMessages::default(),
+            unconfirmed: UnconfirmedMessages::None,
             link: None,
         }
     }
@@ -281,14 +282,10 @@ impl Deadlines {
     /// Bytes have arrived.
     pub(crate) fn handle_input(&mut self, phase: &mut Phase, usage: InputUse, now: Instant) {
         self.handle_activity(now);
-        if usage == InputUse::Received || phase.is_open() || self.is_blocked() {
-            phase.handle_input(now);
+        if usage == InputUse::Discarded && self.unconfirmed == UnconfirmedMessages::None {
+            phase.dismiss(now);
         } else {
-            match self.unconfirmed.handle_discarded_input() {
-                DiscardedInput::PossibleAnswer => phase.handle_input(now),
-                DiscardedInput::NoAnswer => {}
-                DiscardedInput::AfterDelivery => phase.dismiss(now),
-            }
+            phase.handle_input(now);
         }
         if let Some(link) = &mut self.link {
             link.handle_input(now);

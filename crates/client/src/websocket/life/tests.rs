@@ -229,11 +229,10 @@ fn a_feed_prolongs_a_close_only_for_a_receiver_or_for_unconfirmed_messages() {
         (&default, &[Close(1001), Discard], Some((5, Local, 1006, CLOSE))),
         (&default, &[Close(1000), Discard], Some((6, Local, 1006, CLOSE))),
         (&default, &[Send(9), PingAndPong, Close(1000), Discard], Some((6, Local, 1006, CLOSE))),
-        (&default, &[Send(9), PingAndPong, Send(2), Close(1000), Discard], Some((302, Local, 1006, KEEP_ALIVE))),
-        (&default, &[Send(1000), Close(1000), Discard], Some((600, Local, 1006, DELIVERY))),
+        (&default, &[Send(9), PingAndPong, Send(2), Close(1000), Discard], Some((600, Local, 1006, DELIVERY))),
         (&default, &[Send(1), Block, Close(1000), Discard], Some((600, Local, 1006, WRITE))),
-        (&own, &[Send(1), Close(1000), Discard], Some((21, Local, 1006, CLOSE))),
-        (&own, &[Send(100), Close(1000), Discard], Some((120, Local, 1006, CLOSE))),
+        (&own, &[Send(1), Close(1000), Discard], Some((600, Local, 1006, DELIVERY))),
+        (&own, &[Close(1000), Discard], Some((21, Local, 1006, CLOSE))),
         (&own, &[Close(1000)], Some((600, Local, 1006, DELIVERY))),
     ] {
         assert_eq!(run(options, phase, Feed), expected, "{phase:?}");
