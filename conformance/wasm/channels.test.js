@@ -180,5 +180,7 @@ test("no two GETs of long poll look alike to the cache of a service worker", lim
   assert.equal(new Set(opening).size, 2);
   const polls = gets.filter(([url]) => url.includes("token="));
   assert.ok(polls.length >= 2);
-  for (const [, accept] of polls) assert.match(accept, /^application\/json; poll=\d+$/);
+  for (const [, accept] of gets) assert.match(accept, /^application\/json; poll=\d+$/);
+  // A service worker may ignore the query.
+  assert.equal(new Set(gets.map(([, accept]) => accept)).size, gets.length);
 });

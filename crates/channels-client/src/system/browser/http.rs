@@ -13,6 +13,7 @@ use web_sys::{
 
 use super::global::{fetch, to_error};
 use super::network::NetworkOptions;
+use super::task::random_seed;
 use super::time::timeout;
 use crate::error::BoxError;
 use crate::system::http_post::HttpPost;
@@ -21,7 +22,7 @@ use crate::system::http_response::HttpResponse;
 pub(crate) struct HttpClient {
     url: String,
     headers: Headers,
-    /// The number of GETs so far.
+    /// The number of the next GET. It starts at a random value, so that no two sessions share a number.
     polls: AtomicU64,
 }
 
@@ -39,7 +40,7 @@ impl HttpClient {
             // Do not use the exception's message: it may show the header's value, which may be a token.
             headers.set(name, value).map_err(|_| format!("the value of {name} is not allowed in a header"))?;
         }
-        Ok(Self { url: url.to_owned(), headers, polls: AtomicU64::new(0) })
+        Ok(Self { url: url.to_owned(), headers, polls: AtomicU64::new(random_seed()) })
     }
 
     /// Appends `query` to the URL, and sends `post`, or else a GET. Fails if the server sends nothing for `limit`.
@@ -62,8 +63,8 @@ impl HttpClient {
             init.set_method("POST");
             init.set_body(&body.into());
         } else {
-            // Two polls can have the same URL. A Wingbeat server names this header in `Vary`, so a service worker does
-            // not answer the second from its cache.
+            // Two GETs can have the same URL, and a service worker may ignore the query. A Wingbeat server names this
+            // header in `Vary`, so the service worker does not answer the second GET from its cache.
             let number = self.polls.fetch_add(1, Ordering::Relaxed);
             headers.set("accept", &format!("application/json; poll={number}")).map_err(to_error)?;
         }
