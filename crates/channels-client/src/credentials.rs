@@ -9,6 +9,7 @@ use crate::address::SocketUrl;
 use crate::error::SocketError;
 use crate::options::ClientSocketOptions;
 
+#[derive(Clone, PartialEq)]
 pub(crate) struct ConnectCredentials {
     pub(crate) params: Value,
     pub(crate) token: Option<String>,

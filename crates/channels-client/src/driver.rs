@@ -21,6 +21,7 @@ use wingbeat_websocket::{CloseCode, Message};
 use crate::address::SocketUrl;
 use crate::callback::call;
 use crate::connection::{ConnectFuture, Connection};
+use crate::credential_source::CredentialSource;
 use crate::credentials::ConnectCredentials;
 use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
@@ -54,6 +55,7 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct SocketDriver {
     address: Arc<SocketUrl>,
     options: Arc<ClientSocketOptions>,
+    credentials: Arc<CredentialSource>,
     inbox: Arc<Inbox>,
     states: watch::Sender<SocketState>,
     connection: DriverConnection,
@@ -136,9 +138,11 @@ impl SocketDriver {
         let seed = options.seed.unwrap_or_else(random_seed);
         let dispatcher =
             Dispatcher::new(options.serializer.clone(), ProtocolSession::new(policy, seed, by_long_poll, fallback));
+        let options = Arc::new(options);
         Self {
             address: Arc::new(address),
-            options: Arc::new(options),
+            credentials: Arc::new(CredentialSource::new(options.clone())),
+            options,
             inbox,
             states,
             connection: DriverConnection::Down,
@@ -357,9 +361,9 @@ impl SocketDriver {
         while let Some(action) = self.dispatcher.session.take_action() {
             match action {
                 SessionAction::Connect { by_long_poll } => {
-                    let options = self.options.clone();
+                    let source = self.credentials.clone();
                     let call = self.dispatcher.session.begin_token_call(now());
-                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options, call.skip_cache).await });
+                    let credentials = Box::pin(async move { source.ask(call.skip_cache).await });
                     self.connection = DriverConnection::Asking { credentials, call, by_long_poll };
                     self.renewing.clear();
                     self.renewing_channels.clear();
@@ -454,9 +458,8 @@ impl SocketDriver {
     /// Starts to get fresh credentials for the socket from the application.
     fn request_credentials(&mut self, call: TokenCall) {
         if self.renewing.len() < MAX_RENEWING {
-            let options = self.options.clone();
-            self.renewing
-                .push(Box::pin(async move { (call, ConnectCredentials::ask(&options, call.skip_cache).await) }));
+            let source = self.credentials.clone();
+            self.renewing.push(Box::pin(async move { (call, source.ask(call.skip_cache).await) }));
         }
     }
 
@@ -555,7 +558,10 @@ impl SocketDriver {
                 }
             }
             DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
-            DriverCommand::Reauth(answer) => session.renew(answer, now),
+            DriverCommand::Reauth(answer) => {
+                self.credentials.handle_demand();
+                session.renew(answer, now);
+            }
             DriverCommand::AwaitRenewed(answer) => session.await_renewed(answer, now),
             DriverCommand::Connect => {
                 session.connect(now);

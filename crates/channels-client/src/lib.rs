@@ -42,6 +42,7 @@ mod address;
 mod callback;
 mod channel;
 mod connection;
+mod credential_source;
 mod credentials;
 mod delays;
 mod dispatcher;

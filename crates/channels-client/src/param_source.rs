@@ -11,6 +11,10 @@ use crate::system::{BoxFuture, MaybeSend, MaybeSync, Sendable, timeout};
 
 type ParamFuture<T> = BoxFuture<'static, Result<T, BoxError>>;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the function did not return within {0:?}")]
+pub(crate) struct FunctionTimeout(Duration);
+
 #[derive(Clone)]
 pub(crate) enum ParamSource<T> {
     Value(T),
@@ -44,9 +48,7 @@ impl<T: Clone> ParamSource<T> {
 
     /// The same as [`resolve`](Self::resolve), but fails after `limit`.
     pub(crate) async fn resolve_within(&self, limit: Duration, skip_cache: bool) -> Result<T, BoxError> {
-        timeout(limit, self.resolve(skip_cache))
-            .await
-            .map_err(|_| format!("the function did not return within {limit:?}"))?
+        timeout(limit, self.resolve(skip_cache)).await.map_err(|_| FunctionTimeout(limit))?
     }
 }
 

@@ -31,6 +31,15 @@ pub(super) async fn fetch_params(world: World, skip_cache: bool) -> Result<Value
             sleep(Duration::from_millis(millis)).await;
             user = world.lock().logged_in;
         }
+        Behaviour::Detached(millis) => {
+            let world = world.clone();
+            let fetch = tokio::spawn(async move {
+                sleep(Duration::from_millis(millis)).await;
+                let mut state = world.lock();
+                state.cache = user.or(state.cache);
+            });
+            fetch.await.unwrap();
+        }
         Behaviour::FailsOnce | Behaviour::Fails => return Err("the backend is down"),
         Behaviour::Hangs => pending().await,
     }

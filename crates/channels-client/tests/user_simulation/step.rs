@@ -56,6 +56,8 @@ pub(super) enum Behaviour {
     AnswersLate(u64),
     /// Waits this many milliseconds, and only then looks who is logged in.
     AsksLate(u64),
+    /// As `AnswersLate`, but fills the cache even if the client drops the call.
+    Detached(u64),
     FailsOnce,
     Fails,
     Hangs,
@@ -96,12 +98,15 @@ impl Action {
 
 impl Event {
     fn random(random: &mut SeededRandom) -> Self {
-        use Behaviour::{AnswersLate, AsksLate, Fails, FailsOnce, Hangs, Works};
+        use Behaviour::{AnswersLate, AsksLate, Detached, Fails, FailsOnce, Hangs, Works};
 
         let millis = pick(random, &[47, 1_900, 14_300]);
         match random.index(14) {
             0..2 => Self::Backend(Works),
-            2..6 => Self::Backend(pick(random, &[AnswersLate(millis), AsksLate(millis), FailsOnce, Fails, Hangs])),
+            2..6 => Self::Backend(pick(
+                random,
+                &[AnswersLate(millis), AsksLate(millis), Detached(millis), FailsOnce, Fails, Hangs],
+            )),
             6 => Self::Cache(random.chance(70)),
             7 => Self::Latency(pick(random, &[3, 71, 830])),
             8..10 => Self::Cut,
