@@ -142,8 +142,8 @@ impl Socket {
     /// changed. Refused channels then try again to join. On the standalone server, joined channels renew their own
     /// tokens. A guest reconnects. Cancel-safe.
     ///
-    /// If your function fails, the client calls it again with the delays of a reconnect, until the server has a new
-    /// token. [`renewed`](Self::renewed) waits for that.
+    /// If your function fails or the server's refusal is temporary, the client tries again with the delays of a
+    /// reconnect, until the server has a new token. [`renewed`](Self::renewed) waits for that.
     ///
     /// Without a connection, or during a `disconnect`, this call fails the unsent pushes of the channels that you have
     /// left, because the next connection may be another user's.
@@ -175,6 +175,10 @@ impl Socket {
     /// [`PushError::Timeout`] after the socket's [`timeout`](ClientSocketOptions::timeout), and
     /// [`PushError::Disconnected`] if you disconnect meanwhile. The socket may then still be the former user's. After a
     /// timeout the client keeps trying, and you can wait again.
+    ///
+    /// [`PushError::Refused`] if the server's refusal is final: it refuses even a fresh token, it cannot renew this
+    /// socket, or your function has given no token. Later calls fail in the same way, until you call `reauth` again or
+    /// the server accepts a new token.
     pub async fn renewed(&self) -> Result<(), PushError> {
         let (answer, reply) = oneshot::channel();
         self.0.inbox.send(DriverCommand::AwaitRenewed(Responder::Push(answer)));

@@ -85,13 +85,102 @@ async fn a_slow_function_is_awaited_and_one_that_hangs_is_called_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_refusal_of_a_stale_token_is_repeated() {
-    for (refusal, is_repeated) in [(json!({ "stale": "token" }), true), (json!({ "reason": "banned" }), false)] {
+async fn a_renewal_is_repeated_after_a_temporary_refusal() {
+    for (refusal, seconds) in [
+        (json!({ "stale": "token" }), 4..=4),
+        (json!({ "reason": "token cannot be verified yet", "retry_after_ms": 2000 }), 2..=3),
+        (json!({ "reason": "rate_limited", "retry_after_ms": 6000 }), 6..=9),
+        (json!({ "reason": "reauth timeout" }), 0..=0),
+        (json!({ "reason": "reauth crashed" }), 0..=0),
+    ] {
         let (_server, mut client, socket, _) = log_in(&["bob"]).await;
-        tokio::join!(socket.reauth(), answer_reauth(&mut client, "bob", "error", refusal)).0.unwrap_err();
-        let repeat = timeout(9 * SECOND, answer_reauth(&mut client, "bob", "ok", json!({})));
-        let (renewed, repeated) = tokio::join!(socket.renewed(), repeat);
-        assert_eq!((renewed.is_ok(), repeated.is_ok()), (is_repeated, is_repeated));
+        let begin = Instant::now();
+        tokio::join!(socket.reauth(), answer_reauth(&mut client, "bob", "error", refusal.clone())).0.unwrap_err();
+        tokio::join!(socket.renewed(), answer_reauth(&mut client, "bob", "ok", json!({}))).0.unwrap();
+        assert!(seconds.contains(&begin.elapsed().as_secs()), "{refusal}: {:?}", begin.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewed_fails_with_a_final_refusal_until_the_next_reauth() {
+    for (tokens, refusal, count) in [
+        (&["bob", "bob"], json!({ "reason": "banned" }), 1),
+        (&["bob", "cleo"], json!({ "reason": "unmatched topic" }), 1),
+        (&["bob", ""], json!({ "reason": "token is missing", "stale": "token" }), 1),
+        (&["", ""], json!({ "reason": "unmatched topic" }), 1),
+        (&["bob", "cleo"], json!({ "reason": "token has expired", "stale": "token" }), 2),
+    ] {
+        let (_server, mut client, socket, _) = log_in(tokens).await;
+        let refuse = async {
+            for _ in 0..count {
+                answer_reauth(&mut client, tokens[1], "error", refusal.clone()).await;
+            }
+            Instant::now()
+        };
+        let (_, waited, refused_at) = tokio::join!(biased; socket.reauth(), socket.renewed(), refuse);
+        for result in [waited, socket.renewed().await] {
+            assert_eq!(result.unwrap_err().reason().as_deref(), refusal["reason"].as_str(), "{tokens:?}");
+        }
+        assert_eq!(refused_at.elapsed(), Duration::ZERO);
+        let accept = answer_reauth(&mut client, tokens[1], "ok", json!({}));
+        tokio::join!(biased; socket.reauth(), socket.renewed(), accept).1.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_final_refusal_is_not_repeated_and_ends_when_a_connection_has_the_new_token() {
+    let (mut server, mut client, socket, calls) = log_in(&["bob", "cleo"]).await;
+    let refuse = answer_reauth(&mut client, "cleo", "error", json!({ "reason": "unmatched topic" }));
+    tokio::join!(socket.reauth(), refuse).0.unwrap_err();
+    client.expect("heartbeat").await;
+    assert_eq!(*calls.lock().unwrap(), [false, true]);
+    assert!(matches!(socket.renewed().await, Err(PushError::Refused { .. })));
+    drop(client);
+    let _cleo = server.accept().await;
+    socket.opened().await;
+    socket.renewed().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fetch_that_outlives_its_call_does_not_bring_the_former_user_back() {
+    // The client cancels Bob's call at the logout, or has given it up before.
+    for (logout_after, lifetime) in [(SECOND, 20 * SECOND), (15 * SECOND, 14 * SECOND)] {
+        let (mut server, options) = Server::start();
+        let user = Arc::new(Mutex::new(("bob", Duration::ZERO)));
+        let cache = Arc::new(Mutex::new(None));
+        let calls = Calls::default();
+        let (logged_in, noted) = (user.clone(), calls.clone());
+        let socket = connect(options.with_cached_params_from(move |skip_cache| {
+            noted.lock().unwrap().push(skip_cache);
+            let (user, delay) = *logged_in.lock().unwrap();
+            let cache = cache.clone();
+            tokio::spawn(async move {
+                if skip_cache || cache.lock().unwrap().is_none() {
+                    sleep(delay).await;
+                    *cache.lock().unwrap() = Some(user);
+                }
+                json!({ "token": *cache.lock().unwrap() })
+            })
+        }));
+        let bob = server.accept().await;
+        socket.opened().await;
+        *user.lock().unwrap() = ("bob", 50 * SECOND);
+        let _ = timeout(Duration::ZERO, socket.reauth()).await;
+        sleep(SECOND / 2).await;
+        *user.lock().unwrap() = ("cleo", Duration::ZERO);
+        sleep(logout_after).await;
+        drop(bob);
+        socket.disconnect().await;
+        socket.reauth().await.unwrap_err();
+        socket.reconnect();
+        // Bob's fetch ends during Cleo's third connection.
+        for expected in [&[true][..], &[false], &[false], &[false, true], &[false]] {
+            calls.lock().unwrap().clear();
+            let cleo = server.accept().await;
+            assert!(cleo.0.request.uri().query().unwrap().contains("token=cleo"));
+            assert_eq!(*calls.lock().unwrap(), expected);
+            sleep(lifetime).await;
+        }
     }
 }
 

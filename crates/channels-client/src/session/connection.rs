@@ -88,7 +88,8 @@ impl<A> ProtocolSession<A> {
     /// Call this when the application has returned the credentials for an attempt to connect.
     pub(crate) fn handle_login_fetched(&mut self, call: TokenCall) {
         self.token.handle_fetched();
-        self.demand.handle_fetched(call);
+        let lacks_token = false;
+        self.demand.handle_fetched(call, lacks_token);
         self.login.call = Some(call);
     }
 

@@ -1,8 +1,11 @@
 //! Reads the refusal of a join or of a renewal. The browser client has the same in `refusal.js`.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::error::PushError;
+use crate::retry_after;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RefusalKind {
@@ -48,6 +51,13 @@ impl RefusalKind {
             _ => Self::Other,
         }
     }
+}
+
+/// The least delay before a refused renewal may succeed with the same credentials; `None` if the refusal is not
+/// temporary. Only the reason shows that the server's check has failed.
+pub(super) fn temporary_delay(error: &PushError) -> Option<Duration> {
+    let has_check_failed = matches!(error.reason().as_deref(), Some("reauth timeout" | "reauth crashed"));
+    retry_after::of_refusal(error).or(has_check_failed.then_some(Duration::ZERO))
 }
 
 /// Releases of the server up to 0.1.1 name the stale token only in the reason.

@@ -113,7 +113,8 @@ impl<A> ProtocolSession<A> {
         if call.round == self.token.round {
             self.token.handle_fetched();
         }
-        self.demand.handle_fetched(call);
+        let lacks_token = self.login.has_token && !has_token;
+        self.demand.handle_fetched(call, lacks_token);
         if self.is_open() && has_token && !self.login.has_token {
             // A connection cannot change its user, so a guest who now has a token needs a new connection.
             self.token.expire();
