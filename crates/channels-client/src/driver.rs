@@ -21,6 +21,7 @@ use wingbeat_websocket::{CloseCode, Message};
 use crate::address::SocketUrl;
 use crate::callback::call;
 use crate::connection::{ConnectFuture, Connection};
+use crate::credential_source::CredentialSource;
 use crate::credentials::ConnectCredentials;
 use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
@@ -54,6 +55,7 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct SocketDriver {
     address: Arc<SocketUrl>,
     options: Arc<ClientSocketOptions>,
+    credentials: Arc<CredentialSource>,
     inbox: Arc<Inbox>,
     states: watch::Sender<SocketState>,
     connection: DriverConnection,
@@ -136,9 +138,11 @@ impl SocketDriver {
         let seed = options.seed.unwrap_or_else(random_seed);
         let dispatcher =
             Dispatcher::new(options.serializer.clone(), ProtocolSession::new(policy, seed, by_long_poll, fallback));
+        let options = Arc::new(options);
         Self {
             address: Arc::new(address),
-            options: Arc::new(options),
+            credentials: Arc::new(CredentialSource::new(options.clone())),
+            options,
             inbox,
             states,
             connection: DriverConnection::Down,
@@ -177,11 +181,8 @@ impl SocketDriver {
             }
             let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
             let answers_wait = self.must_answers_wait();
-            let discards_input = self.dispatcher.session.needs_no_input() && !self.dispatcher.listeners.want_messages();
             tokio::select! {
-                progress = self.connection.progress(discards_input), if self.pause.is_none() => {
-                    self.handle_progress(progress);
-                }
+                progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
                 Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
                 () = self.inbox.arrived() => {
                     // Hand the empty vector back to the inbox, which reuses its memory.
@@ -360,9 +361,9 @@ impl SocketDriver {
         while let Some(action) = self.dispatcher.session.take_action() {
             match action {
                 SessionAction::Connect { by_long_poll } => {
-                    let options = self.options.clone();
+                    let source = self.credentials.clone();
                     let call = self.dispatcher.session.begin_token_call(now());
-                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options, call.skip_cache).await });
+                    let credentials = Box::pin(async move { source.ask(call.skip_cache).await });
                     self.connection = DriverConnection::Asking { credentials, call, by_long_poll };
                     self.renewing.clear();
                     self.renewing_channels.clear();
@@ -382,11 +383,11 @@ impl SocketDriver {
                         .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() });
                 }
                 SessionAction::Release => {
-                    if let DriverConnection::Open(mut connection) =
+                    if let DriverConnection::Open(connection) =
                         mem::replace(&mut self.connection, DriverConnection::Down)
                         && self.released.len() < MAX_RELEASED
                     {
-                        self.released.push(Box::pin(async move { connection.end().await }));
+                        self.released.push(Box::pin(connection.end()));
                     }
                     self.dispatcher
                         .listeners
@@ -457,9 +458,8 @@ impl SocketDriver {
     /// Starts to get fresh credentials for the socket from the application.
     fn request_credentials(&mut self, call: TokenCall) {
         if self.renewing.len() < MAX_RENEWING {
-            let options = self.options.clone();
-            self.renewing
-                .push(Box::pin(async move { (call, ConnectCredentials::ask(&options, call.skip_cache).await) }));
+            let source = self.credentials.clone();
+            self.renewing.push(Box::pin(async move { (call, source.ask(call.skip_cache).await) }));
         }
     }
 
@@ -558,7 +558,10 @@ impl SocketDriver {
                 }
             }
             DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
-            DriverCommand::Reauth(answer) => session.renew(answer, now),
+            DriverCommand::Reauth(answer) => {
+                self.credentials.handle_demand();
+                session.renew(answer, now);
+            }
             DriverCommand::AwaitRenewed(answer) => session.await_renewed(answer, now),
             DriverCommand::Connect => {
                 session.connect(now);
@@ -592,9 +595,8 @@ impl Drop for SocketDriver {
 }
 
 impl DriverConnection {
-    /// Waits for the next event of the connection. With `discards_input`, an open connection reports only its end.
-    /// Cancel-safe.
-    async fn progress(&mut self, discards_input: bool) -> ConnectionProgress {
+    /// Waits for the next event of the connection. Cancel-safe.
+    async fn progress(&mut self) -> ConnectionProgress {
         match self {
             Self::Down => std::future::pending().await,
             Self::Asking { credentials, call, by_long_poll } => match credentials.await {
@@ -602,10 +604,6 @@ impl DriverConnection {
                 Err(error) => ConnectionProgress::Opened(Err(error)),
             },
             Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
-            Self::Open(connection) if discards_input => {
-                connection.end().await;
-                ConnectionProgress::Ended
-            }
             Self::Open(connection) => {
                 if connection.ready().await {
                     ConnectionProgress::Received
