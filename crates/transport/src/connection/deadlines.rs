@@ -27,18 +27,32 @@ pub(crate) struct DeadlineQueue {
     start: Instant,
     /// The tick in which the current turn began.
     pub(crate) now: Tick,
+    /// The clock shows no later tick than `now` before this time.
+    unchanged_until: Instant,
     by_tick: BTreeMap<Tick, Vec<u32>>,
 }
 
 impl DeadlineQueue {
     pub(crate) fn new(start: Instant) -> Self {
-        Self { start, now: 0, by_tick: BTreeMap::new() }
+        Self { start, now: 0, unchanged_until: start, by_tick: BTreeMap::new() }
+    }
+
+    /// Sets the current tick from the clock, and returns whether it has changed. A loop calls this for each message that
+    /// it sends, so the usual call only compares two times.
+    #[inline]
+    pub(crate) fn advance(&mut self, now: Instant) -> bool {
+        if now < self.unchanged_until {
+            return false;
+        }
+        let tick = self.tick(now);
+        self.unchanged_until = self.instant(tick + 1);
+        std::mem::replace(&mut self.now, tick) != tick
     }
 
     /// The tick that contains `now`.
     pub(crate) fn tick(&self, now: Instant) -> Tick {
         let ticks = now.saturating_duration_since(self.start).as_millis() as u64 / TICK_MS;
-        Tick::try_from(ticks).unwrap_or(NEVER - 1)
+        Tick::try_from(ticks).unwrap_or(NEVER).min(NEVER - 1)
     }
 
     /// The first tick at which `time` has certainly passed.
@@ -50,6 +64,7 @@ impl DeadlineQueue {
     pub(crate) fn skip(&mut self, time: Duration) {
         if !time.is_zero() {
             self.start += time;
+            self.unchanged_until = self.start;
         }
     }
 

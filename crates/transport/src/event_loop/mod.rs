@@ -282,7 +282,7 @@ impl EventLoop {
             // Time in which the worker did not run must not count towards the timeouts of its connections.
             self.turn.state.deadlines.skip(pauses.begin_turn(begun));
         }
-        self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
+        self.turn.state.deadlines.advance(begun);
 
         // Commands and input.
         while let Some(command) = self.turn.inbox.take_polled() {

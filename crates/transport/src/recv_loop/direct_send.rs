@@ -182,8 +182,7 @@ impl ConnectionHandle {
         if !turn.inbox.belongs_to(&self.inbox) {
             return None;
         }
-        let now = turn.state.deadlines.tick(clock::now());
-        let is_new_tick = std::mem::replace(&mut turn.state.deadlines.now, now) != now;
+        let is_new_tick = turn.state.deadlines.advance(clock::now());
         if !turn.apply_earlier_commands() {
             return None;
         }
