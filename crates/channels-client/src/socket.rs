@@ -176,9 +176,10 @@ impl Socket {
     /// [`PushError::Disconnected`] if you disconnect meanwhile. The socket may then still be the former user's. After a
     /// timeout the client keeps trying, and you can wait again.
     ///
-    /// [`PushError::Refused`] if the server's refusal is final: it refuses even a fresh token, it cannot renew this
-    /// socket, or your function has given no token. Later calls fail in the same way, until you call `reauth` again or
-    /// the server accepts a new token.
+    /// [`PushError::Refused`] if the server refuses a renewal for good: it refuses even a fresh token, it cannot renew
+    /// this socket, or your function has given no token. Later calls fail in the same way, until you call `reauth` again
+    /// or the server accepts a new token. If the server refuses a new connection instead, this call times out, and
+    /// [`SocketError::TokenRefused`] is reported.
     pub async fn renewed(&self) -> Result<(), PushError> {
         let (answer, reply) = oneshot::channel();
         self.0.inbox.send(DriverCommand::AwaitRenewed(Responder::Push(answer)));

@@ -162,13 +162,14 @@ fn bodies_count_until_they_are_dropped() {
     assert_eq!(next().expect("space").len(), 70 * KB);
 }
 
-/// A server whose loops at `/loop` only hand their sockets to the test.
+/// A server whose loops at `/loop` and `/unchecked` only hand their sockets to the test.
 fn with_loops() -> (TestServer, Receiver<WebSocket>, Events) {
     let (open, events) = probe(silent);
     let (sender, sockets) = channel();
     let keep = move |socket| std::future::ready(sender.send(socket).expect("the test waits"));
-    let server = server().handler("/", options(), open);
-    (TestServer::start(server.socket("/loop", options().with_deflate(DeflateConfig::DEFAULT), keep)), sockets, events)
+    let deflating = options().with_deflate(DeflateConfig::DEFAULT);
+    let server = server().handler("/", options(), open).socket("/loop", deflating.clone(), keep.clone());
+    (TestServer::start(server.socket("/unchecked", deflating.with_checked_text(false), keep)), sockets, events)
 }
 
 /// Lets the server handle what `send` writes in one read.
@@ -181,12 +182,13 @@ fn send_at_once(server: &TestServer, send: impl FnOnce()) {
 
 #[test]
 fn a_short_budget_keeps_a_large_or_compressed_message_from_a_loop_until_it_asks_or_the_budget_recovers() {
-    for (is_compressed, asks) in [(false, false), (false, true), (true, false), (true, true)] {
+    let kinds = [("/loop", false), ("/loop", true), ("/unchecked", true)];
+    for ((path, is_compressed), asks) in kinds.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
         let (server, sockets, _events) = with_loops();
         let mut upload = server.open("/");
         let last_byte = begin_upload(&server, &mut upload, 600 * KB);
-        let open_deflating = || Peer::open_deflating(server.addr(), "/loop", DeflateConfig::DEFAULT).0;
-        let mut peer = if is_compressed { open_deflating() } else { server.open("/loop") };
+        let open_deflating = || Peer::open_deflating(server.addr(), path, DeflateConfig::DEFAULT).0;
+        let mut peer = if is_compressed { open_deflating() } else { server.open(path) };
         let mut socket = sockets.recv_timeout(PATIENCE).expect("a socket");
         send_at_once(&server, || (0..2).for_each(|_| peer.send_binary(&vec![0; 20 * KB])));
         assert_eq!(socket.waiting_messages(), 0);
@@ -235,4 +237,24 @@ fn the_message_of_a_loop_waits_while_the_queue_moves_and_ends_no_stalled_loop_me
         assert!(block_on(socket.recv()).is_some());
     }
     assert!(!stalled.has_input(), "the stalled loop's client is still connected");
+}
+
+#[test]
+fn a_begun_message_that_no_loop_asks_for_makes_way_after_a_minute() {
+    let (server, sockets, events) = with_loops();
+    let mut ignored = server.open("/loop");
+    let _feed = sockets.recv_timeout(PATIENCE).expect("a socket");
+    ignored.send_fragment(MessageKind::Binary, &vec![0; 600 * KB], false);
+    server.clock().advance_until("the fragment is read", || server.stats().bytes_received > 600_000);
+    ignored.send_fragment(MessageKind::Binary, &vec![0; 40 * KB], false);
+    server.clock().advance(Duration::from_secs(70));
+    assert!(!ignored.has_input(), "nobody needs its memory yet");
+
+    let mut waiting = server.open("/");
+    drop(events.opened());
+    let rest = begin_waiting(&server, &mut waiting, 500 * KB);
+    assert!(server.clock().advance_until_input(&ignored) < Duration::from_secs(2));
+    assert_eq!(ignored.recv_close(), 1013);
+    waiting.write(&rest);
+    assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == 500 * KB));
 }

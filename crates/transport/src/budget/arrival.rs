@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::input::Claim;
-use super::ledger::{InputLedger, SMALL_MESSAGE_BYTES};
+use super::ledger::{InputLedger, MAX_HOLD, SMALL_MESSAGE_BYTES};
 
 /// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -52,6 +52,8 @@ pub(crate) struct ArrivingMessage {
     state: MessageState,
     /// The time since the wait or the current period has begun.
     elapsed: Duration,
+    /// For how long the message has waited until a loop asks for it.
+    unasked: Duration,
     /// How much had arrived at the beginning of the period.
     paced_bytes: usize,
     /// The ledger's `turns` at the last check, if the message may wait for as long as the queue moves.
@@ -69,6 +71,7 @@ impl ArrivingMessage {
             reserved_bytes: 0,
             state: MessageState::Admitted,
             elapsed: Duration::ZERO,
+            unasked: Duration::ZERO,
             paced_bytes: 0,
             seen_turns: None,
         }
@@ -125,6 +128,7 @@ impl ArrivingMessage {
     /// says that the server has not read all that the sender has sent.
     pub(crate) fn check(&mut self, received_bytes: usize, is_paused: bool, max_wait: Duration) -> MessageState {
         self.elapsed += Self::CHECK_INTERVAL;
+        self.unasked = Duration::ZERO;
         if self.state == MessageState::Waiting {
             self.paced_bytes = received_bytes;
             self.check_wait(max_wait);
@@ -132,6 +136,19 @@ impl ArrivingMessage {
             self.check_pace(received_bytes, is_paused);
         }
         self.state
+    }
+
+    /// Replaces [`check`](Self::check) while the message waits until a loop asks for it. If that takes [`MAX_HOLD`], the
+    /// message loses its reservation to others that need the memory.
+    pub(crate) fn check_unasked(&mut self) -> MessageState {
+        self.elapsed = Duration::ZERO;
+        self.unasked += Self::CHECK_INTERVAL;
+        let is_overdue = self.reserved_bytes > 0 && self.unasked >= MAX_HOLD;
+        self.decide(|ledger, key| {
+            if is_overdue && ledger.is_in_the_way(key) {
+                ledger.refuse(key);
+            }
+        })
     }
 
     /// Tries again to admit a waiting message. If its time is over, this is the last try.
@@ -144,7 +161,7 @@ impl ArrivingMessage {
         }
         let waited = self.elapsed;
         // While the queue moves, such a message gets its memory without another client losing its messages.
-        let needs_stuck_memory = self.seen_turns.is_none() || waited >= PACE_PERIOD;
+        let needs_stuck_memory = self.seen_turns.is_none() || waited >= PACE_PERIOD.min(max_wait / 2);
         self.decide(|ledger, key| {
             if needs_stuck_memory {
                 ledger.end_stuck_holders();

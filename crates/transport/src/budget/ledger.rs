@@ -67,7 +67,7 @@ pub(super) struct InputLedger {
     /// The admitted messages whose size is unknown.
     growing: BTreeSet<QueuePlace>,
     last_ticket: u64,
-    /// How often the first waiting message was admitted.
+    /// How often a new message was admitted in its turn.
     pub(super) turns: u64,
     /// When `end_stuck_holders` last searched the accounts.
     searched_at: Option<Instant>,
@@ -312,7 +312,7 @@ impl InputLedger {
         let account = &self.accounts[key];
         let Some(QueuePlace::Begun { ticket } | QueuePlace::New { ticket }) = account.place else { return };
         let has_passed = if account.has_begun() { account.has_passed } else { !self.is_next(key) };
-        self.turns += u64::from(self.is_next(key));
+        self.turns += u64::from(!account.has_begun() && self.is_next(key));
         let place = QueuePlace::Begun { ticket };
         self.return_ticket(key);
         if self.accounts[key].may_grow {

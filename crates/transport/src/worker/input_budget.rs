@@ -142,7 +142,10 @@ impl Context<'_> {
             return;
         }
         connection.rare_mut().check_at = next;
-        if connection.life.waits_until_asked() && !connection.turn.input_budget.is_short() {
+        if connection.life.waits_until_asked() {
+            if connection.turn.input_budget.is_short() {
+                return self.change_arrival(ArrivingMessage::check_unasked);
+            }
             connection.change_life(|life| life.resume(PauseReason::NotAsked));
             return self.count_kept_input();
         }

@@ -408,7 +408,8 @@ impl Context<'_> {
         let options = self.connection_ref().options.clone();
         while *used < input.len() {
             self.turn.relieve_cork();
-            if !self.connection_ref().receives_messages() || self.holds_close(&input[*used..]) {
+            let rest = &input[*used..];
+            if !self.connection_ref().receives_messages() || self.holds_close(rest) || self.holds_compressed(rest) {
                 break;
             }
             let connection = &mut self.turn.slots[self.index as usize].connection;
@@ -433,6 +434,7 @@ impl Context<'_> {
                 Some(ReceivedFragment::Fragment(fragment)) => {
                     self.turn.state.stats.messages_received += u64::from(fragment.is_final);
                     if options.has_fragments {
+                        self.connection().is_asked_for = false;
                         handler.handle_fragment(fragment, self);
                     } else {
                         self.join_fragment(&fragment, handler);

@@ -131,7 +131,7 @@ impl LifeMut<'_> {
         }
     }
 
-    /// Whether the loop may still work on its last message, within the time that a hold would give it.
+    /// Whether input has arrived in the last second, so that the loop may still be answering it.
     fn has_recent_input(&self) -> bool {
         matches!(self.life.phase, Phase::Open { quiet_since } if self.now < after(quiet_since, SHORT_HOLD))
     }
