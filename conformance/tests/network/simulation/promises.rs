@@ -6,7 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use wingbeat_client::{CloseCode, EndCause};
 use wingbeat_testkit::link::Condition;
-use wingbeat_transport::Cause;
+use wingbeat_transport::{Cause, Drain};
 
 use super::scenario::{Outcome, Scenario, Transport};
 use super::styles::Style::{self, Callbacks, Loop, Sender, Split};
@@ -34,7 +34,14 @@ fn a_drain_delivers_what_the_client_has_sent() {
         scenario.server.work = millis(random.u64(80..160));
         scenario.drain_at = Some(drain_at);
         let outcome = scenario.run();
-        assert_nothing_lost(&outcome, CloseCode::SERVICE_RESTART);
+        // A loop that still takes earlier input after half of the drain can no longer answer it, and is told so.
+        let is_cut_short = outcome.server.received_after(drain_at + Drain::default().within / 2) > 0;
+        if is_cut_short && outcome.server.end().limit().is_some() {
+            assert_eq!(outcome.server.end().limit(), Some("shutdown_timeout"));
+            assert_all_arrived(&outcome, CloseCode::SERVICE_RESTART);
+        } else {
+            assert_nothing_lost(&outcome, CloseCode::SERVICE_RESTART);
+        }
         assert!(outcome.server.received_after(drain_at - millis(1)) > QUEUE, "{UNREACHED}");
     });
 }
@@ -135,14 +142,17 @@ fn the_client_answers_the_messages_before_a_close() {
 }
 
 #[test]
-fn a_close_waits_only_a_second_for_a_loop_that_takes_nothing() {
+fn a_close_waits_only_a_second_for_a_loop_that_has_sent_for_a_second_and_takes_nothing() {
     simulate(&[Sender], RECEIVERS, |scenario, random| {
         scenario.server.send(1_000, size(random)).every(millis(random.u64(100..5_000)));
         scenario.server.first_work = seconds(20);
         scenario.client.send(random.u32(2..QUEUE as u32), size(random));
         scenario.client.close_at(seconds(random.u64(..5)), CloseCode::NORMAL);
         let outcome = scenario.run();
-        assert_time(outcome.client.ended_at(), outcome.client.closed_at(), 0..=2);
+        // Until this send, the loop may have only greeted, and may be about to receive.
+        let sent = &outcome.server.sent;
+        let feed_since = sent.iter().find(|at| **at >= sent[0] + seconds(1)).or(sent.last()).expect("a message");
+        assert_time(outcome.client.ended_at(), outcome.client.closed_at().max(*feed_since), 0..=2);
         assert_nothing_lost(&outcome, CloseCode::NORMAL);
         assert!(outcome.server.received_after(outcome.client.ended_at()) > 0, "{UNREACHED}");
     });
@@ -417,12 +427,17 @@ fn slow_down_client(scenario: &mut Scenario, random: &mut Rng) {
 
 /// Each side has received what the other has sent, and then a Close with `code`.
 #[track_caller]
-fn assert_nothing_lost(Outcome { server, client, .. }: &Outcome, code: CloseCode) {
+fn assert_nothing_lost(outcome: &Outcome, code: CloseCode) {
+    assert_all_arrived(outcome, code);
+    assert_eq!(outcome.server.end().limit(), None);
+}
+
+#[track_caller]
+fn assert_all_arrived(Outcome { server, client, .. }: &Outcome, code: CloseCode) {
     // A message may arrive although the end of the connection has made its send fail.
     assert!(server.received.len() >= client.sent.len(), "the server misses messages");
     assert!(client.received.len() >= server.sent.len(), "the client misses messages");
     assert_eq!((server.end().code, client.end().code), (code, code));
-    assert_eq!(server.end().limit(), None);
 }
 
 /// The server has given up within a minute after its `timeout` in seconds, and then waited for a Close.
