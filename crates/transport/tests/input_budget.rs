@@ -166,7 +166,10 @@ fn bodies_count_until_they_are_dropped() {
 fn with_loops() -> (TestServer, Receiver<WebSocket>, Events) {
     let (open, events) = probe(silent);
     let (sender, sockets) = channel();
-    let keep = move |socket| std::future::ready(sender.send(socket).expect("the test waits"));
+    let keep = move |socket| {
+        sender.send(socket).expect("the test waits");
+        std::future::ready(())
+    };
     let deflating = options().with_deflate(DeflateConfig::DEFAULT);
     let server = server().handler("/", options(), open).socket("/loop", deflating.clone(), keep.clone());
     (TestServer::start(server.socket("/unchecked", deflating.with_checked_text(false), keep)), sockets, events)
