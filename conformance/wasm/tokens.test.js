@@ -117,6 +117,7 @@ describe("the guide's program with a token function", { concurrency: true }, () 
 
   test("is the one in the guide", async () => {
     const read = async (path) => /^async fn follow_inbox\(.*?^\}/ms.exec(await readFile(new URL(path, import.meta.url), "utf8"))[0];
-    assert.equal(await read("../../docs/guide/channels-client.md"), await read("probe/src/inbox.rs"));
+    const inGuide = await read("../../docs/guide/channels-client.md");
+    assert.equal(inGuide.replaceAll(/my_app::feed::|channels_client::/g, ""), await read("probe/src/inbox.rs"));
   });
 });
