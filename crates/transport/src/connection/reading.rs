@@ -192,7 +192,7 @@ impl ConnectionMut<'_> {
     }
 }
 
-/// Whether a read that has found no more input shows that there is none. A stream of tokio also finds none when the
+/// Whether an empty read proves that the stream has no input. A stream of tokio also seems empty when the
 /// task has used up its cooperative budget.
 fn is_read_conclusive() -> bool {
     tokio::task::coop::has_budget_remaining()

@@ -19,7 +19,7 @@ use crate::plan::{Leaving, Reading, StreamKind};
 use crate::seconds;
 use crate::session::{Output, Session};
 
-/// A slow client reads so much in a second. The manual promises to keep a client that reads 2 KB.
+/// The bytes that a slow client reads in a second. The manual promises to keep a client that reads 2 KB.
 const SLOW_BYTES: usize = 2_500;
 
 type Stream = TokioIo<Upgraded>;

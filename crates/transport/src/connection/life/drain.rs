@@ -23,7 +23,7 @@ const MAX_EARLIER_BYTES: usize = 8 << 20;
 /// Where the last byte of the earlier input is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EarlierInput {
-    /// It may be in the socket, from which the server has read so much since.
+    /// It may be in the socket. The server has read `read_bytes` since the connection's batch was due.
     InSocket { read_bytes: usize },
     /// The server has read it, but has not decoded it.
     Undecoded,

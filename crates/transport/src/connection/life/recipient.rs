@@ -1,4 +1,4 @@
-//! Who takes the messages of a connection, and whether a loop is likely to take those that wait for it.
+//! Records the recipient of a connection's messages, and judges whether a loop is likely to take those that wait.
 //!
 //! A *loop* is a task of the application that takes the messages of a `WebSocket` from a queue. A *feed* is a loop that
 //! only sends. The server must not wait for a feed, but it must wait for a loop that starts late, or is slow.

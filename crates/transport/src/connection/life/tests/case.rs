@@ -67,7 +67,7 @@ pub(super) enum Event {
     SlowReader,
     /// The peer takes all output that has waited.
     WindowOpens,
-    /// A stream that does not tell what has arrived accepts so many bytes.
+    /// A stream that does not tell what has arrived accepts this number of bytes.
     BlindWrite(u16),
     /// From now on the peer sends a few bytes all the time.
     Chatter,
@@ -82,7 +82,7 @@ pub(super) enum Event {
     IdlePause,
     /// The loop's queue is full, and more input waits in the socket.
     LoopFull,
-    /// The loop has emptied its full queue, and the rest of the socket's input brings so many messages.
+    /// The loop has emptied its full queue, and the rest of the socket's input brings this number of messages.
     LoopReadsOn(usize),
     Resume,
     /// So many messages wait for a loop that has never taken one.
@@ -102,7 +102,7 @@ pub(super) enum Event {
 #[derive(Clone, Copy)]
 enum Network {
     Acknowledges,
-    /// The server cannot ask the system. It has written so many bytes since the peer's last input.
+    /// The server cannot ask the system. It has written `written` bytes since the peer's last input.
     Unknown {
         written: u16,
     },
