@@ -7,27 +7,47 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
-use tokio::time::timeout_at;
+use tokio::time::sleep_until;
 
 /// After this many alarms in a row, the alarm task yields, so that the worker can do other work.
 const ALARMS_PER_YIELD: usize = 64;
 
+/// A point in time on some clock.
+pub trait AlarmTime: Copy + Ord {
+    /// Whether the clock has reached this time.
+    fn has_passed(self) -> bool;
+
+    /// Waits until the clock has reached this time.
+    fn wait(self) -> impl Future<Output = ()> + Send;
+}
+
+/// A time on tokio's clock.
+impl AlarmTime for Instant {
+    fn has_passed(self) -> bool {
+        self <= tokio::time::Instant::now().into_std()
+    }
+
+    fn wait(self) -> impl Future<Output = ()> + Send {
+        sleep_until(self.into())
+    }
+}
+
 /// Values that each wait for a deadline. A key is the deadline, and a number that distinguishes equal deadlines.
-pub struct Alarms<T> {
-    waiting: Mutex<BTreeMap<(Instant, u64), T>>,
+pub struct Alarms<T, Time = Instant> {
+    waiting: Mutex<BTreeMap<(Time, u64), T>>,
     /// Wakes the alarm task when a new alarm is earlier than all others.
     changed: Notify,
 }
 
-impl<T> Default for Alarms<T> {
+impl<T, Time> Default for Alarms<T, Time> {
     fn default() -> Self {
         Self { waiting: Mutex::default(), changed: Notify::new() }
     }
 }
 
-impl<T> Alarms<T> {
+impl<T, Time: AlarmTime> Alarms<T, Time> {
     /// Lets `value` wait for the deadline in `key`.
-    pub fn set(&self, key: (Instant, u64), value: T) {
+    pub fn set(&self, key: (Time, u64), value: T) {
         let mut waiting = self.waiting.lock();
         if waiting.first_key_value().is_none_or(|(first, _)| key < *first) {
             self.changed.notify_one();
@@ -36,7 +56,7 @@ impl<T> Alarms<T> {
     }
 
     /// Drops the value of `key`, if it still waits.
-    pub fn cancel(&self, key: (Instant, u64)) {
+    pub fn cancel(&self, key: (Time, u64)) {
         self.waiting.lock().remove(&key);
     }
 
@@ -53,13 +73,17 @@ impl<T> Alarms<T> {
     async fn next(&self) -> T {
         loop {
             let next_deadline = match self.waiting.lock().first_entry() {
-                Some(first) if first.key().0 <= tokio::time::Instant::now().into_std() => return first.remove(),
+                Some(first) if first.key().0.has_passed() => return first.remove(),
                 first => first.map(|first| first.key().0),
             };
             match next_deadline {
                 Some(at) => {
                     // The deadline and a new, earlier alarm both lead to another look at the first entry.
-                    let _ = timeout_at(at.into(), self.changed.notified()).await;
+                    tokio::select! {
+                        biased;
+                        () = self.changed.notified() => {}
+                        () = at.wait() => {}
+                    }
                 }
                 None => self.changed.notified().await,
             }

@@ -17,6 +17,8 @@ pub mod backoff;
 pub mod bucket;
 pub mod escaped;
 #[cfg(feature = "runtime")]
+mod expiry_time;
+#[cfg(feature = "runtime")]
 pub mod grace;
 pub mod grace_period;
 pub mod link;
@@ -35,6 +37,8 @@ pub mod setting;
 pub mod text;
 mod unwind_safe;
 
+#[cfg(feature = "runtime")]
+pub use expiry_time::ExpiryTime;
 #[cfg(feature = "runtime")]
 pub use log_throttle::{LogThrottle, LogThrottles};
 #[cfg(feature = "runtime")]

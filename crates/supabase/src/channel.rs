@@ -7,8 +7,9 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use wingbeat_base::warn_throttled;
+use tokio::time::{sleep, timeout};
+use wingbeat_base::alarms::AlarmTime;
+use wingbeat_base::{ExpiryTime, warn_throttled};
 use wingbeat_channels::{
     Channel, ChannelHandle, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Topic,
 };
@@ -188,7 +189,7 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
         if is_private(cx.topic()) {
             // The policy must answer before the old token expires. The timer's `Expired` cannot end the channel while
             // this callback runs, so the client would otherwise get broadcasts beyond the expiry.
-            let left = self.expiry.as_ref().map_or(Duration::MAX, |expiry| expiry.at.duration_since(Instant::now()));
+            let left = self.expiry.as_ref().map_or(Duration::MAX, |expiry| expiry.at.remaining());
             let Ok(grants) = timeout(left, authorize(&claims, cx)).await else { return shut_down_expired(cx) };
             if grants.lost_reading(self.grants) {
                 let name = name_of(cx.topic());
@@ -319,7 +320,7 @@ fn shut_down_expired<A: Send + Sync + 'static>(cx: &mut Cx<A>) -> Outcome {
 
 /// A task that reports the expiry of a token. Dropping this value cancels it.
 struct ExpiryTimer {
-    at: Instant,
+    at: ExpiryTime,
     task: AbortHandle,
 }
 
@@ -327,10 +328,10 @@ impl ExpiryTimer {
     /// Starts the timer. Returns `None` if the claims never expire.
     fn of<A: Send + Sync + 'static>(claims: &Claims, cx: &Cx<A>) -> Option<Self> {
         let remaining = cx.socket().dialect.keys.current().remaining(claims).unwrap_or(Some(Duration::ZERO));
-        let at = Instant::now().checked_add(remaining?)?;
+        let at = ExpiryTime::now().checked_add(remaining?)?;
         let channel: ChannelHandle = cx.handle();
         let task = tokio::spawn(async move {
-            sleep_until(at).await;
+            at.wait().await;
             while let Err(wingbeat_transport::SendError::Busy) = channel.info(ChannelInfo::Expired) {
                 sleep(RETRY_DELAY).await;
             }
@@ -339,7 +340,7 @@ impl ExpiryTimer {
     }
 
     fn is_due(&self) -> bool {
-        self.at <= Instant::now()
+        self.at.has_passed()
     }
 }
 

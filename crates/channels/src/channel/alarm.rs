@@ -8,7 +8,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
+use wingbeat_base::ExpiryTime;
+use wingbeat_base::alarms::AlarmTime;
 use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::command::ChannelCommand;
@@ -24,13 +26,15 @@ const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The longest time between two notices for credentials that have already expired.
 const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The time until the next notice that asks a client to renew a socket or a channel, or else until the expiry. The client
+/// The time of the next notice that asks a client to renew a socket or a channel, or else the `expiry`. The client
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
-pub(crate) fn notice_pause(remaining: Duration) -> Duration {
+pub(crate) fn next_notice(expiry: ExpiryTime) -> ExpiryTime {
+    let now = ExpiryTime::now();
+    let remaining = expiry.remaining();
     let until_first_notice = remaining.saturating_sub(FIRST_NOTICE_LEAD);
     let pause = until_first_notice.max(remaining / 2).max(MIN_PAUSE);
-    pause.min(remaining)
+    if pause < remaining { now + pause } else { expiry }
 }
 
 /// The timers of one channel. Most channels have none.
@@ -46,8 +50,8 @@ pub(crate) struct ChannelAlarms {
 /// A running timer. Dropping the value cancels the timer.
 pub(crate) struct Alarm {
     task: AbortHandle,
-    /// When the alarm fires; `None` for never. [`FiredAlarm::alive`] is a weak reference to this value.
-    due: Arc<Option<Instant>>,
+    /// When the credentials expire, if they do. [`FiredAlarm::alive`] is a weak reference to this value.
+    due: Arc<Option<ExpiryTime>>,
 }
 
 /// Which kind of alarm has fired.
@@ -65,36 +69,33 @@ pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,
     /// A weak reference into the [`Alarm`], which shows whether the alarm still exists or was cancelled.
-    pub(crate) alive: Weak<Option<Instant>>,
+    pub(crate) alive: Weak<Option<ExpiryTime>>,
 }
 
 impl Alarm {
-    pub(crate) fn set(connection: ConnectionHandle, instance: u32, kind: AlarmKind, after: Duration) -> Self {
-        let due = Arc::new(Instant::now().checked_add(after));
-        let fired = FiredAlarm { instance, kind, alive: Arc::downgrade(&due) };
+    pub(crate) fn silence(connection: ConnectionHandle, instance: u32, after: Duration) -> Self {
+        let due = Arc::new(None);
+        let fired = FiredAlarm { instance, kind: AlarmKind::Silence, alive: Arc::downgrade(&due) };
         let task = tokio::spawn(async move {
-            match kind {
-                // Unlike `sleep`, this `timeout` waits a little longer if the process was paused. The client's message
-                // may have arrived during the pause, and still be unread in the TCP socket.
-                AlarmKind::Silence => {
-                    let _ = timeout(after, std::future::pending::<()>()).await;
-                }
-                AlarmKind::Expiry => sleep(after).await,
-            }
+            // Unlike `sleep`, this `timeout` waits a little longer if the process was paused. The client's message may
+            // have arrived during the pause, and still be unread in the TCP socket.
+            let _ = timeout(after, std::future::pending::<()>()).await;
             post::report(&connection, ChannelCommand::HandleAlarm(fired));
         });
         Self { task: task.abort_handle(), due }
     }
 
-    /// Sets an expiry, before which the client is asked for new credentials.
-    pub(crate) fn with_notices(connection: ConnectionHandle, instance: u32, after: Duration) -> Self {
-        let start = Instant::now();
-        let due = Arc::new(start.checked_add(after));
+    /// Sets an expiry. With `asks_to_renew`, the client is asked for new credentials before it.
+    pub(crate) fn expiry(connection: ConnectionHandle, instance: u32, after: Duration, asks_to_renew: bool) -> Self {
+        let expiry = ExpiryTime::now().checked_add(after);
+        let due = Arc::new(expiry);
         let fired = FiredAlarm { instance, kind: AlarmKind::Expiry, alive: Arc::downgrade(&due) };
         let task = tokio::spawn(async move {
+            let Some(expiry) = &expiry else { return };
             loop {
-                sleep(notice_pause(after.saturating_sub(start.elapsed()))).await;
-                if start.elapsed() >= after {
+                let next = if asks_to_renew { next_notice(*expiry) } else { *expiry };
+                next.wait().await;
+                if expiry.has_passed() {
                     break;
                 }
                 post::report(&connection, ChannelCommand::AskToRenew(fired.clone()));
@@ -120,7 +121,7 @@ impl Alarm {
     }
 
     pub(crate) fn is_due(&self) -> bool {
-        self.due.is_some_and(|due| due <= Instant::now())
+        self.due.is_some_and(ExpiryTime::has_passed)
     }
 }
 

@@ -13,7 +13,7 @@ use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding};
 
 use super::Channel;
 use super::after_reply::{AfterReply, JoinStep};
-use super::alarm::{Alarm, AlarmKind, ChannelAlarms};
+use super::alarm::{Alarm, ChannelAlarms};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
@@ -201,7 +201,7 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     pub fn set_timeout(&mut self, after: Duration) {
-        let alarm = self.alarm(AlarmKind::Silence, after);
+        let alarm = Alarm::silence(self.client.connection.clone(), self.instance, after);
         self.rare.get_or_insert_default().alarms.silence = Some(alarm);
     }
 
@@ -233,11 +233,7 @@ impl<C: Channel> Context<C> {
 
     /// As [`expire_at`](Self::expire_at), counted from now.
     pub fn expire_in(&mut self, after: Duration) {
-        let alarm = if C::ASKS_TO_RENEW {
-            Alarm::with_notices(self.client.connection.clone(), self.instance, after)
-        } else {
-            self.alarm(AlarmKind::Expiry, after)
-        };
+        let alarm = Alarm::expiry(self.client.connection.clone(), self.instance, after, C::ASKS_TO_RENEW);
         self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
     }
 
@@ -247,10 +243,6 @@ impl<C: Channel> Context<C> {
     pub fn ask_for_credentials(&mut self) {
         let alarm = Alarm::overdue(self.client.connection.clone(), self.instance);
         self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
-    }
-
-    fn alarm(&self, kind: AlarmKind, after: Duration) -> Alarm {
-        Alarm::set(self.client.connection.clone(), self.instance, kind, after)
     }
 
     /// Cancels the timer that `set_timeout` has started, because the channel is handling a message.
@@ -582,7 +574,7 @@ impl<C: Channel> Context<C> {
         MemberId { connection: self.client.connection.id(), instance: self.instance }
     }
 
-    fn author(&self) -> Option<Author> {
+    pub(crate) fn author(&self) -> Option<Author> {
         self.rare.as_ref()?.author
     }
 }

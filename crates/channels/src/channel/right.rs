@@ -5,8 +5,9 @@
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 
-use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument as _, Span};
+use wingbeat_base::ExpiryTime;
+use wingbeat_base::alarms::AlarmTime;
 use wingbeat_phoenix::Topic;
 
 use super::forwarder::PushForwarder;
@@ -26,7 +27,7 @@ pub(crate) struct AccessRight {
     topic: Topic,
     channel: MemberId,
     checked: CheckedUpTo,
-    expires_at: Option<Instant>,
+    expires_at: Option<ExpiryTime>,
     /// The channel's forwarder, whose pushes are withdrawn when the right is lost.
     forwarder: Option<Weak<dyn PushForwarder>>,
 }
@@ -36,7 +37,7 @@ impl AccessRight {
         client: &Client,
         topic: &Topic,
         instance: u32,
-        expires_at: Option<Instant>,
+        expires_at: Option<ExpiryTime>,
         forwarder: Option<Weak<dyn PushForwarder>>,
     ) -> Self {
         // `checked` is the time after which the channel looks for logouts and kicks. Use the current time, unless a
@@ -59,7 +60,7 @@ impl AccessRight {
 
     /// Why the channel may run no more callbacks: a logout, a kick or the socket's expiry. `None` while it still may.
     pub(super) fn loss(&self) -> Option<&'static Reason> {
-        if self.expires_at.is_some_and(|at| at <= Instant::now()) {
+        if self.expires_at.is_some_and(ExpiryTime::has_passed) {
             return Some(&Reason::Expired);
         }
         self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
@@ -98,9 +99,11 @@ impl AccessRight {
                 return;
             }
             match self.expires_at {
-                Some(at) => {
-                    let _ = timeout_at(at, changed).await;
-                }
+                Some(at) => tokio::select! {
+                    biased;
+                    _ = changed => {}
+                    () = at.wait() => {}
+                },
                 None => changed.await,
             }
         }

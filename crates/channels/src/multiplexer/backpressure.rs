@@ -18,7 +18,7 @@ use wingbeat_websocket::CloseCode;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{SlotStage, TaskActivity, TopicSlot, WaitingPushes};
-use crate::channel::{Alarm, AlarmKind, FiredAlarm, LastWork};
+use crate::channel::{Alarm, FiredAlarm, LastWork};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::socket::{DEFAULT_TIMEOUT, Transport};
@@ -159,7 +159,7 @@ impl OpenSocket<'_> {
             if self.is_overdue() { state.awaits_heartbeat && since_heartbeat < self.idle_timeout() } else { true };
 
         let max_pause = self.max_pause(state, since_heartbeat);
-        let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
+        let end = Alarm::silence(self.client.connection.clone(), SOCKET, max_pause);
         // Resume reading only when the memory of the waiting pushes has fallen by an eighth. Pausing and resuming for
         // each push would cost more than handling the push.
         state.pause = Some(Pause { resume_bytes: excess_bytes / 8 * 7, _end: end });

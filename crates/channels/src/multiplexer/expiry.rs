@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
-use tokio::time::Instant;
 use tracing::Level;
-use wingbeat_base::LogThrottle;
+use wingbeat_base::alarms::AlarmTime;
 use wingbeat_base::bucket::Bucket;
+use wingbeat_base::{ExpiryTime, LogThrottle};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
 
@@ -18,7 +18,7 @@ use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
-use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, notice_pause};
+use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_notice};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState};
@@ -26,7 +26,7 @@ use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
 /// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an
-/// `Instant`.
+/// `ExpiryTime`.
 const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// How often one socket may renew its credentials. Each renewal runs `connect` again.
@@ -34,7 +34,7 @@ const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 
 /// The state of a socket that expires.
 pub(super) struct Expiry {
-    pub(super) deadline: Instant,
+    pub(super) deadline: ExpiryTime,
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
     /// The parts of the client's first request that `connect` needs again for a renewal.
@@ -67,8 +67,7 @@ impl Expiry {
     }
 
     fn remaining(&self) -> Value {
-        let remaining = self.deadline.saturating_duration_since(Instant::now());
-        json!({ "expires_in_ms": to_millis(remaining) })
+        json!({ "expires_in_ms": to_millis(self.deadline.remaining()) })
     }
 }
 
@@ -84,7 +83,7 @@ impl OpenSocket<'_> {
     /// Whether the credentials have expired, even if the alarm for this has not arrived yet.
     #[inline]
     pub(super) fn has_expired(&self) -> bool {
-        self.expiry().is_some_and(|expiry| expiry.deadline <= Instant::now())
+        self.expiry().is_some_and(|expiry| expiry.deadline.has_passed())
     }
 
     #[inline]
@@ -117,7 +116,7 @@ impl OpenSocket<'_> {
             return;
         }
         let Some(index) = self.slots.find_instance(alarm.instance) else { return };
-        let remaining = due.map_or(Duration::ZERO, |due| due.saturating_duration_since(Instant::now()));
+        let remaining = due.map_or(Duration::ZERO, ExpiryTime::remaining);
         let notice = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
         if let Ok(payload) = &Payload::json(&notice) {
             let topic = &Topic::from(events::PHOENIX);
@@ -191,17 +190,15 @@ impl OpenSocket<'_> {
     }
 }
 
-fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
-    // Read `Instant` before `SystemTime`. If the thread pauses between the two reads, the deadline then becomes
+fn deadline_of(expires_at: Option<SystemTime>) -> ExpiryTime {
+    // Read `ExpiryTime` before `SystemTime`. If the thread pauses between the two reads, the deadline then becomes
     // earlier, never later.
-    let now = Instant::now();
+    let now = ExpiryTime::now();
     let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(SystemTime::now()).unwrap_or_default());
     now + lifetime.min(MAX_LIFETIME)
 }
 
 /// Sets the alarm for the next request to renew, or for the deadline.
-fn next_alarm(deadline: Instant, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
-    let now = Instant::now();
-    let pause = notice_pause(deadline.saturating_duration_since(now));
-    ExpiryAlarm::set(now + pause, cx)
+fn next_alarm(deadline: ExpiryTime, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
+    ExpiryAlarm::set(next_notice(deadline), cx)
 }

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use wingbeat_base::alarms::Alarms;
+use wingbeat_base::ExpiryTime;
+use wingbeat_base::alarms::{AlarmTime, Alarms};
 use wingbeat_transport::{self as transport, ConnectionId};
 
 use crate::channel::ChannelCommand;
@@ -13,15 +13,15 @@ use crate::worker::post;
 
 /// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
 pub(super) struct ExpiryAlarm {
-    alarms: Arc<Alarms<ConnectionId>>,
+    alarms: Arc<Alarms<ConnectionId, ExpiryTime>>,
     /// The alarm's key in `alarms`: the time at which it is due, and its serial number.
-    key: (std::time::Instant, u64),
+    key: (ExpiryTime, u64),
 }
 
 /// The alarms of one worker.
 #[derive(Default)]
 struct ExpiryQueue {
-    alarms: Arc<Alarms<ConnectionId>>,
+    alarms: Arc<Alarms<ConnectionId, ExpiryTime>>,
     /// The number of the most recently set alarm.
     serial: u64,
     /// The task that fires the alarms. It starts with the first alarm, and ends with the worker.
@@ -29,7 +29,7 @@ struct ExpiryQueue {
 }
 
 impl ExpiryAlarm {
-    pub(super) fn set(due: Instant, cx: &mut transport::Context<'_>) -> Self {
+    pub(super) fn set(due: ExpiryTime, cx: &mut transport::Context<'_>) -> Self {
         let queue = cx.turn().local::<RefCell<ExpiryQueue>>();
         let mut queue = queue.borrow_mut();
         if queue.task.is_empty() {
@@ -39,7 +39,7 @@ impl ExpiryAlarm {
             queue.task.spawn(async move { alarms.run(ring).await });
         }
         queue.serial += 1;
-        let key = (due.into_std(), queue.serial);
+        let key = (due, queue.serial);
         queue.alarms.set(key, cx.id());
         Self { alarms: queue.alarms.clone(), key }
     }
@@ -48,7 +48,7 @@ impl ExpiryAlarm {
     /// earlier alarm, which this alarm has replaced.
     pub(super) fn is_due(&self) -> bool {
         let (due, _) = self.key;
-        due <= Instant::now().into_std()
+        due.has_passed()
     }
 }
 

@@ -1,0 +1,156 @@
+//! The clock by which credentials expire: tokio's clock, plus the time in which the machine has slept.
+//!
+//! The monotonic clock stands still in a sleep, and so do tokio's timers. No portable call reports a sleep, but the
+//! wall clock jumps ahead. One thread of the process watches for such jumps, and then wakes all tasks that wait for an
+//! expiry. A wall clock that is set back makes no credentials last longer.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::timeout_at;
+
+use crate::alarms::AlarmTime;
+
+/// The time between two comparisons of the clocks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A smaller difference between the clocks may come from their resolution.
+const MIN_SLEEP: Duration = Duration::from_millis(500);
+
+/// The sum of all sleeps so far.
+static SLEPT_MILLIS: AtomicU64 = AtomicU64::new(0);
+
+/// Reports that `SLEPT_MILLIS` has grown.
+static WOKEN: Notify = Notify::const_new();
+
+/// The latest reading. Its first use starts the thread.
+static LATEST: LazyLock<Mutex<ClockReading>> = LazyLock::new(|| {
+    // If the system has no thread left, each `ExpiryTime::now` still notices a sleep.
+    let _ = thread::Builder::new().name("wingbeat-clock".into()).spawn(|| {
+        loop {
+            thread::sleep(CHECK_INTERVAL);
+            compare_clocks();
+        }
+    });
+    Mutex::new(ClockReading::now())
+});
+
+/// A point in time on a clock that also counts the sleeps of the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ExpiryTime(tokio::time::Instant);
+
+impl ExpiryTime {
+    /// The current time. It first looks for a sleep, which must not count against a deadline that is set afterwards.
+    #[must_use]
+    pub fn now() -> Self {
+        compare_clocks();
+        Self(tokio::time::Instant::now() + slept())
+    }
+
+    /// The time `duration` after this one; `None` if the clock never gets there.
+    #[must_use]
+    pub fn checked_add(self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    /// How long it takes until this time; zero if it has passed.
+    #[must_use]
+    pub fn remaining(self) -> Duration {
+        self.on_tokio_clock().saturating_duration_since(tokio::time::Instant::now())
+    }
+
+    /// When tokio's clock reaches this time, unless the machine sleeps again.
+    #[inline]
+    fn on_tokio_clock(self) -> tokio::time::Instant {
+        self.0.checked_sub(slept()).unwrap_or_else(tokio::time::Instant::now)
+    }
+}
+
+impl std::ops::Add<Duration> for ExpiryTime {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0 + duration)
+    }
+}
+
+impl AlarmTime for ExpiryTime {
+    #[inline]
+    fn has_passed(self) -> bool {
+        self.on_tokio_clock() <= tokio::time::Instant::now()
+    }
+
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store `self` twice, in the task of each channel")]
+    fn wait(self) -> impl Future<Output = ()> + Send {
+        async move {
+            loop {
+                // Create this future before reading the sum of the sleeps, so that no sleep goes unnoticed.
+                let woken = WOKEN.notified();
+                if timeout_at(self.on_tokio_clock(), woken).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+#[inline]
+fn slept() -> Duration {
+    Duration::from_millis(SLEPT_MILLIS.load(Ordering::Relaxed))
+}
+
+fn compare_clocks() {
+    let mut latest = LATEST.lock();
+    let earlier = std::mem::replace(&mut *latest, ClockReading::now());
+    if let Some(sleep) = latest.sleep_since(&earlier) {
+        SLEPT_MILLIS.fetch_add(sleep.as_millis() as u64, Ordering::Relaxed);
+        drop(latest);
+        WOKEN.notify_waiters();
+    }
+}
+
+/// The wall clock between two readings of the monotonic clock, so that a delayed thread does not look like a sleep.
+struct ClockReading {
+    before: Instant,
+    wall: SystemTime,
+    after: Instant,
+}
+
+impl ClockReading {
+    fn now() -> Self {
+        Self { before: Instant::now(), wall: SystemTime::now(), after: Instant::now() }
+    }
+
+    fn sleep_since(&self, earlier: &Self) -> Option<Duration> {
+        let passed = self.wall.duration_since(earlier.wall).ok()?;
+        let sleep = passed.saturating_sub(self.after - earlier.before);
+        (sleep >= MIN_SLEEP).then_some(sleep)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_jump_ahead_is_a_sleep() {
+        let start = Instant::now();
+        let reading = |seconds: [u64; 3]| {
+            let [before, wall, after] = seconds.map(Duration::from_secs);
+            ClockReading { before: start + before, wall: SystemTime::UNIX_EPOCH + wall, after: start + after }
+        };
+        for (name, earlier, later, sleep) in [
+            ("a sleep", [0, 100, 0], [1, 161, 1], Some(60)),
+            ("a stopped process", [0, 100, 0], [60, 160, 60], None),
+            ("a clock that is set back", [0, 100, 0], [1, 40, 1], None),
+            ("a delay in the earlier reading", [0, 100, 9], [10, 110, 10], None),
+            ("a delay in the later reading", [0, 100, 0], [1, 110, 10], None),
+        ] {
+            assert_eq!(reading(later).sleep_since(&reading(earlier)), sleep.map(Duration::from_secs), "{name}");
+        }
+    }
+}
