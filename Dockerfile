@@ -32,8 +32,8 @@ COPY --from=release /$TARGETARCH/LICENSE-* /usr/share/doc/wingbeat/
 # The user nobody. Kubernetes needs a number to verify that it is not root.
 USER 65534:65534
 # Without a key, the server does not start. WINGBEAT_STANDALONE=false asks for the chat, which is open to everybody.
-# The address has no port, so the server takes that of PORT, or else 4000.
-ENV WINGBEAT_LISTEN=0.0.0.0 WINGBEAT_STANDALONE=true
+# The address stands for IPv4 and IPv6. It has no port, so the server takes that of PORT, or else 4000.
+ENV WINGBEAT_LISTEN=[::] WINGBEAT_STANDALONE=true
 EXPOSE 4000
 # There is no shell in between, so SIGTERM reaches the server.
 ENTRYPOINT ["/usr/local/bin/wingbeat"]

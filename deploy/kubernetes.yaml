@@ -29,10 +29,10 @@ spec:
           # Build the image with the Dockerfile of this repository, and push it to your registry.
           image: registry.example.com/wingbeat:VERSION
           # Behind an ingress, add --trusted-proxy with its network, so that limits apply to the clients' own addresses.
-          args: [serve, --standalone, --metrics, "0.0.0.0:9464"]
+          args: [serve, --standalone, --metrics, "[::]:9464"]
           env:
-            - { name: WINGBEAT_LISTEN, value: "0.0.0.0:4000" }
-            - { name: WINGBEAT_API_LISTEN, value: "0.0.0.0:4001" }
+            - { name: WINGBEAT_LISTEN, value: "[::]:4000" }
+            - { name: WINGBEAT_API_LISTEN, value: "[::]:4001" }
             - { name: WINGBEAT_LOG_FORMAT, value: json }
             # Without a CPU limit, the default is a worker for each core of the machine.
             - { name: WINGBEAT_THREADS, value: "2" }

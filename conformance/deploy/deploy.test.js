@@ -67,7 +67,7 @@ describe("the folder deploy", { concurrency: true }, () => {
     // Each port of the container becomes a free port on loopback.
     const ports = await Promise.all(container.ports.map(async (port) => ({ ...port, address: await holdAddress() })));
     const local = (text) =>
-      text.replace(/0\.0\.0\.0:(\d+)/, (_, number) => ports.find((it) => it.containerPort === Number(number)).address);
+      text.replace(/\[::\]:(\d+)/, (_, number) => ports.find((it) => it.containerPort === Number(number)).address);
     const at = (name) => {
       const { address } = ports.find((it) => it.name === name);
       return { address, url: `http://${address}` };

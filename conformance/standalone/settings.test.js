@@ -183,8 +183,8 @@ test("--check opens no port, contacts nobody, and refuses what a start refuses",
 test("the image follows PORT, and Compose keeps its address and passes the rest of .env on", limit, async () => {
   const assigned = (text) => Object.fromEntries([...text.matchAll(/(WINGBEAT_\w+)=(\S+)/g)].map((found) => found.slice(1)));
   const image = { ...assigned(/^ENV .*/m.exec(read("Dockerfile"))[0]), ...KEYS };
-  assert.match(await rules(image), /address: 0.0.0.0:4000/);
-  assert.match(await rules({ ...image, PORT: "8080" }), /address: 0.0.0.0:8080/);
+  assert.match(await rules(image), /address: \[::\]:4000/);
+  assert.match(await rules({ ...image, PORT: "8080" }), /address: \[::\]:8080/);
 
   const { env_file: files, environment } = parse(read("compose.yaml")).services.wingbeat;
   const own = { PORT: "3000", PGSSLMODE: "require", WINGBEAT_LISTEN: "127.0.0.1:1", WINGBEAT_ALLOW: "doc:*", WINGBEAT_REVOKE_FOR: "2h" };

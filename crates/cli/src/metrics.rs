@@ -10,6 +10,7 @@ use axum::routing::get;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
+use wingbeat::transport::hooks::with_ipv4_fallback;
 
 use crate::system;
 
@@ -47,6 +48,7 @@ impl Exporter {
     /// the program then fails before any client has connected.
     pub(crate) fn bind(address: SocketAddr, is_shared: bool) -> Result<Self, Box<dyn std::error::Error>> {
         let metrics = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
+        let address = with_ipv4_fallback(address);
         let bind = || {
             let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
             system::prepare_listener(&socket, is_shared)?;

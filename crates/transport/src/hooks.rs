@@ -12,6 +12,7 @@ pub use crate::mount::refusal::refuse_for_now;
 use crate::observer::Redaction;
 pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::has_url_credentials;
+pub use crate::server::binding::with_ipv4_fallback;
 use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
 pub use crate::system::at_exit;
@@ -116,6 +117,12 @@ impl Workers {
         job: impl FnOnce(&mut Turn) + Send + 'static,
     ) -> Result<(), SendError> {
         self.inbox(worker).post_in_order(Box::new(job), bytes, is_refusable)
+    }
+
+    /// Whether a drain or shutdown has begun.
+    #[must_use]
+    pub fn is_shutting_down(&self) -> bool {
+        self.closing.borrow().by.is_some()
     }
 
     /// The time that a drain or shutdown still has; `None` if none has begun.

@@ -2,7 +2,7 @@
 //! and all workers share one Unix socket.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, SockRef, Socket as RawSocket, Type};
 
@@ -21,12 +21,21 @@ pub(crate) fn bind(
 ) -> Result<(Vec<Acceptor>, Option<SocketAddr>), Error> {
     match place {
         BindTarget::Tcp(address) => {
-            bind_tcp(*address, count, config).map(|(acceptors, local)| (acceptors, Some(local)))
+            bind_tcp(with_ipv4_fallback(*address), count, config).map(|(acceptors, local)| (acceptors, Some(local)))
         }
         BindTarget::Unix { path, mode } => Acceptor::unix(path, *mode, count, config.shared_port)
             .map(|acceptors| (acceptors, None))
             .map_err(|source| Error::ListenUnix { path: path.clone(), source }),
     }
+}
+
+/// `[::]` stands for all addresses of the machine. Replaces it with `0.0.0.0` if the system has no IPv6.
+#[must_use]
+pub fn with_ipv4_fallback(address: SocketAddr) -> SocketAddr {
+    if address.ip() == Ipv6Addr::UNSPECIFIED && RawSocket::new(Domain::IPV6, Type::STREAM, None).is_err() {
+        return (Ipv4Addr::UNSPECIFIED, address.port()).into();
+    }
+    address
 }
 
 fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<Acceptor>, SocketAddr), Error> {
