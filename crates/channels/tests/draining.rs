@@ -190,6 +190,21 @@ async fn a_node_without_clients_is_not_ready_after_a_drain() {
     assert!(!endpoint.handle().is_ready());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_node_is_not_ready_while_its_drain_waits_for_a_task() {
+    for clients in [0, 1] {
+        let (endpoint, _clients, _) = endpoint(Drainer::default(), clients).await;
+        let workers = endpoint.handle().workers().expect("started").clone();
+        let task = workers.task_guard(workers.ids().next().expect("a worker"));
+        let during = async {
+            workers.closed().await;
+            assert!(!endpoint.handle().is_ready(), "{clients} clients");
+            drop(task);
+        };
+        tokio::join!(endpoint.drain(Drain::default()), during);
+    }
+}
+
 struct Silent;
 
 impl Handler for Silent {

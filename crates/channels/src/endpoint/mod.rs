@@ -252,8 +252,6 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         open: impl Fn(&Request) -> Result<H, http::Response<Bytes>> + Send + Sync + 'static,
     ) -> Self {
         let path = path.trim_end_matches('/');
-        let drainer = options.drainer.clone().unwrap_or_else(|| self.shared.handle.telemetry().clone());
-        let options = options.with_drainer(drainer);
         let open = Arc::new(open);
         let open_websocket = open.clone();
         let websocket = format!("{path}/websocket");

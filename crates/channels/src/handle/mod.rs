@@ -170,13 +170,7 @@ impl EndpointHandle {
         self.services.presence.flush_at_shutdown(workers);
         self.services.presence.start_replication();
         if let Some(online) = self.online() {
-            online.clone().start(
-                self.telemetry().clone(),
-                self.pubsub().memory(),
-                self.services.presence.replica(),
-                workers,
-                has_threads,
-            );
+            online.clone().start(self.pubsub().memory(), self.services.presence.replica(), workers, has_threads);
         }
         if let Some(extension) = self.pubsub().extension() {
             extension.start(workers, has_threads);
@@ -301,7 +295,8 @@ impl EndpointHandle {
     /// ```
     pub fn is_ready(&self) -> bool {
         let has_started = self.pubsub().cluster().is_none_or(|cluster| cluster.is_ready());
-        has_started && self.ready_checks().have_succeeded() && !self.telemetry().is_draining() && self.is_alive()
+        let is_shutting_down = self.workers().is_some_and(Workers::is_shutting_down);
+        has_started && self.ready_checks().have_succeeded() && !is_shutting_down && self.is_alive()
     }
 
     /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or

@@ -23,7 +23,6 @@ use super::output::OnlineNotice;
 use super::{OnlineService, Retry, reporter};
 use crate::history::now;
 use crate::presence::PresenceKey;
-use crate::telemetry::Telemetry;
 use crate::times::ONLINE_TICK;
 
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
@@ -47,7 +46,6 @@ pub(super) struct ListRequest {
 pub(super) struct OnlineDriver {
     service: Arc<OnlineService>,
     node: OnlineNode,
-    telemetry: Arc<Telemetry>,
     calls: JoinSet<(ReportAttempt, Result<(), Retry>)>,
     /// The one task that finds out whether the broker has the queued changes, while it runs.
     confirmation: JoinSet<bool>,
@@ -55,11 +53,10 @@ pub(super) struct OnlineDriver {
 }
 
 impl OnlineDriver {
-    pub(super) fn new(service: Arc<OnlineService>, node: OnlineNode, telemetry: Arc<Telemetry>) -> Self {
+    pub(super) fn new(service: Arc<OnlineService>, node: OnlineNode) -> Self {
         Self {
             service,
             node,
-            telemetry,
             calls: JoinSet::new(),
             confirmation: JoinSet::new(),
             full_log: LogThrottle::new(WARN_EVERY),
@@ -83,7 +80,7 @@ impl OnlineDriver {
             _ = self.serve(requests, &workers) => {}
         }
         let patience = LEAVE_PATIENCE.min(workers.time_left().unwrap_or_default() / LEAVE_SHARES);
-        self.handle_tick();
+        self.handle_tick(&workers);
         let _ = timeout(patience, self.finish_calls()).await;
         self.calls.abort_all();
         // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
@@ -107,7 +104,7 @@ impl OnlineDriver {
                     }
                 }
                 _ = ticks.tick() => {
-                    self.handle_tick();
+                    self.handle_tick(workers);
                     self.begin_confirmation();
                 }
                 // Panics are caught, so an error means that the runtime shuts down.
@@ -137,13 +134,13 @@ impl OnlineDriver {
         }
     }
 
-    fn handle_tick(&mut self) {
+    fn handle_tick(&mut self, workers: &Workers) {
         let term = self.node.term();
         self.receive();
         let mut changes = self.service.sockets.take_changes();
         // A drain sends the users to the next server, which may be running already. Without a broker, this node cannot
         // see them arrive, and its "offline" would overwrite the "online" of that server.
-        if self.service.link.get().is_none() && self.telemetry.is_draining() {
+        if self.service.link.get().is_none() && workers.is_shutting_down() {
             for is_connected in changes.values_mut() {
                 *is_connected = true;
             }

@@ -18,7 +18,6 @@ use super::reporter::AnyReporter;
 use super::sockets::Sockets;
 use crate::cluster::{Cluster, Health, background};
 use crate::presence::{PresenceKey, Replica};
-use crate::telemetry::Telemetry;
 use crate::worker::post;
 
 /// The settings and the shared state with which an endpoint reports who is online.
@@ -48,7 +47,6 @@ impl OnlineService {
 
     pub(crate) fn start(
         self: Arc<Self>,
-        telemetry: Arc<Telemetry>,
         memory: &ServerMemory,
         replica: Replica,
         workers: &Workers,
@@ -59,7 +57,7 @@ impl OnlineService {
         let node =
             OnlineNode::new(replica, self.offline_after, self.link.get().is_some(), random_u64).with_memory(memory);
         let guard = workers.task_guard(post::first(workers));
-        let run = OnlineDriver::new(self, node, telemetry).run(requests, workers.clone(), guard);
+        let run = OnlineDriver::new(self, node).run(requests, workers.clone(), guard);
         background::start_with_workers(workers, has_threads.then_some("wingbeat-online"), Box::pin(run));
     }
 

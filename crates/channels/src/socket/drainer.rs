@@ -1,8 +1,4 @@
 //! How the connections of a mount are closed when the server drains.
-//!
-//! When the server asks a mount for its drain plan, the node is also marked as draining, so that
-//! [`is_ready`](crate::EndpointHandle::is_ready) tells load balancers to use other nodes. A server without connections
-//! asks for no plan. But its workers then end at once, which also makes `is_ready` false.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -132,7 +128,6 @@ struct MountDrainer {
 
 impl wingbeat_transport::Drainer for MountDrainer {
     fn plan(&self, _: &Drain) -> Option<Drain> {
-        self.telemetry.note_draining();
         let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.drainer.plan)()?;
         self.planned_log.get_or_init(|| log);
         let drain = Drain::default().with_code(CloseCode::SERVICE_RESTART, "");

@@ -16,10 +16,8 @@ mod peer;
 mod tally;
 mod watch;
 
-use std::cell::OnceCell;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 pub use self::metrics::note_broker_delay;
@@ -34,7 +32,7 @@ pub(crate) use tally::Tally;
 pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel, note_request};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, Turn, WorkerId, Workers};
+use wingbeat_transport::{Closed, ConnectionId, Redaction, Turn, WorkerId, Workers};
 
 /// The counters and observers of an endpoint.
 #[derive(Default)]
@@ -56,8 +54,6 @@ pub(crate) struct Telemetry {
     shared_tally: Tally,
     #[cfg(feature = "metrics")]
     published: parking_lot::Mutex<metrics::PublishedMetrics>,
-    /// Whether the server has started to drain.
-    is_draining: AtomicBool,
 }
 
 impl Telemetry {
@@ -96,26 +92,16 @@ impl Telemetry {
         is_first
     }
 
-    /// Installs three hooks on the worker that runs `turn`. They count the messages that it drops for slow clients,
-    /// publish the counters as metrics, and mark the node as draining when the worker ends.
+    /// Installs two hooks on the worker that runs `turn`. They count the messages that it drops for slow clients, and
+    /// publish the counters as metrics.
     pub(crate) fn watch(self: Arc<Self>, turn: &mut Turn) {
         let worker = turn.worker();
-        turn.local::<WorkerEnd>().0.get_or_init(|| self.clone());
         #[cfg(feature = "metrics")]
         turn.at_publish({
             let telemetry = self.clone();
             move || telemetry.publish()
         });
         turn.at_drop(move |count| self.tally(worker).dropped.add(count));
-    }
-
-    /// Marks the node as draining. Called when the server starts to drain, and when a worker ends.
-    pub(crate) fn note_draining(&self) {
-        self.is_draining.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_draining(&self) -> bool {
-        self.is_draining.load(Ordering::Relaxed)
     }
 
     /// The counters of `worker`.
@@ -172,28 +158,6 @@ impl Telemetry {
     pub(crate) fn note_disconnect(&self, connection: ConnectionId, closed: &Closed) {
         self.tally(connection.worker()).disconnects.increment();
         self.notify_observers(|observer| observer.handle_disconnect(connection, closed));
-    }
-}
-
-/// A drainer for raw handlers. It keeps the server's plan for closing their connections, and only marks the node as
-/// draining.
-impl Drainer for Telemetry {
-    fn plan(&self, asked: &Drain) -> Option<Drain> {
-        self.note_draining();
-        Some(asked.clone())
-    }
-}
-
-/// Marks the node as draining when the worker that holds this value ends. Normally the `Drainer` of a mount has done
-/// that earlier, but the server does not call a `Drainer` whose mount has no connections.
-#[derive(Default)]
-struct WorkerEnd(OnceCell<Arc<Telemetry>>);
-
-impl Drop for WorkerEnd {
-    fn drop(&mut self) {
-        if let Some(telemetry) = self.0.get() {
-            telemetry.note_draining();
-        }
     }
 }
 
