@@ -14,7 +14,7 @@ pub(super) struct ChangeRecord {
     pub(super) id: Box<str>,
     pub(super) is_online: bool,
     /// When the change was queued, in microseconds since 1970.
-    micros: u64,
+    pub(super) micros: u64,
     key: Box<str>,
 }
 
@@ -31,6 +31,9 @@ impl Change {
 
     /// When the reporting node queued the change. For a user who has gone offline, that is after the user has had no
     /// socket for the time `offline_after`.
+    ///
+    /// Each change has a later time than the one before, unless the clock is more than a minute behind that one, or
+    /// all nodes have restarted in between.
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.micros)).unwrap_or(SystemTime::UNIX_EPOCH)
     }
@@ -42,8 +45,7 @@ impl Change {
 }
 
 impl ChangeRecord {
-    pub(super) fn new(id: &str, is_online: bool, time: SystemTime, random: fn() -> u64) -> Self {
-        let micros = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
+    pub(super) fn new(id: &str, is_online: bool, micros: u64, random: fn() -> u64) -> Self {
         Self { id: id.into(), is_online, micros, key: format!("{:016x}{:016x}", random(), random()).into() }
     }
 }

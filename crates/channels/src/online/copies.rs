@@ -29,6 +29,8 @@ const HEAD_BYTES: usize = 256;
 pub(super) struct LedgerReplica {
     ledger: ReportLedger,
     version: LedgerVersion,
+    /// The time of the newest change that any node has queued, in microseconds since 1970.
+    newest_micros: Option<u64>,
     /// Entries that this node has applied to `ledger` but not sent to the other nodes. `version` does not include them
     /// yet.
     unsent: Vec<LedgerEntry>,
@@ -55,14 +57,32 @@ pub(super) struct LedgerVersion {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum LedgerMessage {
-    Status { version: LedgerVersion, is_reporting: bool },
-    Update { from: LedgerVersion, to: LedgerVersion, entries: Vec<LedgerEntry> },
+    Status {
+        version: LedgerVersion,
+        is_reporting: bool,
+    },
+    Update {
+        from: LedgerVersion,
+        to: LedgerVersion,
+        entries: Vec<LedgerEntry>,
+    },
     Ask(()),
-    Copy { version: LedgerVersion, part: usize, is_last: bool, entries: Vec<LedgerEntry> },
+    Copy {
+        version: LedgerVersion,
+        part: usize,
+        is_last: bool,
+        entries: Vec<LedgerEntry>,
+        // The entries lack the changes that are already reported. Nodes of earlier releases do not send this field.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        newest_micros: Option<u64>,
+    },
     // Users who have come online, but are not in the `ReportLedger` with this `version`. Each entry is a
     // `LedgerEntry::Online`. If `version` is `None`, the users are from a ledger with another id, and apply to every
     // version.
-    Arrivals { version: Option<LedgerVersion>, entries: Vec<LedgerEntry> },
+    Arrivals {
+        version: Option<LedgerVersion>,
+        entries: Vec<LedgerEntry>,
+    },
     Goodbye(()),
 }
 
@@ -104,6 +124,10 @@ impl LedgerReplica {
         &self.ledger
     }
 
+    pub(super) fn newest_micros(&self) -> Option<u64> {
+        self.newest_micros
+    }
+
     /// Whether this node has a [`ReportLedger`] that some node has used for reporting, instead of the empty one with
     /// which it started.
     pub(super) fn has_begun(&self) -> bool {
@@ -137,7 +161,7 @@ impl LedgerReplica {
         if self.has_cluster {
             self.unsent.push(entry.clone());
         }
-        self.ledger.apply(entry);
+        self.apply(entry);
     }
 
     /// Sends the other nodes the entries that [`write`](Self::write) has queued.
@@ -184,7 +208,7 @@ impl LedgerReplica {
             LedgerMessage::Update { from, to, entries } if from == self.version || planted!(IgnoresLostUpdate) => {
                 let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
                 for entry in entries {
-                    self.ledger.apply(entry);
+                    self.apply(entry);
                 }
                 self.version = to;
                 return effect;
@@ -193,7 +217,7 @@ impl LedgerReplica {
             // whole copy.
             LedgerMessage::Update { to, .. } => peer.version = to,
             LedgerMessage::Ask(()) => self.send_copy(Some(node), output),
-            LedgerMessage::Copy { version, part, is_last, entries } => {
+            LedgerMessage::Copy { version, part, is_last, entries, newest_micros } => {
                 if part == 0 {
                     peer.incoming = Some(PartialCopy { ledger: ReportLedger::default(), version, next_part: 0 });
                 }
@@ -201,6 +225,10 @@ impl LedgerReplica {
                 let is_next_part = copy.version == version && copy.next_part == part;
                 if !is_next_part || version <= self.version {
                     return LedgerEffect::None;
+                }
+                if !planted!(CopiesNoTime) {
+                    let of_copy = newest_micros.or_else(|| entries.iter().filter_map(LedgerEntry::micros).max());
+                    self.newest_micros = self.newest_micros.max(of_copy);
                 }
                 for entry in entries {
                     copy.ledger.apply(entry);
@@ -234,6 +262,11 @@ impl LedgerReplica {
         }
     }
 
+    fn apply(&mut self, entry: LedgerEntry) {
+        self.newest_micros = entry.micros().or(self.newest_micros);
+        self.ledger.apply(entry);
+    }
+
     /// Replaces the [`ReportLedger`] with a copy from another node. If the copy has another `ledger_id`, it was begun
     /// without the old ledger. All nodes then treat the users that only the old ledger has as newly online, so that
     /// those who have left are reported offline afterwards.
@@ -258,10 +291,11 @@ impl LedgerReplica {
 
     fn send_copy(&self, to: Option<&str>, output: &mut OnlineOutput) {
         let mut unsent = self.ledger.entries().peekable();
+        let newest_micros = self.newest_micros;
         for part in 0.. {
             let entries = output.take_part(&mut unsent);
             let is_last = unsent.peek().is_none();
-            output.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries });
+            output.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries, newest_micros });
             if is_last {
                 return;
             }
@@ -306,6 +340,7 @@ mod tests {
             r#"{"update":{"from":V,"to":V,"entries":[{"reported":"7"}]}}"#,
             r#"{"ask":null}"#,
             r#"{"copy":{"version":V,"part":0,"is_last":true,"entries":[{"online":"7"}]}}"#,
+            r#"{"copy":{"version":V,"part":0,"is_last":true,"entries":[],"newest_micros":1}}"#,
             r#"{"arrivals":{"version":V,"entries":[{"online":"7"}]}}"#,
             r#"{"arrivals":{"version":null,"entries":[{"online":"7"}]}}"#,
             r#"{"goodbye":null}"#,

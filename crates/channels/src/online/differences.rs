@@ -5,11 +5,12 @@
 //! offline, but the last report of each user is correct. This file does no IO.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use wingbeat_transport::hooks::QueueAccount;
 
 use super::change::ChangeRecord;
+use super::clock::next_micros;
 use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
 use super::ledger::{LedgerEntry, ReportLedger};
@@ -97,7 +98,8 @@ impl Differences {
         copies: &mut LedgerReplica,
         account: &QueueAccount,
         due: Duration,
-        change: impl Fn(&str, bool) -> ChangeRecord,
+        wall: SystemTime,
+        random: fn() -> u64,
         output: &mut OnlineOutput,
     ) -> Vec<PresenceKey> {
         let mut first = Vec::new();
@@ -112,7 +114,8 @@ impl Differences {
             if ledger.queued(id).is_empty() {
                 first.push(id.clone());
             }
-            copies.write(LedgerEntry::Queued(change(id, is_online)));
+            let micros = next_micros(copies.newest_micros(), wall, &mut output.notices);
+            copies.write(LedgerEntry::Queued(ChangeRecord::new(id, is_online, micros, random)));
             true
         };
 

@@ -107,6 +107,11 @@ impl LedgerEntry {
         }
     }
 
+    /// The time of the change, if this entry queues one.
+    pub(super) fn micros(&self) -> Option<u64> {
+        if let Self::Queued(change) = self { Some(change.micros) } else { None }
+    }
+
     /// An upper bound of the entry's size as JSON, in bytes. Each byte of the id may need an escape of six bytes.
     pub(super) fn max_json_bytes(&self) -> usize {
         match self {
@@ -123,8 +128,6 @@ fn change_bytes(id: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
     use wingbeat_transport::hooks::ServerMemory;
 
     use super::*;
@@ -136,7 +139,7 @@ mod tests {
         let account = ServerMemory::new(128 << 20).queue();
         for user in 0..5_000 {
             if ledger.has_space_for(&id(user), &account) {
-                ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0, SystemTime::now(), || 0)));
+                ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0, u64::MAX, || 0)));
             }
         }
         assert_eq!(ledger.waiting().len(), (8 << 20) / 2_048);
@@ -149,7 +152,7 @@ mod tests {
     fn no_entry_is_longer_than_it_says() {
         let id = "\0".repeat(100);
         for entry in [
-            LedgerEntry::Queued(ChangeRecord::new(&id, false, SystemTime::now(), || 0)),
+            LedgerEntry::Queued(ChangeRecord::new(&id, false, u64::MAX, || 0)),
             LedgerEntry::Reported((*id).into()),
             LedgerEntry::Online(id.into()),
         ] {

@@ -43,6 +43,7 @@ macro_rules! planted {
 
 mod calls;
 mod change;
+mod clock;
 mod connected;
 mod copies;
 mod differences;

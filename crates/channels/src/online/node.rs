@@ -21,7 +21,6 @@ use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 
 use super::Retry;
 use super::calls::{ReportAttempt, ReportCall, ReporterCalls};
-use super::change::ChangeRecord;
 use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
 use super::differences::Differences;
@@ -202,8 +201,14 @@ impl OnlineNode {
             } else {
                 complete_until
             };
-            let change = |id: &str, is_online| ChangeRecord::new(id, is_online, moment.wall, self.random);
-            let queued = self.differences.queue(&mut self.copies, &self.account, due, change, &mut self.output);
+            let queued = self.differences.queue(
+                &mut self.copies,
+                &self.account,
+                due,
+                moment.wall,
+                self.random,
+                &mut self.output,
+            );
             reporting.unconfirmed.extend(queued);
         }
         self.copies.handle_tick(self.term().is_some(), self.now, &mut self.output);

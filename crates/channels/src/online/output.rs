@@ -26,4 +26,6 @@ pub(super) enum OnlineNotice {
     OtherLedger(usize),
     #[error("the last node shuts down: the online reports that still wait are lost, for {0} users")]
     QueueLost(usize),
+    #[error("the clock is {seconds} s behind the last online report: the backend may ignore new reports as outdated")]
+    ClockBehind { seconds: u64 },
 }

@@ -47,7 +47,7 @@ impl Backend {
             return check(self.has_seen_failure, OnlineRule::Once);
         }
         let is_opposite = change.is_online() != latest.as_ref().is_some_and(Change::is_online);
-        check(is_opposite && latest.as_ref().is_none_or(|it| it.time() <= change.time()), OnlineRule::Order)?;
+        check(is_opposite && latest.as_ref().is_none_or(|it| it.time() < change.time()), OnlineRule::Order)?;
         if change.is_online() {
             return Ok(());
         }

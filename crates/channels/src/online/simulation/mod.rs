@@ -16,7 +16,7 @@ const SCHEDULES: u64 = 200;
 /// A promise of the manual that the simulation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OnlineRule {
-    /// The reports of a user come one at a time, and alternate between online and offline.
+    /// The reports of a user come one at a time, alternate between online and offline, and have growing times.
     Order,
     /// Only a failure repeats a report, which then has the same key.
     Once,
@@ -40,6 +40,8 @@ pub(super) enum OnlineBug {
     HurriesAfterOutage,
     /// A node applies an update of the ledger although it has missed the one before.
     IgnoresLostUpdate,
+    /// A node does not learn the time of the newest change from a copy of the ledger.
+    CopiesNoTime,
 }
 
 thread_local! {
@@ -70,6 +72,7 @@ fn each_planted_bug_is_noticed() {
         (OnlineBug::IgnoresLateNodes, OnlineRule::Absence),
         (OnlineBug::HurriesAfterOutage, OnlineRule::Absence),
         (OnlineBug::IgnoresLostUpdate, OnlineRule::Truth),
+        (OnlineBug::CopiesNoTime, OnlineRule::Order),
     ] {
         PLANTED.set(Some(bug));
         let found = (0..2_000).find(|seed| script::run(*seed).is_err_and(|(broken, _)| broken == rule));

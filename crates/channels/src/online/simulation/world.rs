@@ -60,6 +60,9 @@ pub(super) struct World {
     /// The lease that has won the election, and when it expires.
     winner: Option<(u64, Millis)>,
     begun_at: Instant,
+    /// Whether each reading of a wall clock is up to a minute ahead. Most schedules have exact clocks, because the
+    /// backend needs true times to notice an early report.
+    has_unsteady_clocks: bool,
 }
 
 pub(super) struct Node {
@@ -119,6 +122,7 @@ impl World {
             lost_messages: 0,
             winner: None,
             begun_at: Instant::now(),
+            has_unsteady_clocks: seed % 4 == 3,
         }
     }
 
@@ -153,8 +157,9 @@ impl World {
     pub(super) fn step(&mut self) -> Result<(), Broken> {
         self.now += STEP;
         let time = Duration::from_millis(self.now);
-        let moment = Moment { instant: self.begun_at + time, wall: UNIX_EPOCH + time };
         for index in 0..self.nodes.len() {
+            let ahead = Duration::from_secs(if self.has_unsteady_clocks { within(0..61) } else { 0 });
+            let moment = Moment { instant: self.begun_at + time, wall: UNIX_EPOCH + time + ahead };
             self.carry_messages(index);
             self.serve_lease(index);
             if self.nodes[index].run(self.now, moment) {
