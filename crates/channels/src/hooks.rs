@@ -17,7 +17,7 @@ pub use crate::cluster::{
     SharedPresences,
 };
 use crate::cluster::{Envelope, Inbound, Subsystem};
-use crate::delivery::{Broadcast, Position};
+use crate::delivery::{Broadcast, Position, SubscriberId};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::{BUNDLE as CLIENT_BUNDLE, MODULES as CLIENT_MODULES};
 use crate::error::Error;
@@ -25,6 +25,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
 #[cfg(feature = "testing")]
 pub use crate::history::read_notes;
+pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 #[cfg(feature = "testing")]
@@ -92,6 +93,38 @@ pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Re
     // The sender is the socket id, or the connection if the socket has no id.
     let sender = cx.socket_id().ok_or(connection);
     cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes)
+}
+
+/// Call this before a broadcast whose sender waits for the outcome.
+///
+/// # Errors
+/// The broadcast is too large for the broker, or needs the shared log while that is unavailable.
+pub fn check_broker(
+    endpoint: &EndpointHandle,
+    topic: &Topic,
+    event: &str,
+    payload: &Payload,
+) -> Result<(), BroadcastError> {
+    endpoint.pubsub().check_broker(topic, event, payload)
+}
+
+/// Broadcasts to all subscribers but `except`. Returns a confirmation if the broadcast waits for the shared log.
+///
+/// # Errors
+/// As [`EndpointHandle::broadcast`].
+pub fn begin_broadcast(
+    endpoint: &EndpointHandle,
+    topic: &Topic,
+    event: &str,
+    payload: Payload,
+    except: Option<SubscriberId>,
+) -> Result<Option<LogConfirmation>, BroadcastError> {
+    endpoint.pubsub().begin_broadcast(topic, event, payload, except)
+}
+
+/// The subscriber that [`Context::broadcast_from`] leaves out.
+pub fn subscriber_id<C: Channel>(cx: &Context<C>) -> SubscriberId {
+    SubscriberId::channel(cx.member(), cx.author())
 }
 
 /// Declares that all channels of `endpoint` ask [`is_revoked_in`], and that its socket ids have at most 255 bytes. Call

@@ -8,11 +8,15 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use wingbeat_channels::hooks::admit_relay;
-use wingbeat_channels::{Context, Outcome, Payload, Reply};
+use wingbeat_channels::hooks::{
+    LogConfirmation, admit_relay, begin_broadcast, check_broker, log_failed_broadcast, name_in_log, subscriber_id,
+};
+use wingbeat_channels::{Context, Outcome, Payload, Reply, SocketRef};
 use wingbeat_phoenix::from_json;
+use wingbeat_transport::hooks::OwnTask;
 
 use crate::channel::{RealtimeChannel, TOO_MANY_EVENTS, push_error, shut_down};
+use crate::failure::SendFailure;
 use crate::join::RealtimeJoin;
 use crate::policy::Grants;
 use crate::system::NOT_KEPT;
@@ -36,6 +40,7 @@ enum BroadcastRefusal {
     Persist,
     /// Too many broadcasts of this client wait for the broker or for a worker. Holds the time to retry.
     RateLimited(Option<Duration>),
+    Failed(SendFailure),
 }
 
 impl BroadcastRefusal {
@@ -46,7 +51,18 @@ impl BroadcastRefusal {
             Self::Unreadable => "invalid_payload",
             Self::Persist => NOT_KEPT,
             Self::RateLimited(_) => "rate_limited",
+            Self::Failed(failure) => failure.reason(),
         }
+    }
+
+    /// The reply has the text twice: clients read the field `reason`, except after a broadcast with `persist`, when
+    /// they read `error`.
+    fn to_reply(&self) -> Reply {
+        let mut response = json!({ "reason": self.reason(), "error": self.reason() });
+        if let Self::RateLimited(Some(retry_after)) = self {
+            response["retry_after_ms"] = json!(retry_after.as_millis());
+        }
+        Reply::error(response)
     }
 }
 
@@ -69,18 +85,18 @@ impl Broadcaster {
         let dialect = &cx.socket().dialect;
         let checked = check(payload, grants, dialect.limits.max_payload_bytes, dialect.keeps(cx.topic()));
         let fault = match checked.and_then(|payload| self.send(payload, cx)) {
-            Ok(()) => return if self.acks { Reply::status("ok").into() } else { Outcome::NoReply },
+            Ok(_) if !self.acks => return Outcome::NoReply,
+            Ok(None) => return Reply::status("ok").into(),
+            // The channel does not wait for the broker, because it must keep forwarding the broadcasts of others.
+            Ok(Some(confirmation)) => {
+                tokio::spawn(OwnTask::new(acknowledge(cx.socket_ref(), confirmation)));
+                return Outcome::NoReply;
+            }
             Err(fault) => fault,
         };
         tracing::debug!(topic = ?cx.topic(), reason = fault.reason(), "a broadcast is refused");
         if self.acks {
-            // The reply has the text twice: clients read the field `reason`, except after a broadcast with `persist`,
-            // when they read `error`.
-            let mut response = json!({ "reason": fault.reason(), "error": fault.reason() });
-            if let BroadcastRefusal::RateLimited(Some(retry_after)) = fault {
-                response["retry_after_ms"] = json!(retry_after.as_millis());
-            }
-            return Outcome::error(response);
+            return fault.to_reply().into();
         }
         push_error(cx, BROADCAST, fault.reason());
         Outcome::NoReply
@@ -90,16 +106,30 @@ impl Broadcaster {
         self,
         payload: Payload,
         cx: &mut Context<RealtimeChannel<A>>,
-    ) -> Result<(), BroadcastRefusal> {
+    ) -> Result<Option<LogConfirmation>, BroadcastRefusal> {
         admit_relay(cx, BROADCAST, payload.borrow().len())
             .map_err(|refusal| BroadcastRefusal::RateLimited(refusal.retry_after()))?;
-        // The endpoint logs a failure. The client gets no error, because it cannot do anything about it.
-        let _ = match self.receives_own {
-            true => cx.try_broadcast(BROADCAST, payload),
-            false => cx.try_broadcast_from(BROADCAST, payload),
+        let failed = |error| {
+            let _client = name_in_log(cx);
+            log_failed_broadcast(cx.endpoint(), cx.topic(), BROADCAST, &error);
+            BroadcastRefusal::Failed(SendFailure::of(&error))
         };
-        Ok(())
+        // A client without acknowledgements would not send its broadcast again, so that one waits for the broker.
+        if self.acks {
+            check_broker(cx.endpoint(), cx.topic(), BROADCAST, &payload).map_err(failed)?;
+        }
+        let except = if self.receives_own { None } else { Some(subscriber_id(cx)) };
+        begin_broadcast(cx.endpoint(), cx.topic(), BROADCAST, payload, except).map_err(failed)
     }
+}
+
+async fn acknowledge(push: SocketRef, confirmation: LogConfirmation) {
+    let reply = match confirmation.wait().await {
+        Ok(()) => Reply::status("ok"),
+        Err(error) => BroadcastRefusal::Failed(SendFailure::of(&error)).to_reply(),
+    };
+    // If the reply cannot be sent, the client's push times out.
+    let _ = push.reply(reply);
 }
 
 /// Checks a broadcast and removes the data that only the server may read. `is_kept` says whether the server keeps the

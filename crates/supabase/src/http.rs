@@ -7,13 +7,15 @@ use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use serde_json::{Value, json};
-use wingbeat_channels::hooks::log_failed_broadcast;
+use wingbeat_channels::hooks::{begin_broadcast, check_broker, log_failed_broadcast};
+use wingbeat_channels::pubsub::BroadcastError;
 use wingbeat_channels::{EndpointHandle, Params, Payload, Topic};
 use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
 
 use crate::batch::{self, AddressedMessage};
 use crate::claims::Claims;
 use crate::dialect::RealtimeState;
+use crate::failure::SendFailure;
 use crate::flag::flag_of;
 use crate::topic::{is_private, name_of};
 use crate::user_broadcast::{BROADCAST, binary_broadcast, is_json, raw_json_broadcast};
@@ -74,12 +76,36 @@ impl BroadcastMount {
         if !self.dialect.allows_http(messages.len()) {
             return Err(too_many());
         }
+        self.send(messages).await
+    }
+
+    /// Sends the messages in order until one fails, and waits until the broker has those that a history keeps.
+    async fn send(&self, messages: Vec<AddressedMessage>) -> Result<(), RefusedRequest> {
+        const INCOMPLETE: &str = "clients may have received some messages, which a retry would repeat";
+
+        for AddressedMessage { topic, payload } in &messages {
+            let checked = check_broker(&self.handle, topic, BROADCAST, payload);
+            checked.map_err(|error| self.report(topic, &error, "nothing was sent"))?;
+        }
+        let mut unconfirmed = Vec::new();
         for AddressedMessage { topic, payload } in messages {
-            if let Err(error) = self.handle.broadcast(topic.clone(), BROADCAST, payload) {
-                log_failed_broadcast(&self.handle, &topic, BROADCAST, &error);
+            match begin_broadcast(&self.handle, &topic, BROADCAST, payload, None) {
+                Ok(Some(confirmation)) => unconfirmed.push((topic, confirmation)),
+                Ok(None) => {}
+                Err(error) => return Err(self.report(&topic, &error, INCOMPLETE)),
             }
         }
+        for (topic, confirmation) in unconfirmed {
+            confirmation.wait().await.map_err(|error| self.report(&topic, &error, INCOMPLETE))?;
+        }
         Ok(())
+    }
+
+    /// Logs a failed broadcast, and returns the response for it.
+    fn report(&self, topic: &Topic, error: &BroadcastError, outcome: &str) -> RefusedRequest {
+        log_failed_broadcast(&self.handle, topic, BROADCAST, error);
+        let failure = SendFailure::of(error);
+        (failure.status(), message(&format!("{}: {outcome}", failure.reason())))
     }
 
     /// Verifies the token or API key in `Authorization`, or else in `apikey`.

@@ -27,6 +27,7 @@ mod broadcast;
 mod channel;
 mod claims;
 mod dialect;
+mod failure;
 mod flag;
 #[doc(hidden)]
 pub mod hooks;

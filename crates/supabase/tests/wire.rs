@@ -13,7 +13,7 @@ use wingbeat_websocket::Received;
 use crate::clock::Clock;
 
 const SECRET: &str = "a secret of the tests, long enough for a hash";
-const KEY: &str = "sb_publishable_1";
+pub(crate) const KEY: &str = "sb_publishable_1";
 
 /// Refuses two roles. User 7 may do everything in private channels, and all others may read them.
 struct TestPolicy;
@@ -62,7 +62,7 @@ fn ask(address: SocketAddr, head: &str, body: &[u8]) -> (u16, String, Value) {
     (status, head.to_lowercase(), serde_json::from_str(body).unwrap_or_default())
 }
 
-fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, Value) {
+pub(crate) fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, Value) {
     let (status, head, body) =
         ask(address, &format!("POST /realtime/v1/api/broadcast{path} HTTP/1.1\r\n{headers}"), body);
     assert!(head.contains("access-control-allow-origin: *"), "{head}");
@@ -70,10 +70,10 @@ fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, Va
 }
 
 /// A client whose text messages are JSON.
-struct Client(Peer);
+pub(crate) struct Client(Peer);
 
 impl Client {
-    fn connect(address: SocketAddr, vsn: &str) -> Self {
+    pub(crate) fn connect(address: SocketAddr, vsn: &str) -> Self {
         let target = format!("/realtime/v1/socket/websocket?vsn={vsn}&log_level=info");
         let (peer, response) =
             Peer::request(address, &upgrade(&target, "h", &format!("x-api-key: {KEY}\r\n"))).unwrap();
@@ -81,7 +81,7 @@ impl Client {
         Self(peer)
     }
 
-    fn send(&mut self, text: &Value) {
+    pub(crate) fn send(&mut self, text: &Value) {
         self.0.send_text(&text.to_string());
     }
 
@@ -90,7 +90,7 @@ impl Client {
     }
 
     /// The next message: text, or bytes.
-    fn recv(&mut self) -> Result<Value, Vec<u8>> {
+    pub(crate) fn recv(&mut self) -> Result<Value, Vec<u8>> {
         match self.0.recv() {
             Received::Text(text) => Ok(serde_json::from_str(&text).unwrap()),
             Received::Binary(bytes) => Err(bytes.to_vec()),
@@ -99,7 +99,7 @@ impl Client {
     }
 
     /// Joins a channel with protocol version 2, and expects the reply `ok`.
-    fn join(&mut self, name: &str, config: Value) {
+    pub(crate) fn join(&mut self, name: &str, config: Value) {
         let topic = format!("realtime:{name}");
         self.send(&json!(["1", "1", topic, "phx_join", { "config": config }]));
         let joined = json!(["1", "1", topic, "phx_reply", { "response": { "postgres_changes": [] }, "status": "ok" }]);

@@ -120,20 +120,12 @@ impl PubSub {
         cluster: &Cluster,
         driver: &SharedLogDriver,
     ) -> Result<ConfirmReceiver, BatchError> {
-        let adapter = cluster.adapter();
         let sent_at = SystemTime::now();
         let to_message =
             |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;
         TooLarge::check("a batch", entry.iter().map(LogMessage::len).sum(), driver.max_entry_bytes())?;
-        // Fail at once if the broker is unavailable. A queued batch would wait for 45 s, and its outcome would then be
-        // unknown.
-        if !adapter.is_connected() {
-            return Err(BatchError::BrokerAway);
-        }
-        if driver.is_refused() {
-            return Err(BatchError::LogRefused);
-        }
+        check_log(cluster, driver)?;
         let is_revocation = messages.iter().any(|message| message.topic.starts_with(Revocation::TOPIC_PREFIX));
         let confirmed = driver.push_together(entry, attempt.id, is_revocation)?;
         if attempt.is_retry {
@@ -145,6 +137,17 @@ impl PubSub {
         }
         Ok(confirmed)
     }
+}
+
+/// Fails if the shared log is unavailable. A queued message would wait for 45 s, and its outcome would then be unknown.
+pub(super) fn check_log(cluster: &Cluster, driver: &SharedLogDriver) -> Result<(), BatchError> {
+    if !cluster.adapter().is_connected() {
+        return Err(BatchError::BrokerAway);
+    }
+    if driver.is_refused() {
+        return Err(BatchError::LogRefused);
+    }
+    Ok(())
 }
 
 /// Sends `messages` to the other nodes in one envelope.

@@ -17,7 +17,7 @@ mod readiness;
 mod relay;
 #[cfg(feature = "metrics")]
 mod reporting;
-mod sending;
+pub(crate) mod sending;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};

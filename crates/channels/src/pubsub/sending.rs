@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, events};
 
+use super::batch::check_log;
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
 use crate::cluster::{
@@ -24,6 +25,23 @@ use crate::worker::Removal;
 /// themselves ([`Subsystem`]) are reserved, too.
 const RESERVED: [&str; 7] =
     [events::JOIN, events::LEAVE, events::REPLY, events::CLOSE, events::ERROR, events::KICK, events::HISTORY];
+
+/// Tells whether the shared log has stored a broadcast.
+#[derive(Debug)]
+pub struct LogConfirmation(ConfirmReceiver);
+
+impl LogConfirmation {
+    /// Waits for the broker's answer.
+    ///
+    /// # Errors
+    /// The broker has refused the broadcast, or has not confirmed it in time.
+    pub async fn wait(self) -> Result<(), BroadcastError> {
+        self.0.await.map_err(|_| AdapterError::Closed)?.map_err(|error| match error {
+            AppendError::Unconfirmed => BroadcastError::Unconfirmed,
+            AppendError::TooLarge(error) => error.into(),
+        })
+    }
+}
 
 impl PubSub {
     /// Sends `event` to all members of `topic` except `except`, on this node first. If the topic has a history, all
@@ -46,10 +64,21 @@ impl PubSub {
         payload: impl IntoPayload,
     ) -> Result<(), BroadcastError> {
         let Some(confirmed) = self.begin_broadcast(topic, event, payload, None)? else { return Ok(()) };
-        confirmed.await.map_err(|_| AdapterError::Closed)?.map_err(|error| match error {
-            AppendError::Unconfirmed => BroadcastError::Unconfirmed,
-            AppendError::TooLarge(error) => error.into(),
-        })
+        confirmed.wait().await
+    }
+
+    /// Fails if the node already knows that the broker would not take this broadcast now.
+    pub(crate) fn check_broker(&self, topic: &Topic, event: &str, payload: &Payload) -> Result<(), BroadcastError> {
+        let Some(cluster) = self.cluster() else { return Ok(()) };
+        let bytes = Envelope::size(self.node_name(), topic, event, payload.borrow());
+        TooLarge::check("a broadcast", bytes, cluster.adapter().max_envelope_bytes())?;
+        if let Some((histories, _)) = self.history_keeping(topic, event)
+            && let Some(driver) = histories.driver()
+        {
+            TooLarge::check("a broadcast", bytes, histories.feed().max_entry_bytes())?;
+            check_log(cluster, driver).map_err(|error| AdapterError::Engine(error.into()))?;
+        }
+        Ok(())
     }
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
@@ -129,14 +158,14 @@ impl PubSub {
         }
     }
 
-    /// Checks a broadcast and sends it. If it goes to the shared log, returns a future for the broker's confirmation.
-    fn begin_broadcast(
+    /// Checks a broadcast and sends it. If it goes to the shared log, returns the broker's confirmation.
+    pub(crate) fn begin_broadcast(
         &self,
         topic: &Topic,
         event: &str,
         payload: impl IntoPayload,
         except: Option<SubscriberId>,
-    ) -> Result<Option<ConfirmReceiver>, BroadcastError> {
+    ) -> Result<Option<LogConfirmation>, BroadcastError> {
         let payload = sendable(event, payload)?;
         self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
         if let Some((histories, history)) = self.history_keeping(topic, event) {
@@ -151,7 +180,7 @@ impl PubSub {
         histories: &Arc<Histories>,
         message: KeptBroadcast<'_>,
         except: Option<SubscriberId>,
-    ) -> Result<Option<ConfirmReceiver>, BroadcastError> {
+    ) -> Result<Option<LogConfirmation>, BroadcastError> {
         let KeptBroadcast { topic, event, payload, .. } = &message;
         self.telemetry().note_broadcast(topic, event, payload);
         let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
@@ -163,7 +192,7 @@ impl PubSub {
         TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
         let confirmed = driver.push(histories.feed().prepare(envelope, except, now()))?;
         cluster.send_copies(topic, event, payload.borrow());
-        Ok(Some(confirmed))
+        Ok(Some(LogConfirmation(confirmed)))
     }
 
     /// Delivers a broadcast on this node, and sends it to the nodes that need it.
