@@ -194,7 +194,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: wingbeat, instance: bad, severity: warning }
             exp_annotations:
-              summary: The TLS certificate of a node expires within a week. Renew it, and send SIGHUP.
+              summary: The TLS certificate of a node expires within a week. Renew it.
 
   - interval: 1m
     input_series:

@@ -99,7 +99,7 @@ groups:
         expr: wingbeat_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The TLS certificate of a node expires within a week. Renew it, and send SIGHUP.
+          summary: The TLS certificate of a node expires within a week. Renew it.
 
       - alert: WingbeatTurnsClientsAway
         expr: rate(wingbeat_turned_away_total[2m]) > 0

@@ -8,6 +8,7 @@ use wingbeat::transport::{Listener, Network, TlsConfig};
 use wingbeat::{Config, Running};
 use wingbeat_base::setting;
 
+use crate::certificate_watch::CertificateWatch;
 use crate::exit::BoxError;
 use crate::variables;
 
@@ -24,7 +25,7 @@ pub(crate) struct Listen {
     /// Also listens on a Unix socket; the server creates this file, and removes it when it stops
     #[arg(long, value_name = "PATH", env = "WINGBEAT_UNIX")]
     unix: Option<PathBuf>,
-    /// Enables TLS with the certificate chain in this PEM file; the server reads it again on SIGHUP
+    /// Enables TLS with the certificate chain in this PEM file; the server reads it again when it changes
     #[arg(long, value_name = "FILE", env = "WINGBEAT_TLS_CERT", hide_env_values = true, requires = "tls_key")]
     tls_cert: Option<PathBuf>,
     /// PEM file with the certificate's private key; may be the file of --tls-cert
@@ -52,16 +53,25 @@ pub(crate) struct Listen {
 }
 
 impl Listen {
-    /// Adds the listeners to `config`, and describes them in `rules`, the summary of the settings.
-    pub(crate) fn apply(&self, mut config: Config, rules: &mut Vec<String>) -> Result<Config, BoxError> {
+    /// Adds the listeners to `config`, and describes them in `rules`, the summary of the settings. Also returns the
+    /// watch for the files of the certificate, if there are any.
+    pub(crate) fn apply(
+        &self,
+        mut config: Config,
+        rules: &mut Vec<String>,
+    ) -> Result<(Config, Option<CertificateWatch>), BoxError> {
         let networks = self.networks().map_err(|why| format!("--trusted-proxy or WINGBEAT_TRUSTED_PROXY: {why}"))?;
+        let mut watch = None;
         if let Some(address) = self.tcp_address(config.transport.listen)? {
             config.transport.listen = address;
-            let listener = self.with_proxies(Listener::tcp(address), &networks);
-            let listener = match self.tls()? {
-                Some(tls) => listener.with_tls(tls),
-                None => listener,
-            };
+            let mut listener = self.with_proxies(Listener::tcp(address), &networks);
+            if let (Some(certificates), Some(key)) = (&self.tls_cert, &self.tls_key) {
+                let files = CertificateWatch::load(certificates, key)?;
+                listener = listener.with_tls(files.tls().clone());
+                watch = Some(files);
+            } else if self.dev_cert {
+                listener = listener.with_tls(dev_cert()?);
+            }
             rules.push(format!("address: {address}, {}", if listener.has_tls() { "TLS" } else { "no TLS" }));
             config.transport = config.transport.with_listener(listener);
         } else if self.dev_cert || self.tls_cert.is_some() {
@@ -75,10 +85,10 @@ impl Listen {
         rules.push(self.proxy_rule(&networks));
         config.transport = config.transport.with_shared_port(self.shared_port);
         config.transport.http2.has_websockets = !self.no_http2_websockets;
-        Ok(match self.max_connections_per_address {
-            Some(most) => config.with_max_connections_per_address(Some(most)),
-            None => config,
-        })
+        if let Some(most) = self.max_connections_per_address {
+            config = config.with_max_connections_per_address(Some(most));
+        }
+        Ok((config, watch))
     }
 
     /// The TCP address to listen on, which is `default` without `--listen`. `None` if the server listens only on a Unix
@@ -126,14 +136,6 @@ impl Listen {
     fn has_both_in_variables(&self) -> bool {
         variables::value("WINGBEAT_UNIX").map(PathBuf::from) == self.unix
             && variables::value("WINGBEAT_LISTEN").is_some_and(|text| text.trim().parse::<SocketAddr>().is_ok())
-    }
-
-    fn tls(&self) -> Result<Option<TlsConfig>, BoxError> {
-        match (&self.tls_cert, &self.tls_key) {
-            (Some(certificates), Some(key)) => Ok(Some(TlsConfig::from_pem_files(certificates, key)?)),
-            _ if self.dev_cert => dev_cert().map(Some),
-            _ => Ok(None),
-        }
     }
 }
 

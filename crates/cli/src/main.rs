@@ -6,6 +6,7 @@
 mod allocator;
 mod bench;
 mod broker_tls;
+mod certificate_watch;
 mod client;
 mod completions;
 mod connect;

@@ -106,7 +106,7 @@ impl Serve {
     pub(crate) fn run(self) -> Result<(), BoxError> {
         variables::check_lines()?;
         let mut rules = Vec::new();
-        let config = self.listen.apply(Config::from_env()?, &mut rules)?;
+        let (config, certificate_watch) = self.listen.apply(Config::from_env()?, &mut rules)?;
         let metrics = self.metrics_address()?;
         let has_port = config.transport.listeners.iter().any(|listener| listener.unix_path().is_none());
         if let Some(address) = metrics
@@ -128,6 +128,9 @@ impl Serve {
             }
             // The exporter comes first, because the parts of the server register their metrics when they are created.
             let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
+            if let Some(watch) = certificate_watch {
+                watch.start()?;
+            }
             serve(self.checked(config, rules)?, exporter).await
         })
     }

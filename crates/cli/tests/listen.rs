@@ -67,6 +67,27 @@ fn sighup_reads_the_tls_files_again() {
     assert_eq!(status(second.encrypt(dial(address))).expect("an answer"), "200", "it goes on with what it had");
 }
 
+/// Kubernetes renews a mounted secret in this way.
+#[test]
+fn a_swap_of_a_symlink_renews_the_certificate() {
+    let mount = Folder::new("mount");
+    let install = |identity: &Identity| {
+        let version = Folder::new("version");
+        version.write("chain", &identity.certificate);
+        version.write("key", &identity.key);
+        std::os::unix::fs::symlink(version.arg(""), mount.arg("next")).expect("a link");
+        std::fs::rename(mount.arg("next"), mount.arg("data")).expect("a swap");
+        version
+    };
+    let _first = install(&Identity::localhost());
+    let (chain, key) = (mount.arg("data/chain"), mount.arg("data/key"));
+    let mut server = serve(&["--listen", "127.0.0.1:0", "--tls-cert", &chain, "--tls-key", &key]);
+    let renewed = Identity::localhost();
+    let _second = install(&renewed);
+    server.stderr.up_to("reloaded the TLS certificates");
+    assert_eq!(status(renewed.encrypt(dial(server.address()))).expect("an answer"), "200");
+}
+
 #[test]
 #[cfg(feature = "dev-cert")]
 fn dev_cert_creates_a_certificate() {
