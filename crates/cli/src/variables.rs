@@ -130,7 +130,8 @@ fn with_secret_from_file(option: Arg, name: String, file_variable: &'static str,
             return Ok(Secret(text.to_owned()));
         }
         let has_own_variable = value(&name).is_some();
-        secret::from_file(text.as_ref(), has_own_variable).map(Secret).map_err(|why| format!("{file_variable}: {why}"))
+        let read = if name.ends_with("_BASE64") { secret::from_base64_file } else { secret::from_file };
+        read(text.as_ref(), has_own_variable).map(Secret).map_err(|why| format!("{file_variable}: {why}"))
     })
 }
 

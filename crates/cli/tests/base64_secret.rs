@@ -3,9 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::json;
-use wingbeat_testkit::{Identity, Program, ask, upgrade};
+use wingbeat_testkit::{Folder, Identity, Program, ask, upgrade};
 
-use crate::support::{run, serve};
+use crate::support::{Ended, run, serve, wingbeat};
 
 /// Neither is UTF-8, and the two alphabets of base64 write them differently.
 const OLD: [u8; 32] = [0xfb; 32];
@@ -46,5 +46,28 @@ fn an_unusable_secret_stops_the_start_and_is_not_shown() {
         assert_eq!(ended.status, Some(1), "{ended:?}");
         assert!(ended.stderr.contains(expected), "{ended:?}");
         assert!(!ended.stderr.contains(&secret[..8]), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_file_may_have_the_line_breaks_of_an_encoder() {
+    let folder = Folder::new("base64");
+    let with_file = |variable: &str, content: String| {
+        let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
+        command.env(variable, folder.write("secret", content));
+        command
+    };
+    let text = STANDARD.encode(NEW);
+    let wrapped = |width: usize, end: &str| format!("{}{end}{}{end}", &text[..width], &text[width..]);
+    for content in [wrapped(60, "\n"), wrapped(64, "\n"), wrapped(76, "\r\n")] {
+        let server = Program::listening(&mut with_file("WINGBEAT_JWT_SECRET_BASE64_FILE", content));
+        assert!(accepts(&server, &sign(&NEW)));
+    }
+    for (variable, content) in [
+        ("WINGBEAT_JWT_SECRET_FILE", wrapped(64, "\n")),
+        ("WINGBEAT_JWT_SECRET_BASE64_FILE", format!("{}\n{text}", URL_SAFE_NO_PAD.encode(OLD))),
+    ] {
+        let ended = Ended::of(with_file(variable, content).arg("--check").spawn().unwrap());
+        assert!(ended.stderr.contains("expected one line in the file, found 2"), "{ended:?}");
     }
 }

@@ -138,13 +138,37 @@ pub fn list(text: &str) -> Result<Vec<&str>, String> {
 /// Both variables are set, or the file has anything else than one value. The error does not show `path`, which may be a
 /// secret in the wrong variable.
 pub fn from_file(path: &Path, has_value: bool) -> Result<String, String> {
+    only_line(&read_file(path, has_value)?)
+}
+
+/// As [`from_file`], but joins the lines into which an encoder has broken a long text in base64.
+///
+/// # Errors
+/// As [`from_file`].
+pub fn from_base64_file(path: &Path, has_value: bool) -> Result<String, String> {
+    /// Ruby, `openssl` and `base64` break their lines at these lengths. Another first line is a value of its own.
+    const LINE_BYTES: [usize; 3] = [60, 64, 76];
+
+    let text = read_file(path, has_value)?;
+    let is_wrapped = filled_lines(&text).next().is_some_and(|line| LINE_BYTES.contains(&line.len()));
+    if is_wrapped { only_line(&filled_lines(&text).collect::<String>()) } else { only_line(&text) }
+}
+
+fn read_file(path: &Path, has_value: bool) -> Result<String, String> {
     if has_value {
         return Err("expected this variable or the one without _FILE, found both".into());
     }
-    let text = File::open(path).and_then(|source| files::read_value(source, MAX_FILE_BYTES)).map_err(|error| {
+    File::open(path).and_then(|source| files::read_value(source, MAX_FILE_BYTES)).map_err(|error| {
         format!("expected the path of a file, but cannot read it: {error}{}", Leak::hint(&path.to_string_lossy()))
-    })?;
-    let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    })
+}
+
+fn filled_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.trim().is_empty())
+}
+
+fn only_line(text: &str) -> Result<String, String> {
+    let lines: Vec<_> = filled_lines(text).collect();
     match lines.as_slice() {
         [] => Err("expected one line in the file, found it empty".into()),
         // The other side may read the file with these spaces, or without them.
