@@ -107,6 +107,24 @@ fn ws_x3_scheme_authority_and_path_are_all_there() {
 }
 
 #[test]
+fn ws_x3_one_valid_host_can_replace_the_authority() {
+    let with_hosts = |hosts: &[&'static str]| {
+        changed(|parts| {
+            parts.uri = Uri::from_static("/chat");
+            for host in hosts {
+                parts.headers.append("host", HeaderValue::from_static(host));
+            }
+        })
+    };
+    for host in ["server.example.com", "h:8080", "[::1]:9"] {
+        ConnectRequest::parse(&with_hosts(&[host]), "websocket").expect(host);
+    }
+    for hosts in [&[][..], &[""], &["a b"], &["h/path"], &["user@h"], &["h", "other"]] {
+        check_malformed(&format!("{hosts:?}"), &with_hosts(hosts), "websocket");
+    }
+}
+
+#[test]
 fn ws_x3_the_request_of_a_client() {
     for (uri, expected) in [
         ("ws://h", "http://h/"),

@@ -183,8 +183,7 @@ impl ConnectRequest {
     }
 }
 
-/// Checks for CONNECT over HTTP/2 or HTTP/3 with scheme, authority and path. An ordinary CONNECT has no scheme and no
-/// path (RFC 8441 §4).
+/// Checks for CONNECT over HTTP/2 or HTTP/3 with scheme and path. An ordinary CONNECT has neither (RFC 8441 §4).
 fn check_pseudo_headers(request: &Parts, protocol: &str) -> Result<(), ConnectError> {
     let malformed = |what| Err(ConnectError::Malformed(what));
     if request.method != Method::CONNECT {
@@ -196,11 +195,10 @@ fn check_pseudo_headers(request: &Parts, protocol: &str) -> Result<(), ConnectEr
     if as_token(protocol.as_bytes()).is_none() {
         return malformed(":protocol is not a token");
     }
-    if !request.uri.scheme().is_some_and(|scheme| *scheme == Scheme::HTTP || *scheme == Scheme::HTTPS) {
+    // A `Uri` without an authority cannot hold a scheme, so then only the HTTP library can check it.
+    let is_http = request.uri.scheme().is_some_and(|scheme| *scheme == Scheme::HTTP || *scheme == Scheme::HTTPS);
+    if request.uri.authority().is_some() && !is_http {
         return malformed(":scheme is missing, or neither http nor https");
-    }
-    if request.uri.authority().is_none() {
-        return malformed(":authority is missing");
     }
     if !request.uri.path().starts_with('/') {
         return malformed(":path is missing");
@@ -228,10 +226,10 @@ fn is_connection_header(name: &HeaderName) -> bool {
 /// A Host header, if there is one, must name the same host and port as `:authority` (RFC 9113 §8.3.1). Case does not
 /// matter, and the default port may be omitted (RFC 9110 §4.2.3).
 fn check_host(request: &Parts) -> Result<(), ConnectError> {
+    let Some(asked) = request.uri.authority() else { return check_host_alone(&request.headers) };
     let default_port = if request.uri.scheme() == Some(&Scheme::HTTPS) { 443 } else { 80 };
     let port = |authority: &Authority| authority.port_u16().unwrap_or(default_port);
     let is_same = |host: &HeaderValue| {
-        let Some(asked) = request.uri.authority() else { return false };
         let Ok(host) = Authority::try_from(host.as_bytes()) else { return false };
         host.host().eq_ignore_ascii_case(asked.host()) && port(&host) == port(asked)
     };
@@ -239,6 +237,18 @@ fn check_host(request: &Parts) -> Result<(), ConnectError> {
         Ok(())
     } else {
         Err(ConnectError::Malformed("Host is not :authority"))
+    }
+}
+
+/// A proxy that translates from HTTP/1.1 may send Host instead of `:authority` (RFC 8441 §4, RFC 7540 §8.1.2.3).
+fn check_host_alone(headers: &HeaderMap) -> Result<(), ConnectError> {
+    let is_valid =
+        |host: &HeaderValue| Authority::try_from(host.as_bytes()).is_ok_and(|host| !host.as_str().contains('@'));
+    let mut hosts = headers.get_all(HOST).iter();
+    if hosts.next().is_some_and(is_valid) && hosts.next().is_none() {
+        Ok(())
+    } else {
+        Err(ConnectError::Malformed("there is neither :authority nor one valid Host"))
     }
 }
 
