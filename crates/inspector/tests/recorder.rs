@@ -336,3 +336,21 @@ fn a_close_with_an_invalid_header_is_not_the_end_of_the_connection() {
         assert_eq!((end.by, end.code, end.is_clean), (Some(Side::Client), 1002, false));
     }
 }
+
+/// Another thread can still hold a connection that is being removed, to record or to free its frames.
+#[test]
+fn a_connection_that_changes_after_its_removal_leaks_no_memory() {
+    let mut options = RecorderOptions::default();
+    options.max_connections = 1;
+    let removals: [fn(&Recorder); 2] = [Recorder::clear, |recorder| drop(open(recorder, false))];
+    for remove in removals {
+        let recorder = Recorder::new(options.clone());
+        let tape = open(&recorder, false);
+        say(&tape, Side::Server, b"\x81\x02hi");
+        tape.end(Timestamp::now(), None);
+        remove(&recorder);
+        say(&tape, Side::Server, b"\x81\x04late");
+        drop(tape);
+        assert_eq!(recorder.bytes(), 0);
+    }
+}

@@ -51,6 +51,13 @@ impl TapeInner {
     }
 }
 
+/// A thread that still holds a removed connection can count its frames again.
+impl Drop for TapeInner {
+    fn drop(&mut self) {
+        self.resources.account(*self.bytes.get_mut(), 0);
+    }
+}
+
 /// The recorded data of a connection.
 pub(super) struct TapeContent {
     pub(super) connection: Connection,
