@@ -10,17 +10,32 @@ import { NARROW, Onlooker, WIDE } from "./onlooker.js";
 const browser = await chromiumForFile();
 
 /**
+ * Scrolls through the list, and clicks the line with this text. Only visible lines have elements.
+ * @param {import("playwright-core").Page} page
+ * @param {string} text
+ */
+async function openLine(page, text) {
+  await page.waitForFunction((text) => {
+    if (document.querySelector("#lines")?.textContent?.includes(text)) return true;
+    const grid = document.querySelector(".grid");
+    grid?.scrollTo(0, grid.scrollTop > 0 ? grid.scrollTop - 40 : grid.scrollHeight);
+    return false;
+  }, text);
+  await page.locator("#lines .line", { hasText: text }).click();
+}
+
+/**
  * The states of the page, and how to reach each of them from the one before it.
  * @type {Record<string, (page: import("playwright-core").Page) => Promise<void>>}
  */
 const STATES = {
   list: async () => {},
-  frame: (page) => page.locator("#lines .line", { hasText: "It is." }).click(),
+  frame: (page) => openLine(page, "It is."),
   hex: (page) => page.getByRole("tab", { name: "Hex" }).click(),
   changes: (page) => page.getByRole("tab", { name: "Changes" }).click(),
   closed: (page) => page.locator("#detail-close").click(),
   frames: (page) => page.getByRole("radio", { name: "Frames" }).check(),
-  refused: (page) => page.locator("#lines .line", { hasText: "RSV3" }).click(),
+  refused: (page) => openLine(page, "RSV3"),
   connection: (page) =>
     page
       .goto(`${page.url().replace(/\?.*|$/, "")}?connection=1&open=1`)

@@ -241,8 +241,8 @@ test("at 1,280 pixels, the list shows 80 characters of a message", async () => {
   assert.ok(characters >= 80, `${characters} characters`);
 });
 
-test("on a phone, more than a space separates the length from the message", async () => {
-  const { onlooker } = await Onlooker.arrive(browser, "", { viewport: NARROW });
+test("in a narrow window, more than a space separates the length from the message", async () => {
+  const { onlooker } = await Onlooker.arrive(browser, "", { viewport: { ...NARROW, width: 540 } });
   await onlooker.counts("25 lines");
   const line = onlooker.page.locator(".lines .line").last();
   const length = await line.locator(".length").boundingBox();
@@ -251,4 +251,28 @@ test("on a phone, more than a space separates the length from the message", asyn
   assert.ok(message);
   const gap = message.x - length.x - length.width;
   assert.ok(gap >= 10, `${gap} pixels`);
+});
+
+test("at 1,280 pixels, more than a space separates the latency from its neighbours", async () => {
+  const { onlooker, page } = await Onlooker.arrive(browser, "", { viewport: { width: 1280, height: 800 } });
+  await onlooker.counts("25 lines");
+  const gaps = await page.locator(".headings").locator(".length, .latency, .preview").evaluateAll((cells) => {
+    const texts = cells.map((cell) => {
+      const text = document.createRange();
+      text.selectNodeContents(cell);
+      return text.getBoundingClientRect();
+    });
+    return texts.slice(1).map((text, index) => text.left - (texts[index]?.right ?? 0));
+  });
+  assert.equal(gaps.filter((gap) => gap >= 14).length, 2, `${gaps} pixels`);
+});
+
+test("on a phone, the list shows 80 characters of a message", async () => {
+  const { onlooker, page } = await Onlooker.arrive(browser, "", { viewport: NARROW });
+  await onlooker.counts("25 lines");
+  const isCut = await page.locator(".lines .preview").last().evaluate((cell) => {
+    cell.textContent = "x".repeat(80);
+    return cell.scrollWidth > cell.clientWidth || cell.scrollHeight > cell.clientHeight;
+  });
+  assert.equal(isCut, false);
 });
