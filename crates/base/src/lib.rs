@@ -25,6 +25,8 @@ pub mod link;
 #[cfg(feature = "runtime")]
 mod log_throttle;
 #[cfg(feature = "runtime")]
+pub mod lookup;
+#[cfg(feature = "runtime")]
 mod outage_causes;
 pub mod pem;
 #[cfg(feature = "runtime")]

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use wingbeat_base::random_u64;
+use wingbeat_base::{lookup, random_u64};
 use wingbeat_engine::ConnectError;
 
 /// How long a server may take before the node also tries the next one, as in RFC 8305, §5. So a frozen server does not
@@ -41,6 +41,12 @@ impl NatsServer {
             Some(name) => options.tls_server_name(name),
             None => options,
         }
+    }
+
+    /// Logs a warning if the lookup of this server's name is slow. The NATS client makes its own lookup, before its
+    /// timeout starts, but does not say how long that takes.
+    pub(crate) async fn warn_of_slow_lookup(self) {
+        let _ = lookup::FOR_BROKERS.lookup(self.address.host(), self.address.port()).await;
     }
 
     /// Returns the server at `address`, which this server has listed as a part of its NATS cluster.

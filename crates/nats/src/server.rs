@@ -76,6 +76,7 @@ impl Engine for BrokerEngine {
             directory: self.directory.clone(),
         };
         let connect = async |server: &NatsServer| {
+            spawn(server.clone().warn_of_slow_lookup());
             let for_leases = async {
                 if session.has_leases() { NatsClient::connect(target(server, " leases")).await.ok() } else { None }
             };

@@ -68,7 +68,7 @@ use self::head::{PendingHead, RequestKind, relative_path};
 use self::inner::{ConnectionInner, DriverPhase};
 use self::job::RequestTicket;
 use self::upload::{PieceSender, Upload};
-use crate::error::ConnectError;
+use crate::error::{ConnectError, Step};
 pub use crate::uri::InvalidOrigin;
 use crate::uri::parse_origin;
 use crate::websocket::WebSocket;
@@ -311,6 +311,14 @@ impl Connection {
             Ok(DriverPhase::Over(error)) => error.clone(),
             _ => None,
         }
+    }
+
+    /// Waits for the end of a running DNS lookup, so that the caller can start a timeout after it.
+    #[doc(hidden)]
+    pub async fn wait_for_lookup(&self) {
+        let mut phase = self.inner.phase.subscribe();
+        // This cannot fail: `self` keeps the sender.
+        let _ = phase.wait_for(|phase| !matches!(phase, DriverPhase::Step(Step::Lookup))).await;
     }
 
     async fn send(

@@ -5,7 +5,6 @@ mod address_lock;
 mod addresses;
 mod connector;
 mod environment;
-mod lookup;
 mod proxy;
 mod stream;
 mod system;
@@ -20,6 +19,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpStream;
 use wingbeat_base::grace::timeout;
+use wingbeat_base::lookup;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 pub(crate) use self::address_lock::AddressLock;
@@ -56,7 +56,8 @@ pub struct DialOptions {
     /// Your own function that opens the stream to the server, for tunnels or tests. Name, addresses and Unix socket are
     /// then ignored. With [`proxies`](Self::proxies), the stream must lead to the first proxy. Default: none.
     pub connector: Option<Connector>,
-    /// The timeout of the DNS lookup. Default: 10 s.
+    /// The timeout of the DNS lookup. Default: 2 min, so that the system's resolver can try all its nameservers. It
+    /// normally gives up sooner by itself.
     pub lookup_timeout: Duration,
     /// The timeout for connecting to all addresses together. Default: 10 s.
     pub connect_timeout: Duration,
@@ -176,7 +177,7 @@ impl Default for DialOptions {
             unix_socket: None,
             addresses: Vec::new(),
             connector: None,
-            lookup_timeout: Duration::from_secs(10),
+            lookup_timeout: Duration::from_secs(2 * 60),
             connect_timeout: Duration::from_secs(10),
             proxy_timeout: Duration::from_secs(10),
             tls_timeout: Duration::from_secs(10),
@@ -301,7 +302,7 @@ async fn first_hop(
     let (host, port) = proxy.map_or((uri.host(), uri.port()), |proxy| (proxy.host(), proxy.port()));
     let addresses = if proxy.is_some() || options.addresses.is_empty() {
         on_step(Step::Lookup);
-        let lookup = io_step(Step::Lookup, lookup::lookup(host, port));
+        let lookup = io_step(Step::Lookup, lookup::FOR_CLIENTS.lookup(host, port));
         within(Step::Lookup, options.lookup_timeout, lookup).await?
     } else {
         options.addresses.clone()

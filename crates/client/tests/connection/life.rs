@@ -268,7 +268,7 @@ async fn cl_gn14_every_step_ends_at_its_timeout() {
     let error = connection.closed().await.expect("a reason");
     assert!(matches!(*error, ConnectError::TimedOut { step: Step::Tls, .. }), "{error}");
     assert_eq!(begin.elapsed().as_secs(), 10);
-    assert_eq!(DialOptions::default().lookup_timeout, Duration::from_secs(10));
+    assert_eq!(DialOptions::default().lookup_timeout, Duration::from_secs(120));
 }
 
 #[tokio::test(start_paused = true)]

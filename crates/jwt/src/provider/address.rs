@@ -12,7 +12,7 @@ use wingbeat_websocket::handshake::WebSocketUri;
 
 use crate::error::SetupError;
 
-/// How long a fetch may take, from the lookup of the name to the end of the body.
+/// How long a fetch may take, from the end of the DNS lookup to the end of the body.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The largest key set. A key with its certificate has about 2 KiB.
@@ -25,8 +25,8 @@ const MAX_BODY_BYTES: usize = 512 << 10;
 /// [regularly](Self::with_refresh_interval). A token with an unknown `kid` also causes a fetch. Such tokens can cause
 /// three fetches in a row, and after that one every 5 s.
 ///
-/// A fetch is limited to 5 s and 512 KiB, and follows no redirect. If it fails, the server logs a warning and keeps its
-/// old keys. If it returns a key set, that set replaces the old keys, even if it has no usable key.
+/// A fetch is limited to 512 KiB, and to 5 s after its DNS lookup. It follows no redirect. If it fails, the server logs a
+/// warning and keeps its old keys. If it returns a key set, that set replaces the old keys, even if it has no usable key.
 ///
 /// Only tokens with an unknown `kid` wait for a fetch, and they share one. If the provider reuses a `kid` for a new
 /// key, the tokens of that key are invalid until the next fetch.
@@ -110,16 +110,19 @@ impl Jwks {
     /// Returns the body of the provider's answer. Blocks the thread.
     pub(super) fn fetch(&self) -> Result<Bytes, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let fetched = runtime
-            .map_err(|error| error.to_string())?
-            .block_on(async { tokio::time::timeout(TIMEOUT, self.request()).await });
-        fetched.map_err(|_| format!("no complete answer within {TIMEOUT:?}"))?
+        runtime.map_err(|error| error.to_string())?.block_on(self.connect_and_request())
     }
 
-    async fn request(&self) -> Result<Bytes, String> {
+    async fn connect_and_request(&self) -> Result<Bytes, String> {
         let mut options = ConnectionOptions::default().with_dial(self.dial.clone()).with_retry(Retry::never());
         options.max_body_bytes = MAX_BODY_BYTES;
         let (connection, _) = Connection::open(&self.origin(), options).map_err(|error| error.to_string())?;
+        connection.wait_for_lookup().await;
+        let fetched = tokio::time::timeout(TIMEOUT, self.request(&connection)).await;
+        fetched.map_err(|_| format!("no complete answer within {TIMEOUT:?}"))?
+    }
+
+    async fn request(&self, connection: &Connection) -> Result<Bytes, String> {
         // Firewalls in front of providers refuse requests without a user agent.
         let request = Request::get(self.uri.resource())
             .header(ACCEPT, "application/json, application/jwk-set+json")

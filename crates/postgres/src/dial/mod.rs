@@ -20,13 +20,13 @@ use failure::Failures;
 pub(crate) use failure::describe;
 use parameters::ConnectionParameters;
 use settings::{ConnectionSettings, DatabaseHost, TlsMode};
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Connection, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
+use wingbeat_base::lookup;
 use wingbeat_engine::{ConnectError, Fault};
 
 /// The part of a tokio-postgres connection that does the IO. The matching `Client` works only while a task polls this
@@ -84,9 +84,8 @@ impl Dialer {
         if host.is_unix_socket() || host.address.is_some() {
             return Ok(vec![host.address]);
         }
-        let found = timeout(self.0.timeout, lookup_host((host.name.as_str(), host.port))).await;
-        let found = found.map_err(|_| format!("no answer from DNS within {:?}", self.0.timeout))??;
-        Ok(found.map(|address| Some(address.ip())).collect())
+        let found = lookup::FOR_BROKERS.lookup(&host.name, host.port).await?;
+        Ok(found.iter().map(|address| Some(address.ip())).collect())
     }
 
     fn config(&self, host: &DatabaseHost, address: Option<IpAddr>) -> Config {

@@ -139,38 +139,45 @@ impl Webhook {
         Ok(request.body(body.to_string().into())?)
     }
 
-    /// Posts one event within `TIMEOUT`, and adjusts the limit of concurrent requests. Returns the head of the
-    /// response.
+    /// Posts one event on an idle connection, or else on a new connection. Returns the head of the response.
     async fn post(&self, change: &Change) -> Result<Response<()>, WebhookError> {
         let _running = RunningRequest::start(&self.window);
-        let started_at = Instant::now();
-        let posted = timeout(TIMEOUT, self.connect_and_post(change)).await;
-        if posted.is_err() {
-            self.window.lock().handle_timeout();
-            // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
-            self.idle.lock().clear();
-        }
-        let (response, is_reused) = posted??;
-        self.window.lock().handle_answer(started_at.elapsed(), is_reused);
-        Ok(response)
-    }
-
-    /// Posts one event on an idle connection, or else on a new connection. Returns the head of the response, and
-    /// whether the connection has carried an earlier request.
-    async fn connect_and_post(&self, change: &Change) -> Result<(Response<()>, bool), WebhookError> {
         let idle = self.idle.lock().pop();
         // If the idle connection fails, the request is sent again at once on a new connection. The backend may just
         // have closed the idle connection, which is no reason to wait for a retry.
         if let Some(connection) = idle
-            && let Ok(response) = self.post_on(connection, change).await
+            && let Ok(response) = self.post_in_time(connection, change, true).await?
         {
-            return Ok((response, true));
+            return Ok(response);
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
         options.dial.tls = self.tls.clone();
         options.max_body_bytes = MAX_BODY_BYTES;
         let (connection, _) = Connection::open(&self.origin, options)?;
-        Ok((self.post_on(connection, change).await?, false))
+        connection.wait_for_lookup().await;
+        self.post_in_time(connection, change, false).await?
+    }
+
+    /// Posts one event within `TIMEOUT`, and adjusts the limit of concurrent requests. `is_reused` says whether the
+    /// connection has carried an earlier request.
+    async fn post_in_time(
+        &self,
+        connection: Connection,
+        change: &Change,
+        is_reused: bool,
+    ) -> Result<Result<Response<()>, WebhookError>, Elapsed> {
+        let started_at = Instant::now();
+        let posted = timeout(TIMEOUT, self.post_on(connection, change)).await;
+        match posted {
+            Ok(Ok(_)) => self.window.lock().handle_answer(started_at.elapsed(), is_reused),
+            Ok(Err(_)) => {}
+            Err(_) => {
+                self.window.lock().handle_timeout();
+                // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
+                self.idle.lock().clear();
+            }
+        }
+        posted
     }
 
     async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, WebhookError> {
