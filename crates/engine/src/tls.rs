@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use rustls::ClientConfig;
+use rustls::pki_types::DnsName;
 use wingbeat_tls::{ClientTls, Identity, Policy, explain};
 
 use crate::Fault;
@@ -28,7 +29,15 @@ impl BrokerTls {
     /// # Errors
     /// A file cannot be used.
     pub fn config(&self) -> Result<ClientConfig, Fault> {
-        let mut config = ClientTls::new(self.policy.load()?).config()?;
+        self.config_for_listed(None)
+    }
+
+    /// As [`config`](Self::config), but a server that is reached by IP address may also prove the name `listed_by`.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Fault> {
+        let mut config = ClientTls { listed_by, ..ClientTls::new(self.policy.load()?) }.config()?;
         if let Some((chain, key)) = &self.client_certificate {
             Identity::read(chain, key)?.add_to(&mut config).map_err(|error| explain(&error))?;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use redis::{ConnectionAddr, ConnectionInfo};
 use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::DnsName;
 use wingbeat_engine::Fault;
 use wingbeat_engine::hooks::BrokerTls;
 use wingbeat_tls::Policy;
@@ -25,7 +26,7 @@ pub(crate) struct ServerTls {
 impl ServerAddress {
     /// Combines a parsed URL with the settings of the adapter, and reads their files.
     pub(crate) fn new(info: ConnectionInfo, mut settings: BrokerTls) -> Result<Self, Fault> {
-        let ConnectionAddr::TcpTls { insecure, .. } = info.addr() else {
+        let ConnectionAddr::TcpTls { host, insecure, .. } = info.addr() else {
             if settings.is_set() {
                 return Err("expected rediss:// beside settings for TLS, found a URL without TLS".into());
             }
@@ -37,7 +38,8 @@ impl ServerAddress {
             }
             settings.policy = Policy::Unverified;
         }
-        let config = Arc::new(settings.config()?);
+        // By default, a Cluster or a Sentinel lists its servers by IP address, which hosted certificates rarely name.
+        let config = Arc::new(settings.config_for_listed(DnsName::try_from(host.clone()).ok())?);
         Ok(Self { info, tls: Some(Arc::new(ServerTls { settings, config })) })
     }
 

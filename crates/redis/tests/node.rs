@@ -114,7 +114,12 @@ pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static s
 
 /// Creates a certificate. Returns its file, and the configuration of a server that speaks only TLS.
 pub(crate) fn certify(folder: &Folder) -> (PathBuf, String) {
-    let [certificate, key] = Identity::new(&["127.0.0.1"]).save(folder);
+    certify_as(folder, "127.0.0.1")
+}
+
+/// As [`certify`], with a certificate only for `host`.
+pub(crate) fn certify_as(folder: &Folder, host: &str) -> (PathBuf, String) {
+    let [certificate, key] = Identity::new(&[host]).save(folder);
     let config = format!(
         "port 0\ntls-port PORT\ntls-auth-clients no\ntls-replication yes\ntls-cluster yes\n\
          tls-cert-file {certificate:?}\ntls-key-file {key:?}\ntls-ca-cert-file {certificate:?}"

@@ -12,7 +12,7 @@ use wingbeat_redis::Redis;
 use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::leases::Owner;
-use crate::node::{Node, certify, host_and_port, primary_and_replica, run, says};
+use crate::node::{Node, certify, certify_as, host_and_port, primary_and_replica, run, says};
 
 /// Starts a Sentinel that knows `primary` as `shop`.
 fn sentinel(primary: &Server, config: &str) -> Server {
@@ -115,4 +115,19 @@ async fn the_primary_has_the_tls_settings_of_the_sentinel() {
     let sentinel = sentinel(&primary, &tls);
     let adapter = Redis::connect(format!("rediss://{}?sentinel=shop", sentinel.address()));
     Node::start(adapter.with_root_certificates(certificate)).append(1).await;
+}
+
+#[tokio::test]
+async fn a_primary_proves_its_address_or_the_host_of_the_url() {
+    let folders = ["sentinel-by-name", "listed-primary"].map(Folder::new);
+    let (of_sentinel, sentinel_tls) = certify_as(&folders[0], "localhost");
+    for (name, is_accepted) in [("127.0.0.1", true), ("localhost", true), ("other.test", false), ("127.0.0.2", false)] {
+        let (of_primary, tls) = certify_as(&folders[1], name);
+        let Some(primary) = Server::redis(&tls) else { return };
+        let sentinel = sentinel(&primary, &sentinel_tls);
+        let both = [&of_sentinel, &of_primary].map(|path| std::fs::read_to_string(path).expect("a file")).concat();
+        let url = format!("rediss://{}?sentinel=shop", sentinel.address().replace("127.0.0.1", "localhost"));
+        let node = Node::start(Redis::connect(url).with_root_certificates(folders[0].write("both.pem", &both)));
+        assert_eq!(node.adapter.is_connected(), is_accepted, "{name}");
+    }
 }

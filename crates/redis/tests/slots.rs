@@ -6,11 +6,11 @@ use redis::TlsCertificates;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::hooks::HeldPort;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order};
-use wingbeat_redis::Redis;
+use wingbeat_redis::{Redis, Routing};
 use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::leases::Owner;
-use crate::node::{Node, certify, host_and_port, run, says};
+use crate::node::{Node, certify, certify_as, host_and_port, run, says};
 
 pub(crate) const KEY: &str = "wingbeat:{default}:log:state";
 
@@ -138,6 +138,20 @@ async fn the_owner_has_the_tls_settings_of_the_url() {
     let url = format!("rediss://{}", server.address());
     take_all_slots(&url, &certificate);
     Node::start(Redis::connect(url).with_root_certificates(certificate)).append(1).await;
+}
+
+#[tokio::test]
+async fn an_owner_that_is_listed_by_address_may_prove_the_host_of_the_url() {
+    let folder = Folder::new("slots-by-name");
+    let (certificate, tls) = certify_as(&folder, "localhost");
+    let Some((server, _)) = member(&format!("{tls}\ncluster-announce-ip 127.0.0.1")) else { return };
+    let url = format!("rediss://{}", server.address().replace("127.0.0.1", "localhost"));
+    take_all_slots(&url, &certificate);
+    let connect = || Redis::connect(&url).with_root_certificates(&certificate).with_routing(Routing::ByTopic);
+    let node = Node::start(connect());
+    node.append(1).await;
+    assert_eq!(node.log().read(0).await.expect("a connection").len(), 1);
+    node.reaches(&Node::start(connect())).await;
 }
 
 fn take_all_slots(url: &str, certificate: &Path) {

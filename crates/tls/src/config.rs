@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, DnsName, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
 
@@ -81,6 +81,8 @@ pub struct ClientTls {
     pub trust: Trust,
     /// Whether the certificate must name the host. Only PostgreSQL's `sslmode` turns this off.
     pub checks_name: bool,
+    /// A name that a server may prove instead of its IP address, because the host of that name has listed it.
+    pub listed_by: Option<DnsName<'static>>,
     /// Whether a root counts only if it is valid now and may issue certificates, as in libpq. Default: no, as in rustls.
     pub checks_roots: bool,
     /// Default: TLS 1.2 and 1.3.
@@ -94,7 +96,14 @@ impl ClientTls {
     #[must_use]
     pub fn new(trust: Trust) -> Self {
         let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
-        Self { trust, checks_name: true, checks_roots: false, versions: rustls::DEFAULT_VERSIONS, provider }
+        Self {
+            trust,
+            checks_name: true,
+            listed_by: None,
+            checks_roots: false,
+            versions: rustls::DEFAULT_VERSIONS,
+            provider,
+        }
     }
 
     /// Builds the configuration, without a client certificate.
@@ -117,6 +126,7 @@ impl ClientTls {
         Ok(Arc::new(CertificateVerifier {
             trust,
             checks_name: self.checks_name,
+            listed_by: self.listed_by.clone().map(Into::into),
             checks_root_dates: self.checks_roots,
             algorithms: self.provider.signature_verification_algorithms,
         }))

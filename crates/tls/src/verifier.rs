@@ -28,6 +28,7 @@ pub(crate) struct CertificateVerifier {
     /// the certificate's key: channel binding relies on that.
     pub(crate) trust: Option<TrustedRoots>,
     pub(crate) checks_name: bool,
+    pub(crate) listed_by: Option<ServerName<'static>>,
     pub(crate) checks_root_dates: bool,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
@@ -140,7 +141,11 @@ impl ServerCertVerifier for CertificateVerifier {
             // The host may be in the common name only if no root or intermediate has name constraints, because rustls
             // does not apply them to the common name.
             let allows_common_name = || !file.is_empty() && file.iter().chain(intermediates).all(is_unconstrained);
-            check_name(der, name, allows_common_name)?;
+            let check = |name| check_name(der, name, allows_common_name);
+            match (name, &self.listed_by) {
+                (ServerName::IpAddress(_), Some(host)) if check(host).is_ok() => {}
+                _ => check(name)?,
+            }
         }
         Ok(ServerCertVerified::assertion())
     }
