@@ -12,6 +12,7 @@ use wingbeat_engine::hooks::silence::no_answer;
 
 use crate::address::ServerAddress;
 use crate::dial::listen;
+use crate::search::ServerSearch;
 use crate::server_connection::ServerConnection;
 
 /// The two connections to a shard: one publishes, and one subscribes. They are separate because Valkey 9.1 garbles the
@@ -29,16 +30,16 @@ pub(crate) struct ShardConnections {
 impl ShardConnections {
     pub(crate) async fn open(address: &ServerAddress, session: &Session, patience: Duration) -> RedisResult<Self> {
         let error = watch::Sender::new(None);
+        let search = ServerSearch { patience, ..ServerSearch::DEFAULT };
         let open = || {
             let error = error.clone();
-            listen(address, session, None, move |push| {
+            listen(address, search, session, None, move |push| {
                 if push.kind == PushKind::Disconnection {
                     error.send_replace(Some(failure("the connection was lost".into())));
                 }
             })
         };
-        let opened = timeout(patience, async { tokio::try_join!(open(), open()) }).await;
-        let (publisher, subscriber) = opened.map_err(|_| silence(patience))??;
+        let ((publisher, _), (subscriber, _)) = tokio::try_join!(open(), open())?;
         Ok(Self { publisher, subscriber, patience, error })
     }
 

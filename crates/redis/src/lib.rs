@@ -25,6 +25,7 @@ mod phoenix;
 mod primary;
 mod publisher;
 mod replies;
+mod search;
 mod sentinel;
 mod server;
 mod server_connection;

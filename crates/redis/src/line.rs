@@ -18,8 +18,9 @@ use wingbeat_engine::Session;
 use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT, no_answer};
 
 use crate::address::ServerAddress;
-use crate::dial::listen;
+use crate::dial::{Hello, listen};
 use crate::phoenix::PhoenixBridge;
+use crate::search::ServerSearch;
 use crate::server_connection::ServerConnection;
 
 /// The longest wait for the answer to a command, even while other input arrives. By default, Redis closes the
@@ -47,6 +48,8 @@ pub(crate) struct PrimaryConnections {
 #[derive(Clone, Debug)]
 pub(crate) struct PrimaryConnection {
     connection: ServerConnection,
+    /// What the server said of itself when the connection was opened.
+    pub(crate) hello: Arc<Hello>,
     heard: Arc<Mutex<LastInput>>,
     /// Whether the connection uses the timeout for leases, which follows the measured round trip.
     is_for_leases: bool,
@@ -74,6 +77,7 @@ impl PrimaryConnections {
     /// messages to `session`.
     pub(crate) async fn open(
         address: &ServerAddress,
+        search: ServerSearch,
         session: &Session,
         phoenix: Option<&Arc<PhoenixBridge>>,
     ) -> RedisResult<Self> {
@@ -89,9 +93,15 @@ impl PrimaryConnections {
                 }
                 _ => *last_input.lock() = LastInput::now(),
             };
-            let mut connection = listen(address, session, phoenix.cloned(), handle_push).await?;
+            let (mut connection, hello) = listen(address, search, session, phoenix.cloned(), handle_push).await?;
             connection.set_response_timeout(MAX_WAIT);
-            RedisResult::Ok(PrimaryConnection { connection, heard, is_for_leases, health: health.clone() })
+            RedisResult::Ok(PrimaryConnection {
+                connection,
+                hello: Arc::new(hello),
+                heard,
+                is_for_leases,
+                health: health.clone(),
+            })
         };
         // The argument of `open` is `is_for_leases`.
         let leases = async { if session.has_leases() { open(true).await.map(Some) } else { Ok(None) } };

@@ -7,9 +7,10 @@ use redis::{Cmd, ParsingError, Pipeline, RedisResult, Value};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::address::ServerAddress;
-use crate::dial::{UNKNOWN_COMMAND, quotes_arguments};
+use crate::dial::{Hello, UNKNOWN_COMMAND, quotes_arguments};
 use crate::replies::ReplyDecoder;
-use crate::stream::{self, ServerStream};
+use crate::search::ServerSearch;
+use crate::stream::ServerStream;
 
 /// The least free space for a read, in bytes. Between two requests, the connection keeps at most twice as much.
 const READ_BYTES: usize = 32 << 10;
@@ -22,11 +23,14 @@ pub(crate) struct LogConnection {
 }
 
 impl LogConnection {
-    /// Connects and logs in. It has no timeout.
+    /// Connects to the primary at `address`.
     pub(crate) async fn open(address: &ServerAddress) -> RedisResult<Self> {
+        ServerSearch::DEFAULT.connect(address, |stream| Self::log_in(address, stream)).await
+    }
+
+    async fn log_in(address: &ServerAddress, stream: Box<dyn ServerStream>) -> RedisResult<Self> {
         let settings = address.info.redis_settings();
-        let mut connection = Self { stream: stream::open(address).await?, input: Vec::new() };
-        // Even without a password, the reply shows whether Redis accepts a further connection.
+        let mut connection = Self { stream, input: Vec::new() };
         let mut commands = redis::pipe();
         commands.cmd("HELLO").arg(2);
         if let Some(password) = settings.password() {
@@ -36,7 +40,7 @@ impl LogConnection {
             commands.cmd("SELECT").arg(settings.db());
         }
         match connection.run_all(&commands).await {
-            Ok(_) => Ok(connection),
+            Ok(replies) => ServerSearch::DEFAULT.check(&Hello::from_replies(replies)?).map(|()| connection),
             Err(error) if quotes_arguments(&error) => Err(io::Error::other(UNKNOWN_COMMAND).into()),
             Err(error) => Err(error),
         }
@@ -65,7 +69,13 @@ impl LogConnection {
         let mut decoder = ReplyDecoder::new(count);
         loop {
             self.input.reserve(READ_BYTES);
-            if self.stream.read_buf(&mut self.input).await? == 0 {
+            let read = self.stream.read_buf(&mut self.input).await;
+            if !matches!(read, Ok(1..)) {
+                // Redis may have said why it closes the connection, for example that it has too many clients.
+                if let Some(Value::ServerError(error)) = decoder.last_value() {
+                    return Err(error.clone().into());
+                }
+                read?;
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "Redis has closed the connection").into());
             }
             let mut rest = &self.input[..];
@@ -94,6 +104,18 @@ mod tests {
     use wingbeat_engine::testing::Server;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_server_without_space_for_a_client_says_so_with_any_database() {
+        let Some(server) = Server::redis("maxclients 1") else { return };
+        let _only = redis::Client::open(server.url()).unwrap().get_connection().unwrap();
+        for database in [0, 3] {
+            let info = format!("{}/{database}", server.url()).into_connection_info().unwrap();
+            let error =
+                LogConnection::open(&ServerAddress::new(info, BrokerTls::default()).unwrap()).await.unwrap_err();
+            assert!(error.to_string().contains("max number of clients reached"), "{database}: {error}");
+        }
+    }
 
     /// Behind a proxy, this connection can reach another server than the one that the session has checked.
     #[tokio::test]

@@ -4,7 +4,6 @@
 //! The log's thread can be busy, for example with a checkpoint. So these connections never end the session. If a
 //! request is cancelled or gets no answer, only its own connection is replaced.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,13 +11,13 @@ use parking_lot::Mutex;
 use redis::{Cmd, FromRedisValue, Pipeline, RedisResult, Value};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::sleep;
-use wingbeat_base::grace::timeout;
 use wingbeat_channels::hooks::note_broker_delay;
-use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
+use wingbeat_engine::hooks::silence::TIMEOUT;
 
 use crate::address::ServerAddress;
 use crate::line::PrimaryConnection;
 use crate::log_connection::LogConnection;
+use crate::search::within;
 
 /// The timeout of a blocking read. Redis then returns no entries.
 pub(crate) const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,7 +54,7 @@ impl LogConnections {
 
     /// If Redis refuses a further connection, the reader takes that of the appends, because they have a fallback.
     async fn open_reader(&self) -> RedisResult<LogConnection> {
-        let error = match open(&self.address).await {
+        let error = match LogConnection::open(&self.address).await {
             Ok(reader) => return Ok(reader),
             Err(error) => error,
         };
@@ -77,7 +76,7 @@ impl LogConnections {
             }
             let address = self.address.clone();
             tokio::spawn(async move {
-                match open(&address).await {
+                match LogConnection::open(&address).await {
                     Ok(writer) => *kept = Some(writer),
                     Err(error) => {
                         tracing::debug!(%error, "cannot open a connection for appends; using the one for broadcasts");
@@ -89,13 +88,4 @@ impl LogConnections {
         }
         command.query_async(&mut self.fallback.clone()).await
     }
-}
-
-async fn open(address: &ServerAddress) -> RedisResult<LogConnection> {
-    within(TIMEOUT, LogConnection::open(address)).await
-}
-
-/// The timeout has a grace period, because this thread may have been too busy to read the answer.
-async fn within<T>(limit: Duration, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
-    timeout(limit, answer).await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)))?
 }

@@ -1,13 +1,16 @@
 //! Finds the primary: the one server on which all nodes publish, and which has the log. A message that is published on
 //! a replica does not reach the other servers.
 
+use std::collections::VecDeque;
+
 use parking_lot::Mutex;
-use redis::{RedisError, RedisResult};
+use redis::{ConnectionAddr, RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
 
 use crate::address::ServerAddress;
 use crate::dial::{Hello, ServerMode, connect_error};
 use crate::line::{PrimaryConnection, PrimaryConnections};
+use crate::search::{OnReplica, ServerSearch, WantedServer, is_replica};
 use crate::{sentinel, slots};
 
 /// The servers that a node can ask for the primary.
@@ -23,7 +26,6 @@ pub(crate) struct ServerDirectory {
 pub(crate) struct Primary {
     pub(crate) address: ServerAddress,
     pub(crate) lines: PrimaryConnections,
-    pub(crate) hello: Hello,
 }
 
 impl ServerDirectory {
@@ -33,16 +35,22 @@ impl ServerDirectory {
     pub(crate) async fn primary(
         &self,
         key: &str,
-        open: impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
+        open: impl AsyncFn(&ServerAddress, ServerSearch) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
         addresses.extend(learnt.into_iter().filter(|new| self.addresses.iter().all(|old| old.addr() != new.addr())));
         let mut reasons = Vec::new();
         let mut is_refused = false;
-        for address in &addresses {
-            match self.ask(address, key, &open).await {
+        // An address that leads to a replica is tried again only after all others, one of which is usually the primary.
+        let at_first = if addresses.len() == 1 { OnReplica::Retry } else { OnReplica::GiveUp };
+        let mut waiting = VecDeque::from_iter(addresses.into_iter().map(|address| (address, at_first)));
+        while let Some((address, on_replica)) = waiting.pop_front() {
+            match self.ask(&address, ServerSearch { on_replica, ..ServerSearch::DEFAULT }, key, &open).await {
                 Ok(primary) => return Ok(primary),
+                Err(error) if on_replica == OnReplica::GiveUp && has_reached_replica(&error) => {
+                    waiting.push_back((address, OnReplica::Retry));
+                }
                 Err(error) => {
                     is_refused |= matches!(error, ConnectError::Refused(_));
                     reasons.push(format!("{}: {error}", address.addr()));
@@ -56,21 +64,19 @@ impl ServerDirectory {
     async fn ask(
         &self,
         address: &ServerAddress,
+        search: ServerSearch,
         key: &str,
-        open: &impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
+        open: &impl AsyncFn(&ServerAddress, ServerSearch) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         if let Some(name) = &self.sentinel {
-            return open_named(sentinel::primary(address, name).await?, key, open).await;
+            return open_named(sentinel::primary(address, name).await?, search, key, open).await;
         }
         // A single server is the primary itself. So the node asks on the connections that it would keep: connecting
         // twice would take three more round trips, while the node's lease runs out.
-        let mut lines = open(address).await.map_err(connect_error)?;
-        let hello = Hello::ask(&mut lines.commands).await.map_err(connect_error)?;
-        match hello.mode {
-            ServerMode::Standalone if hello.is_replica => {
-                Err(ConnectError::Unreachable("expected a primary, it is a replica".into()))
-            }
-            ServerMode::Standalone => Ok(Primary { address: address.clone(), lines, hello }),
+        let first = ServerSearch { wanted: WantedServer::PrimaryOrCluster, ..search };
+        let mut lines = open(address, first).await.map_err(connect_error)?;
+        match lines.commands.hello.mode {
+            ServerMode::Standalone => Ok(Primary { address: address.clone(), lines }),
             ServerMode::Sentinel => {
                 let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
                 Err(ConnectError::Refused(error.into()))
@@ -79,40 +85,77 @@ impl ServerDirectory {
                 let (primary, all) = slots::owner(&mut lines.commands, address, key).await?;
                 *self.learnt.lock() = all;
                 drop(lines);
-                open_named(primary, key, open).await
+                open_named(primary, search, key, open).await
             }
         }
     }
 }
 
-/// Connects to the server that a Sentinel or a Redis Cluster has named as the primary.
-async fn open_named(
-    address: ServerAddress,
-    key: &str,
-    open: &impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
-) -> Result<Primary, ConnectError> {
-    let mut lines = open(&address).await.map_err(connect_error)?;
-    // The node verifies the answer, because a server that is cut off from the others names a former primary. After the
-    // error, the node asks the next server.
-    let hello = check(&mut lines.commands, key).await.map_err(|error| {
-        ConnectError::Unreachable(format!("it names {} as the primary: {error}", address.addr()).into())
-    })?;
-    Ok(Primary { address, lines, hello })
+/// The failure of the server that a Sentinel or a Redis Cluster has named as the primary.
+#[derive(Debug, thiserror::Error)]
+#[error("it names {address} as the primary: {cause}")]
+struct NamedServerError {
+    address: ConnectionAddr,
+    cause: ConnectError,
 }
 
-/// Checks that the server answers, and is the primary that has `key`.
-pub(crate) async fn check(connection: &mut PrimaryConnection, key: &str) -> Result<Hello, Fault> {
-    let hello = Hello::ask(connection).await?;
-    if hello.is_replica {
-        return Err("the server has become a replica".into());
+fn has_reached_replica(error: &ConnectError) -> bool {
+    let ConnectError::Unreachable(error) = error else { return false };
+    match error.downcast_ref() {
+        Some(NamedServerError { cause, .. }) => has_reached_replica(cause),
+        None => error.downcast_ref().is_some_and(is_replica),
     }
-    if hello.mode == ServerMode::Cluster
+}
+
+/// Connects to the server that a Sentinel or a Redis Cluster has named as the primary. The node verifies that answer,
+/// because a server that is cut off from the others names a former primary.
+async fn open_named(
+    address: ServerAddress,
+    search: ServerSearch,
+    key: &str,
+    open: &impl AsyncFn(&ServerAddress, ServerSearch) -> RedisResult<PrimaryConnections>,
+) -> Result<Primary, ConnectError> {
+    let explain = |error| {
+        let error = NamedServerError { address: address.addr().clone(), cause: connect_error(error) };
+        match error.cause {
+            ConnectError::Refused(_) => ConnectError::Refused(error.into()),
+            ConnectError::Unreachable(_) => ConnectError::Unreachable(error.into()),
+        }
+    };
+    let mut lines = open(&address, search).await.map_err(explain)?;
+    check_slot(&mut lines.commands, key).await.map_err(explain)?;
+    Ok(Primary { address, lines })
+}
+
+/// Checks that the server answers, and is still the primary that has `key`.
+pub(crate) async fn check(connection: &mut PrimaryConnection, key: &str) -> Result<(), Fault> {
+    check_role(&Hello::ask(connection).await?)?;
+    Ok(check_slot(connection, key).await?)
+}
+
+/// Checks that the subscriber's server answers, and is still a primary. If the node has connected through a load
+/// balancer during a failover, this may be another server than that of the commands.
+pub(crate) async fn check_subscriber(connection: &mut PrimaryConnection) -> Result<(), Fault> {
+    match Hello::ask(connection).await {
+        Ok(hello) => check_role(&hello),
+        // A proxy may allow a subscriber only the commands of pub/sub.
+        Err(_) => Ok(redis::cmd("PING").exec_async(connection).await?),
+    }
+}
+
+fn check_role(hello: &Hello) -> Result<(), Fault> {
+    if hello.is_replica { Err("the server has become a replica".into()) } else { Ok(()) }
+}
+
+/// Checks that a server of a Redis Cluster has `key`.
+async fn check_slot(connection: &mut PrimaryConnection, key: &str) -> RedisResult<()> {
+    if connection.hello.mode == ServerMode::Cluster
         && let Err(error) = redis::cmd("EXISTS").arg(key).exec_async(connection).await
         && is_elsewhere(&error)
     {
-        return Err(error.into());
+        return Err(error);
     }
-    Ok(hello)
+    Ok(())
 }
 
 /// Whether the error says that the server is no longer the primary. `ASK` and `TRYAGAIN` do not: while a slot moves,

@@ -43,6 +43,11 @@ impl ReplyDecoder {
         Self { current: OpenArray::new(count), outer: Vec::new() }
     }
 
+    /// The value that was decoded last, while the replies are incomplete.
+    pub(crate) fn last_value(&self) -> Option<&Value> {
+        self.current.items.last()
+    }
+
     /// Removes what it can decode from the start of `input`. Returns the replies, or `None` if it needs more input. An
     /// error reply of Redis is a value like any other. Do not use the decoder after it has finished or failed.
     pub(crate) fn decode(&mut self, input: &mut &[u8]) -> RedisResult<Option<Vec<Value>>> {

@@ -8,7 +8,7 @@ use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::address::ServerAddress;
-use crate::dial::{connect_error, dial};
+use crate::dial::{connect_error, dial_sentinel};
 use crate::server_connection::ServerConnection;
 use crate::slots::moved;
 
@@ -67,13 +67,11 @@ async fn log_in(
 ) -> Result<ServerConnection, ConnectError> {
     let attempt = async |login: RedisConnectionInfo| {
         let address = ServerAddress { info: address.info.clone().set_redis_settings(login), tls: address.tls.clone() };
-        dial(&address, handle_push.clone()).await.map_err(connect_error)
+        dial_sentinel(&address, handle_push.clone()).await.map_err(connect_error)
     };
     let anonymous = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
     match attempt(anonymous).await {
-        // The second attempt uses the credentials of the URL, but not its database number, because a Sentinel has no
-        // databases.
-        Err(ConnectError::Refused(_)) => attempt(address.info.redis_settings().clone().set_db(0)).await,
+        Err(ConnectError::Refused(_)) => attempt(address.info.redis_settings().clone()).await,
         attempted => attempted,
     }
 }

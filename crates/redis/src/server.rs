@@ -56,9 +56,11 @@ impl Engine for BrokerEngine {
 
     async fn connect(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
         let key = self.names.log("state");
-        let open =
-            async |address: &ServerAddress| PrimaryConnections::open(address, &session, self.phoenix.as_ref()).await;
-        let Primary { address, lines, hello } = self.directory.primary(&key, open).await?;
+        let open = async |address: &ServerAddress, search| {
+            PrimaryConnections::open(address, search, &session, self.phoenix.as_ref()).await
+        };
+        let Primary { address, lines } = self.directory.primary(&key, open).await?;
+        let hello = &lines.commands.hello;
         let is_sharded = hello.mode == ServerMode::Cluster && self.routing != Routing::AllNodes;
         if is_sharded && is_before(&hello.version, SHARDED_VERSION) {
             let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
@@ -234,8 +236,9 @@ async fn watch(lines: PrimaryConnections, key: String, session: Session) {
     let check = async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            let ping = async { Ok(redis::cmd("PING").exec_async(&mut subscriber).await?) };
-            if let Err(error) = tokio::try_join!(primary::check(&mut commands, &key), ping) {
+            let checked =
+                tokio::try_join!(primary::check(&mut commands, &key), primary::check_subscriber(&mut subscriber));
+            if let Err(error) = checked {
                 return error.to_string();
             }
         }

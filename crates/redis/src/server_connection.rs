@@ -1,45 +1,38 @@
-//! A connection of the Redis library. The library takes no rustls configuration, so this module starts TLS itself, and
-//! gives the stream to the library.
+//! A connection of the Redis library, on a stream that the node has opened. The library's own streams take no rustls
+//! configuration, and their timeout includes the DNS lookup.
 
-use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{AsyncConnectionConfig, Client, Cmd, ConnectionAddr, Pipeline, RedisFuture, RedisResult, Value};
+use redis::{AsyncConnectionConfig, Cmd, Pipeline, RedisFuture, RedisResult, Value};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
-use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
 
 use crate::address::ServerAddress;
-use crate::stream::secure;
+use crate::stream::ServerStream;
 
 /// A connection to one server. Clones share it, and it closes with the last clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerConnection {
     connection: MultiplexedConnection,
-    /// The task that does the IO of a connection with TLS. Dropping the set ends the task, which would otherwise keep
+    /// The task that does the IO. Dropping the set ends the task, which would otherwise keep
     /// waiting for the answers of a silent server.
-    _driver: Option<Arc<JoinSet<()>>>,
+    _driver: Arc<JoinSet<()>>,
 }
 
 impl ServerConnection {
-    pub(crate) async fn open(address: &ServerAddress, config: AsyncConnectionConfig) -> RedisResult<Self> {
-        let (ConnectionAddr::TcpTls { host, port, .. }, Some(tls)) = (address.addr(), &address.tls) else {
-            let client = Client::open(address.info.clone())?;
-            let connection = client.get_multiplexed_async_connection_with_config(&config).await?;
-            return Ok(Self { connection, _driver: None });
-        };
-        let log_in = Box::pin(async {
-            let stream = secure(host, *port, &tls.config.clone().into()).await?;
-            MultiplexedConnection::new_with_config(address.info.redis_settings(), stream, config).await
-        });
-        let opened = timeout(TIMEOUT, log_in).await;
-        let (connection, driver) =
-            opened.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, no_answer(TIMEOUT)))??;
+    /// Logs in, but selects no database. The library would send both commands together, and lose the answer of a server
+    /// that refuses the first and closes the connection.
+    pub(crate) async fn log_in(
+        address: &ServerAddress,
+        stream: Box<dyn ServerStream>,
+        config: AsyncConnectionConfig,
+    ) -> RedisResult<Self> {
+        let login = address.info.redis_settings().clone().set_db(0);
+        let (connection, driver) = MultiplexedConnection::new_with_config(&login, stream, config).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(driver);
-        Ok(Self { connection, _driver: Some(Arc::new(tasks)) })
+        Ok(Self { connection, _driver: Arc::new(tasks) })
     }
 }
 
@@ -84,6 +77,7 @@ mod tests {
     use wingbeat_testkit::{Folder, Identity, eventually_async};
 
     use super::*;
+    use crate::search::ServerSearch;
 
     #[tokio::test]
     async fn a_dropped_connection_closes_although_a_command_has_no_answer() {
@@ -93,7 +87,10 @@ mod tests {
         let Some(server) = Server::redis(&tls) else { return };
         let info = format!("rediss://{}/#insecure", server.address()).into_connection_info().unwrap();
         let address = ServerAddress::new(info, BrokerTls::default()).unwrap();
-        let open = || ServerConnection::open(&address, AsyncConnectionConfig::new().set_response_timeout(None));
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let open = || {
+            ServerSearch::DEFAULT.connect(&address, |stream| ServerConnection::log_in(&address, stream, config.clone()))
+        };
         let mut blocked = open().await.unwrap();
         let mut observer = open().await.unwrap();
         let mut is_blocked = async || {

@@ -1,17 +1,17 @@
 //! Opens the stream of bytes to a server: TCP, TLS or a Unix socket.
 
-use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
+use std::{fmt, io};
 
-use futures_util::future::select_ok;
 use redis::ConnectionAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
+use wingbeat_base::lookup;
 
-use crate::address::ServerAddress;
+use crate::address::{ServerAddress, ServerTls};
 use crate::system::connect_unix;
 
 /// A stream of any of these kinds.
@@ -19,31 +19,48 @@ pub(crate) trait ServerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> ServerStream for S {}
 
-pub(crate) async fn open(address: &ServerAddress) -> io::Result<Box<dyn ServerStream>> {
-    match (address.addr(), &address.tls) {
-        (ConnectionAddr::Tcp(host, port), _) => Ok(Box::new(connect_any(host, *port, TcpStream::connect).await?)),
-        (ConnectionAddr::TcpTls { host, port, .. }, Some(tls)) => {
-            Ok(Box::new(secure(host, *port, &tls.config.clone().into()).await?))
+/// One way to a server: an IP address of its host, or its Unix socket.
+pub(crate) enum Route<'a> {
+    Tcp { host: &'a str, peer: SocketAddr, tls: Option<&'a ServerTls> },
+    Unix(&'a Path),
+}
+
+impl<'a> Route<'a> {
+    /// Looks up all ways to `address`.
+    pub(crate) async fn all(address: &'a ServerAddress) -> io::Result<Vec<Self>> {
+        match (address.addr(), address.tls.as_deref()) {
+            (ConnectionAddr::Tcp(host, port), tls @ None)
+            | (ConnectionAddr::TcpTls { host, port, .. }, tls @ Some(_)) => {
+                let peers = lookup::FOR_BROKERS.lookup(host, *port).await?;
+                Ok(peers.into_iter().map(|peer| Self::Tcp { host, peer, tls }).collect())
+            }
+            (ConnectionAddr::Unix(path), _) => Ok(vec![Self::Unix(path)]),
+            (other, _) => {
+                Err(io::Error::other(format!("expected an address for TCP, TLS or a Unix socket, got {other}")))
+            }
         }
-        (ConnectionAddr::Unix(path), _) => connect_unix(path).await,
-        (other, _) => Err(io::Error::other(format!("expected an address for TCP, TLS or a Unix socket, got {other}"))),
+    }
+
+    pub(crate) async fn open(&self) -> io::Result<Box<dyn ServerStream>> {
+        match *self {
+            Self::Tcp { peer, tls: None, .. } => Ok(Box::new(TcpStream::connect(peer).await?)),
+            Self::Tcp { host, peer, tls: Some(tls) } => {
+                let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+                match TlsConnector::from(tls.config.clone()).connect(name, TcpStream::connect(peer).await?).await {
+                    Ok(stream) => Ok(Box::new(stream)),
+                    Err(error) => Err(io::Error::new(error.kind(), wingbeat_tls::explain(&error))),
+                }
+            }
+            Self::Unix(path) => connect_unix(path).await,
+        }
     }
 }
 
-pub(crate) async fn secure(host: &str, port: u16, connector: &TlsConnector) -> io::Result<TlsStream<TcpStream>> {
-    let name = &ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    let connect = |address| async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await };
-    connect_any(host, port, connect).await.map_err(|error| io::Error::new(error.kind(), wingbeat_tls::explain(&error)))
-}
-
-/// Tries all addresses of the host at once, as the Redis library does, so that a silent one delays nothing.
-async fn connect_any<S, F>(host: &str, port: u16, connect: impl Fn(SocketAddr) -> F) -> io::Result<S>
-where
-    F: Future<Output = io::Result<S>>,
-{
-    let attempts = Vec::from_iter(lookup_host((host, port)).await?.map(|address| Box::pin(connect(address))));
-    if attempts.is_empty() {
-        return Err(io::Error::other("the host has no address"));
+impl fmt::Display for Route<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp { peer, .. } => peer.fmt(f),
+            Self::Unix(path) => path.display().fmt(f),
+        }
     }
-    select_ok(attempts).await.map(|(stream, _)| stream)
 }

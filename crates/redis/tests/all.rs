@@ -2,6 +2,7 @@
 
 mod access;
 mod appends;
+mod balancer;
 mod cluster;
 mod distance;
 mod leases;

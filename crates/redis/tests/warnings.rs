@@ -68,6 +68,15 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else_under_load() {
     let log = start(&format!("{}?sentinel=shop", sentinel.url()));
     assert!(log.contains("knows no primary \"shop\""), "{log}");
 
+    let monitor = format!("sentinel monitor shop {} 1\nsentinel auth-pass shop right", host_and_port(&locked));
+    let Some(sentinel) = Server::sentinel(&monitor) else { return };
+    let log = start(&format!("redis://:wrong@{}?sentinel=shop", sentinel.address()));
+    assert!(log.contains(&format!("{} answers WRONGPASS", locked.address())), "{log}");
+
+    let Some(full) = Server::redis("maxclients 1") else { return };
+    let log = start(&format!("{}/3", full.url()));
+    assert!(log.contains("max number of clients reached"), "{log}");
+
     let Some(cache) = Server::redis("maxmemory 100mb\nmaxmemory-policy allkeys-lru") else { return };
     let _node = Node::start(Redis::connect(cache.url()));
     let log = take_log();

@@ -1,0 +1,118 @@
+//! Finds the right server behind one address. A name can have several IP addresses, and a load balancer can pass each
+//! connection to another server. So every connection checks the role of its own server, and is tried again on its own.
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use redis::{ErrorKind, RedisError, RedisResult};
+use tokio::time::Instant;
+use wingbeat_base::grace::timeout;
+use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
+
+use crate::address::ServerAddress;
+use crate::dial::{Hello, ServerMode};
+use crate::stream::{Route, ServerStream};
+
+/// How often, and for how long, a connection tries an IP address that leads to replicas. There may be no primary behind
+/// it, and the node must then ask its other servers again.
+const MAX_ATTEMPTS: usize = 16;
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(2);
+
+const REPLICA: &str = "it is a replica";
+
+/// Which server a connection needs, and how hard it tries to reach one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ServerSearch {
+    pub(crate) wanted: WantedServer,
+    pub(crate) on_replica: OnReplica,
+    /// The timeout of each attempt. It starts after the DNS lookup.
+    pub(crate) patience: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WantedServer {
+    Primary,
+    /// Any server of a Redis Cluster will do, because it can name the primary.
+    PrimaryOrCluster,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnReplica {
+    GiveUp,
+    Retry,
+}
+
+impl ServerSearch {
+    pub(crate) const DEFAULT: Self =
+        Self { wanted: WantedServer::Primary, on_replica: OnReplica::Retry, patience: TIMEOUT };
+
+    /// Returns the first connection that `log_in` accepts. It tries all IP addresses of the host at once, so that a
+    /// silent one delays nothing.
+    pub(crate) async fn connect<C, F>(
+        self,
+        address: &ServerAddress,
+        log_in: impl Fn(Box<dyn ServerStream>) -> F,
+    ) -> RedisResult<C>
+    where
+        F: Future<Output = RedisResult<C>>,
+    {
+        let routes = Route::all(address).await?;
+        let mut attempts = FuturesUnordered::from_iter(routes.into_iter().map(|route| self.connect_by(route, &log_in)));
+        let mut errors = Vec::new();
+        while let Some(attempt) = attempts.next().await {
+            match attempt {
+                Ok(connection) => return Ok(connection),
+                Err(error) if error.kind() == ErrorKind::AuthenticationFailed => return Err(error),
+                Err(error) if is_replica(&error) && self.on_replica == OnReplica::GiveUp => return Err(error),
+                Err(error) => errors.push(error),
+            }
+        }
+        // The answer of a server says more than an address at which none listens.
+        let error = errors.into_iter().max_by_key(|error| (!error.is_io_error(), !error.is_connection_refusal()));
+        Err(error.unwrap_or_else(|| io::Error::other("the host has no address").into()))
+    }
+
+    /// Fails if the server that has answered with `hello` is not the wanted one.
+    pub(crate) fn check(self, hello: &Hello) -> RedisResult<()> {
+        let may_be_replica = self.wanted == WantedServer::PrimaryOrCluster && hello.mode == ServerMode::Cluster;
+        if hello.is_replica && !may_be_replica {
+            return Err((ErrorKind::Client, "expected a primary", REPLICA.to_owned()).into());
+        }
+        Ok(())
+    }
+
+    async fn connect_by<C, F>(self, route: Route<'_>, log_in: &impl Fn(Box<dyn ServerStream>) -> F) -> RedisResult<C>
+    where
+        F: Future<Output = RedisResult<C>>,
+    {
+        let end = Instant::now() + MAX_SEARCH_TIME;
+        let mut attempts = 1;
+        loop {
+            let attempt = within(self.patience, async { log_in(route.open().await?).await }).await;
+            let may_retry = self.on_replica == OnReplica::Retry && attempts < MAX_ATTEMPTS && Instant::now() < end;
+            match attempt {
+                Err(error) if is_replica(&error) && may_retry => attempts += 1,
+                attempt => return attempt.map_err(|error| name_who_refuses(error, &route)),
+            }
+        }
+    }
+}
+
+/// Whether `error` is that of [`ServerSearch::check`].
+pub(crate) fn is_replica(error: &RedisError) -> bool {
+    error.kind() == ErrorKind::Client && error.detail() == Some(REPLICA)
+}
+
+/// Adds the server to the error of a refused login. It need not be the server in the URL.
+fn name_who_refuses(error: RedisError, route: &Route<'_>) -> RedisError {
+    let Some(code @ ("WRONGPASS" | "NOAUTH")) = error.code() else { return error };
+    let answer = format!("{route} answers {code} {}", error.detail().unwrap_or_default());
+    (ErrorKind::AuthenticationFailed, "the login is refused", answer).into()
+}
+
+/// Waits for an answer of Redis. The timeout has a grace period, because this thread may have been too busy to read.
+pub(crate) async fn within<T>(limit: Duration, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+    timeout(limit, answer).await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)))?
+}
