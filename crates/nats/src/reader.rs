@@ -28,6 +28,13 @@ const MAX_ENTRIES: usize = 16_384;
 /// heartbeats is lost.
 const HEARTBEAT: Duration = silence::TIMEOUT;
 
+/// How long NATS keeps a request open.
+const REQUEST_LIFE: Duration = HEARTBEAT.saturating_mul(3);
+
+/// How long the node waits for NATS to report the end of an expired request. This covers a round trip. NATS before 2.9.16
+/// sends no report if an entry arrives just at the expiry.
+const REPORT_WITHIN: Duration = Duration::from_millis(500);
+
 /// How long NATS keeps a consumer that sends no requests. A node has no permission to delete its consumer, which
 /// counts against `max_consumers` for this long after the node has stopped.
 const CONSUMER_LIFE: Duration = Duration::from_secs(10);
@@ -75,12 +82,17 @@ enum RequestProgress {
 }
 
 impl OpenRequest {
+    /// When the node ends the request by itself. On a slow link, entries still arrive after the expiry.
+    fn ends_at(&self) -> Instant {
+        self.heard_at.max(self.sent_at + REQUEST_LIFE) + REPORT_WITHIN
+    }
+
     /// Counts a delivered entry. NATS does not report the end of a request that has reached a limit exactly, so the
-    /// counts must show it.
+    /// counts must show it. They can exceed the limits, if they include late entries of the previous request.
     fn count_entry(&mut self, bytes: usize) -> RequestProgress {
         self.entries += 1;
         self.bytes += bytes;
-        if self.entries == self.limits.batch || self.bytes == self.limits.max_bytes {
+        if self.entries >= self.limits.batch || self.bytes >= self.limits.max_bytes {
             RequestProgress::Ended
         } else {
             RequestProgress::Open
@@ -141,13 +153,17 @@ impl JetStreamReader {
             // Wait for the first entry. After that, take only what has arrived, unless the request has `no_wait`: NATS
             // ends such a request at the end of the log, so the rest of its answer is on the way.
             let answer = if entries.is_empty() || request.limits.no_wait {
-                timeout_at(deadline.min(lost_at), self.answers.next()).await.ok()
+                timeout_at(deadline.min(lost_at).min(request.ends_at()), self.answers.next()).await.ok()
             } else {
                 self.answers.next().now_or_never()
             };
             let Some(answer) = answer else {
                 if entries.is_empty() && lost_at <= Instant::now() {
                     return Err("the consumer of the shared log has missed two heartbeats".into());
+                }
+                if request.ends_at() <= Instant::now() {
+                    size.handle_answer(request.bytes, request.sent_at);
+                    continue;
                 }
                 self.open = Some(request);
                 return Ok(entries);
@@ -181,7 +197,7 @@ impl JetStreamReader {
             batch: max_entries,
             max_bytes,
             no_wait: self.backlog == Backlog::Entries,
-            expires: Some(3 * HEARTBEAT),
+            expires: Some(REQUEST_LIFE),
             idle_heartbeat: HEARTBEAT,
             ..Default::default()
         };
@@ -241,5 +257,46 @@ impl JetStreamReader {
 impl Backlog {
     fn of(pending: u64) -> Self {
         if pending == 0 { Self::Empty } else { Self::Entries }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_engine::testing::Server;
+
+    use super::*;
+
+    /// NATS has either dropped the request without an answer, or still serves it because it has arrived late.
+    #[tokio::test]
+    async fn a_request_ends_after_its_time_without_a_word_from_nats() {
+        let Some(server) = Server::nats("") else { return };
+        let jetstream = jetstream::new(async_nats::connect(server.url()).await.unwrap());
+        for (name, entry_bytes) in [("dropped", 1), ("late", 1), ("late-and-large", 100_000)] {
+            jetstream.create_stream(name).await.unwrap();
+            let size = ReadSize::default();
+            let mut reader = JetStreamReader::new(&jetstream, name, 0).await.unwrap();
+            let request = reader.request(size.begin()).await.unwrap();
+            if name == "dropped" {
+                // The new consumer knows nothing of the request.
+                reader = JetStreamReader::new(&jetstream, name, 0).await.unwrap();
+            }
+            let now = Instant::now();
+            reader.open = Some(OpenRequest { sent_at: now - 4 * HEARTBEAT, heard_at: now - HEARTBEAT, ..request });
+            let append = async {
+                for _ in 0..20 {
+                    jetstream.publish(name, vec![0; entry_bytes].into()).await.unwrap().await.unwrap();
+                }
+            };
+            let read = async {
+                let mut offsets = Vec::new();
+                while offsets.len() < 20 {
+                    let entries = reader.next_entries(&size).await.unwrap();
+                    assert!(!entries.is_empty(), "{name}: the reader is deaf after {offsets:?}");
+                    offsets.extend(entries.iter().map(|entry| entry.offset));
+                }
+                offsets
+            };
+            assert_eq!(tokio::join!(read, append).0, Vec::from_iter(1..=20), "{name}");
+        }
     }
 }
