@@ -55,8 +55,8 @@ pub(crate) struct LogStream {
     limits: Mutex<StreamLimits>,
     /// The last information about the account. `Null` if NATS has given none.
     account: Mutex<Value>,
-    /// Locked while this node looks at the stream or changes it.
-    turn: tokio::sync::Mutex<()>,
+    /// Locked while this node looks at the stream or changes it. Holds the result of the last look.
+    turn: tokio::sync::Mutex<Option<StreamLook>>,
     /// The settings that the stream had at the end of the last look.
     seen: Mutex<Option<Config>>,
     /// The subject to which nodes publish the entries.
@@ -65,6 +65,13 @@ pub(crate) struct LogStream {
     warned: Mutex<Vec<String>>,
     /// From when this node may create the stream. `None` while the stream exists.
     create_at: Mutex<Option<Instant>>,
+}
+
+/// The state of the stream, and when the node sent the request for it.
+#[derive(Debug)]
+struct StreamLook {
+    asked_at: Instant,
+    state: State,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -153,11 +160,19 @@ impl LogStream {
 
     /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
     pub(crate) async fn ensure(&self, client: &NatsClient) -> Result<State, Fault> {
-        let _turn = self.turn.lock().await;
+        let called_at = Instant::now();
+        let mut turn = self.turn.lock().await;
+        // Calls that have waited share an answer that is newer than they are. Each would otherwise add a round trip.
+        if let Some(look) = &*turn
+            && look.asked_at > called_at
+            && !self.is_outdated()
+        {
+            return Ok(look.state.clone());
+        }
         let limits = self.limits.lock().wanted;
-        let state = self.create_or_update(client).await?;
+        let look = self.create_or_update(client).await?;
         self.limits.lock().applied = limits;
-        Ok(state)
+        Ok(turn.insert(look).state.clone())
     }
 
     /// The settings that this node wants if NATS has the space.
@@ -177,13 +192,19 @@ impl LogStream {
         Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
     }
 
-    /// Makes one look at the stream, and returns the stream's state. The caller holds `turn`.
-    async fn create_or_update(&self, client: &NatsClient) -> Result<State, Fault> {
+    /// Makes one look at the stream. The caller holds `turn`.
+    async fn create_or_update(&self, client: &NatsClient) -> Result<StreamLook, Fault> {
+        let mut asked_at = Instant::now();
         let jetstream = &client.jetstream;
         // An update replaces all settings, and the client's `Config` lacks those of newer servers. So the node keeps
         // the settings as JSON, to lose none of them.
-        let described = match request(jetstream, "INFO", self.name(), &()).await {
-            Err(error) if is_missing_stream(&error) => self.create(client).await?,
+        let described: Value = match request(jetstream, "INFO", self.name(), &()).await {
+            Err(error) if is_missing_stream(&error) => {
+                let created = self.create(client).await;
+                asked_at = Instant::now();
+                // An error does not matter if another node has created the stream.
+                request(jetstream, "INFO", self.name(), &()).await.map_err(|error| created.err().unwrap_or(error))?
+            }
             described => described?,
         };
         *self.create_at.lock() = None;
@@ -215,19 +236,16 @@ impl LogStream {
         }
         self.warn(problems);
         *self.seen.lock() = Some(config);
-        Ok(state)
+        Ok(StreamLook { asked_at, state })
     }
 
-    /// Creates the stream, and returns its description.
-    async fn create(&self, client: &NatsClient) -> Result<Value, Fault> {
+    async fn create(&self, client: &NatsClient) -> Result<(), Fault> {
         let at = *self.create_at.lock().get_or_insert_with(|| Instant::now() + DELETION_TIME);
         tokio::join!(sleep_until(at), self.read_account(client));
         self.limits.lock().is_refused = false;
         let mut config = with_limits(self.settings.clone(), Duration::ZERO, 0);
         let wanted = self.updated(&config, 0);
-        let created = self.reserve(client, "CREATE", &serde_json::to_value(&wanted)?, &mut config, wanted).await;
-        // An error does not matter if another node has created the stream.
-        request(&client.jetstream, "INFO", self.name(), &()).await.map_err(|error| created.err().unwrap_or(error))
+        self.reserve(client, "CREATE", &serde_json::to_value(&wanted)?, &mut config, wanted).await
     }
 
     /// Sets the limits that this node wants, in NATS and in `config`. `settings` is `config` as NATS has sent it.

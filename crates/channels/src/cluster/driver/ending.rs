@@ -60,8 +60,9 @@ impl Drop for LogEnding<'_> {
         if lost > 0 {
             tracing::error!(
                 revocations = lost,
-                "this node ends before it has written back the revocations that the broker has lost. Unless another \
-                 running node knows them, the revoked tokens are valid again: repeat these revocations"
+                "this node ends before it has written back the revocations that the broker has lost, or before it could \
+                 verify that write. Unless another running node knows them, the revoked tokens may be valid again: \
+                 repeat these revocations"
             );
         } else if known > 0 && upkeep.is_checking() {
             tracing::warn!(
