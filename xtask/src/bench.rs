@@ -13,9 +13,10 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         install::tools(workspace, VALGRIND)?;
     }
     let has = |flag: &str| options.iter().any(|option| option == flag);
-    if has("--redis") {
+    if has("--redis") || ["growth", "all"].contains(&name.as_str()) {
         install::tools(workspace, &[install::program("redis-server")])?;
-    } else if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") {
+    }
+    if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") && !has("--redis") {
         install::tools(workspace, NOTIFICATION_PEERS)?;
     } else if name == "compression" && !has("--no-peers") {
         install::tools(workspace, COMPRESSION_PEERS)?;

@@ -26,12 +26,16 @@ pub(super) fn read_compressed(stream: &mut impl Read, payload: &[u8]) -> io::Res
     if frame[0] & RSV1 == 0 {
         return Err(Error::new(ErrorKind::InvalidData, "expected a compressed message, got an uncompressed one"));
     }
-    let deflated = [&frame[server_header_len(frame[1])..], &END].concat();
-    let mut inflated = Vec::with_capacity(payload.len() + 1);
-    Decompress::new(false).decompress_vec(&deflated, &mut inflated, FlushDecompress::Sync)?;
-    if inflated == payload {
+    if inflate(&frame[server_header_len(frame[1])..], payload.len() + 1)? == payload {
         Ok(frame)
     } else {
         Err(Error::new(ErrorKind::InvalidData, "a compressed message does not inflate to what was sent"))
     }
+}
+
+/// The first `max_bytes` of a compressed message.
+pub(super) fn inflate(deflated: &[u8], max_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut inflated = Vec::with_capacity(max_bytes);
+    Decompress::new(false).decompress_vec(&[deflated, &END].concat(), &mut inflated, FlushDecompress::Sync)?;
+    Ok(inflated)
 }

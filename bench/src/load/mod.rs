@@ -24,6 +24,7 @@ pub mod windows;
 mod bursts;
 mod deflate;
 mod flow;
+pub(crate) mod growth;
 mod http2;
 mod link;
 pub(crate) mod phoenix;

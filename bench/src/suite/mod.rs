@@ -8,6 +8,7 @@ mod client;
 mod comparison;
 mod compression;
 mod costs;
+mod growth;
 mod loops;
 mod markdown;
 pub(crate) mod measurements;
@@ -50,6 +51,8 @@ pub enum Name {
     Rates,
     /// Logins with a JWT, and notifications through the HTTP API, compared with Bun, Nchan, Socket.IO and the floor.
     Notifications,
+    /// Storms on the standalone server at two sizes: CPU time per client, peak memory, and the wait of a bystander.
+    Growth,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
     /// The Rust client: CPU time to send a message and receive its echo, compared with tokio-tungstenite.
@@ -142,6 +145,7 @@ impl Suite {
             Name::Channels => self.measure_channels(placement),
             Name::Rates => rates::run(self, placement).map(|()| true),
             Name::Notifications => notifications::run(self, placement.with_one_thread()).map(|()| true),
+            Name::Growth => growth::run(self, placement),
             Name::Presence => presence::run(self, placement).map(|()| true),
             Name::Client => client::run(self, placement.with_one_thread()).map(|()| true),
             Name::Compression => compression::run(self, placement.with_one_thread()).map(|()| true),

@@ -3,12 +3,12 @@
 //! `WINGBEAT_THREADS`.
 
 use std::io::{self, BufRead, BufReader, Error};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::programs::Program;
+use super::programs::{Program, program_folder};
 use crate::load::target::Target;
 use crate::process::{Usage, cores, pin};
 
@@ -117,6 +117,16 @@ impl Server {
         Ok(server)
     }
 
+    /// Starts a Redis without persistence. It shares the core of the load generator, so that it never preempts a node.
+    pub(super) fn redis() -> io::Result<Self> {
+        let address = free_address()?;
+        let mut command = Command::new("redis-server");
+        command.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
+        let child = command.current_dir(program_folder()?).stdout(Stdio::null()).spawn();
+        let redis = child.and_then(|child| Self::adopt(child, address));
+        redis.map_err(|error| Error::other(format!("redis-server: {error}")))
+    }
+
     pub(super) fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -132,6 +142,10 @@ impl Server {
         wait_until_idle(self.child.id())?;
         Ok(result)
     }
+}
+
+pub(super) fn free_address() -> io::Result<SocketAddr> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }
 
 fn wait_until_idle(pid: u32) -> io::Result<()> {

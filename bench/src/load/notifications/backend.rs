@@ -17,7 +17,7 @@ use crate::load::target::Target;
 
 pub(super) const EVENT: &str = "notice";
 const PAYLOAD_BYTES: usize = 200;
-const TOKEN_SECONDS: u64 = 3600;
+pub(crate) const TOKEN_SECONDS: u64 = 3600;
 
 /// The start of a batch's request body, up to the first message.
 pub(crate) const BATCH_START: &str = r#"{"messages":["#;
@@ -124,17 +124,7 @@ impl Caller {
     /// Receives a response, which must confirm all messages of the request.
     pub(super) fn check_response(&mut self) -> io::Result<()> {
         let stream = self.stream.as_mut().ok_or(ErrorKind::NotConnected)?;
-        let mut response = Vec::new();
-        let mut chunk = [0; 1024];
-        let body = loop {
-            match stream.read(&mut chunk)? {
-                0 => return Err(ErrorKind::UnexpectedEof.into()),
-                received => response.extend_from_slice(&chunk[..received]),
-            }
-            if let Some(body) = find_body(&response) {
-                break body;
-            }
-        };
+        let (response, body) = read_message(stream)?;
         if matches!(self.calls, Calls::Curl | Calls::Requests) {
             self.stream = None;
         }
@@ -147,6 +137,21 @@ impl Caller {
             return Ok(());
         }
         Err(Error::other(format!("expected a confirmation, got {}", String::from_utf8_lossy(&response))))
+    }
+}
+
+/// Receives an HTTP request or response. Also returns where its body is.
+pub(crate) fn read_message(stream: &mut TcpStream) -> io::Result<(Vec<u8>, Range<usize>)> {
+    let mut message = Vec::new();
+    let mut chunk = [0; 1024];
+    loop {
+        match stream.read(&mut chunk)? {
+            0 => return Err(ErrorKind::UnexpectedEof.into()),
+            received => message.extend_from_slice(&chunk[..received]),
+        }
+        if let Some(body) = find_body(&message) {
+            return Ok((message, body));
+        }
     }
 }
 
@@ -175,10 +180,24 @@ pub(crate) fn find_user(json: &[u8]) -> Option<usize> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
+/// The `sub` of a user's tokens.
+pub(crate) fn user_id(user: usize) -> String {
+    format!("{user:06}")
+}
+
+/// The time, as a token states it.
+pub(crate) fn unix_seconds() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
 /// A JWT for a user, signed with HS256.
 pub(super) fn token(user: usize) -> String {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let claims = json!({ "sub": format!("{user:06}"), "iat": now, "exp": now + TOKEN_SECONDS });
+    token_until(user, unix_seconds() + TOKEN_SECONDS)
+}
+
+/// A [`token`] with this `exp`.
+pub(crate) fn token_until(user: usize, expires_at: u64) -> String {
+    let claims = json!({ "sub": user_id(user), "iat": unix_seconds(), "exp": expires_at });
     let parts = [json!({ "alg": "HS256", "typ": "JWT" }), claims];
     let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, JWT_SECRET.as_bytes()), signed.as_bytes());

@@ -2,14 +2,13 @@
 
 use std::fs;
 use std::io::{self, Error};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::load::notifications::{API_KEY, JWT_SECRET, Protocol};
 use crate::load::target::Target;
 use crate::process::CpuMeter;
 use crate::suite::programs::{self, Kind, Program};
-use crate::suite::server::{Placement, Server};
+use crate::suite::server::{Placement, Server, free_address};
 use crate::suite::{Peers, Suite};
 
 const SERVE: &[&str] = &["serve", "--allow", "inbox:{sub}", "--history", "inbox:*"];
@@ -81,8 +80,7 @@ impl Contender {
         }
         command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
         command.env("WINGBEAT_API_RATE", API_RATE).env("NODE_ENV", "production").env("DO_NOT_TRACK", "1");
-        let redis = self.has_redis.then(start_redis).transpose();
-        let redis = redis.map_err(|error| Error::other(format!("redis-server: {error}")))?;
+        let redis = self.has_redis.then(Server::redis).transpose()?;
         let mut program = self.program.clone();
         program.arguments.extend(redis.iter().map(|redis| format!("--redis=redis://{}", redis.target().address)));
         Ok(Running { server: Server::start_as(command, &program, placement)?, redis })
@@ -102,18 +100,6 @@ fn start_nginx(command: &mut Command, placement: Placement) -> io::Result<Server
     fs::write(folder.join("nginx.conf"), config)?;
     command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(folder);
     Server::adopt(placement.spawn(command)?, address)
-}
-
-/// Starts a Redis without persistence. It shares the core of the load generator, so that it never preempts its node.
-fn start_redis() -> io::Result<Server> {
-    let address = free_address()?;
-    let mut command = Command::new("redis-server");
-    command.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
-    Server::adopt(command.current_dir(programs::program_folder()?).stdout(Stdio::null()).spawn()?, address)
-}
-
-fn free_address() -> io::Result<SocketAddr> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }
 
 /// A running server with its own Redis, if it has one. Dropping it ends both.
