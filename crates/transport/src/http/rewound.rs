@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::http::timer::WriteProgress;
@@ -19,6 +20,7 @@ pub(crate) struct RewoundStream {
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.
     has_ended: bool,
+    has_written: bool,
     /// The stream had no space for the last write.
     pub(super) is_blocked: bool,
     progress: Option<WriteProgress>,
@@ -26,7 +28,7 @@ pub(crate) struct RewoundStream {
 
 impl RewoundStream {
     pub(crate) fn new(early: Bytes, stream: AsyncStream) -> Self {
-        Self { early, stream, has_ended: false, is_blocked: false, progress: None }
+        Self { early, stream, has_ended: false, has_written: false, is_blocked: false, progress: None }
     }
 
     /// Counts from now on how often the stream accepts output again after it was full.
@@ -82,6 +84,13 @@ impl AsyncWrite for RewoundStream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        // tokio learns only at its next poll of all sockets that a new one is writable. After an error, it tries again.
+        if !std::mem::replace(&mut self.has_written, true)
+            && let AsyncStream::Tcp(stream) = &self.stream
+            && let Ok(count) = SockRef::from(stream).send_vectored(slices)
+        {
+            return Poll::Ready(Ok(count));
+        }
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.note_write(written)
     }
