@@ -37,9 +37,15 @@ use crate::worker::inbox::{Command, InboxReceiver, StreamWaker};
 use crate::worker::watchdog::Watchdog;
 use crate::worker::workers::Workers;
 
-/// If the cork, the turn's shared write buffer, is larger than this, the worker writes all output and empties it, even
-/// in the middle of a turn.
+/// If the cork, the turn's shared write buffer, is larger than this, the worker empties it, even in the middle of a
+/// turn.
 const MAX_CORK_BYTES: usize = 1 << 20;
+
+/// To empty the cork, the worker writes to this many connections, and stores the output of the others for later turns.
+/// Writing to all would keep it from reading for a tenth of a second with 10,000 of them.
+const WRITES_PER_CORK: usize = 512;
+/// It writes to more if it would otherwise store more outputs than this for each write.
+const STORES_PER_WRITE: usize = 32;
 
 /// The worker first reads a flag of this many connections, and only then writes to their sockets. The processor then
 /// loads these connections from memory in parallel, which it cannot do across a system call.
@@ -338,13 +344,28 @@ impl Turn {
         self.relieve_cork();
     }
 
-    /// If the turn's shared write buffer is too large, writes all output and empties the buffer. Never call this while
-    /// the buffer has bytes that are not yet part of a connection's output.
+    /// If the turn's shared write buffer is too large, empties it. Never call this while the buffer has
+    /// bytes that are not yet part of a connection's output.
     #[inline]
     pub(crate) fn relieve_cork(&mut self) {
         if self.state.cork.len() > MAX_CORK_BYTES {
-            self.flush(usize::MAX);
+            self.empty_cork();
         }
+    }
+
+    #[cold]
+    fn empty_cork(&mut self) {
+        self.flush(WRITES_PER_CORK.max(self.state.touched.len() / STORES_PER_WRITE));
+        for position in 0..self.state.touched.len() {
+            // Stored output counts in the budget, and slow peers must not pay for it.
+            if self.state.is_output_short() {
+                return self.flush(usize::MAX);
+            }
+            if let Some(slot) = self.slots.get_mut(self.state.touched[position] as usize) {
+                slot.connection.output.copy_from_cork(&self.state.cork, &mut self.state.store);
+            }
+        }
+        self.state.clear_cork();
     }
 
     /// Writes or postpones the output of at most `most` connections that have new output. Clears the turn's shared
