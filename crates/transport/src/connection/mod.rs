@@ -48,6 +48,8 @@ use crate::stream::Stream;
 /// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InputVolume {
+    /// The connection has opened, and was not read since.
+    Unknown,
     /// The last read has emptied the socket, and was not large.
     Small,
     /// The last read has left input in the socket.

@@ -61,7 +61,7 @@ impl ConnectionMut<'_> {
         let mut most = if follows_large { FIRST_READ_BYTES } else { allowed };
         // The worker reads connections that have sent little so far before all others, and without a time limit. So
         // limit this read, in case the peer has begun an upload that would delay the other connections.
-        if connection.volume == InputVolume::Small {
+        if connection.volume <= InputVolume::Small {
             most = most.min(FIRST_READ_BYTES);
         }
         let is_careful = most > SMALL_READ_BYTES && (connection.output.is_blocked || self.turn.input_budget.is_short());

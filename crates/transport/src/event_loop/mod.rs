@@ -5,7 +5,7 @@
 //! output is written for at most [`WRITES_PER_TURN`] connections, and for the remaining ones in the next turns, so that
 //! ready sockets need not wait for all these writes. A turn that has written a few MiB also postpones large writes, and
 //! makes the small ones first. New connections and uploads are read after the other connections, as far as the
-//! [`ReadQueues`] allow.
+//! [`ReadQueues`] allow. Commands that take long are spread over several turns, too.
 //!
 //! Between the steps of a turn, `carry_out` runs the commands and callbacks that handlers have caused meanwhile. A
 //! worker with nothing to do may *spin*: it polls for a short time before it sleeps.
@@ -48,8 +48,12 @@ use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 
-/// The maximum number of readiness events that the worker takes in one turn.
+/// The maximum number of readiness events that the worker takes at once.
 const EVENTS_PER_TURN: usize = 1024;
+/// How long a turn executes commands before it reads the ready connections. In a cluster, each join ends in a command.
+const COMMAND_TIME: Duration = Duration::from_millis(3);
+/// The worker looks at the clock after this many commands.
+const COMMANDS_PER_CLOCK: usize = 16;
 /// The minimum free space in the read buffer, in addition to the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
 /// The number of connections that are written at the end of a turn, before the worker checks for ready sockets again.
@@ -168,7 +172,12 @@ impl EventLoop {
     }
 
     fn has_work(&self) -> bool {
-        self.turn.has_work() || !self.read_queues.is_empty()
+        self.turn.has_work() || self.has_backlog()
+    }
+
+    /// Whether commands or input wait because their time in a turn is limited.
+    fn has_backlog(&self) -> bool {
+        self.turn.inbox.has_polled() || !self.read_queues.is_empty()
     }
 
     /// Drops the remaining connections and tasks.
@@ -285,10 +294,7 @@ impl EventLoop {
         self.turn.state.deadlines.advance(begun);
 
         // Commands and input.
-        while let Some(command) = self.turn.inbox.take_polled() {
-            self.turn.apply(command);
-            self.turn.carry_out();
-        }
+        self.apply_commands(begun, COMMAND_TIME);
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
             let is_deferred = self
@@ -299,8 +305,8 @@ impl EventLoop {
                 self.serve_connection(index);
             }
         }
-        if !self.read_queues.is_empty() {
-            self.serve_read_queues(begun);
+        if self.has_backlog() {
+            self.serve_backlog(begun);
         }
 
         // Work that is due at a certain time.
@@ -332,11 +338,38 @@ impl EventLoop {
         Ok(())
     }
 
-    fn handle_readiness(&mut self, events: &mut Events) -> io::Result<()> {
-        // If the worker was spinning, it already has the events.
-        if events.is_empty() {
-            self.turn.poller.take_ready(events)?;
+    /// Executes the commands that the worker has taken from its inbox, for about `time` from `begun`.
+    #[inline]
+    fn apply_commands(&mut self, begun: Instant, time: Duration) {
+        loop {
+            for _ in 0..COMMANDS_PER_CLOCK {
+                let Some(command) = self.turn.inbox.take_polled() else { return };
+                self.turn.apply(command);
+                self.turn.carry_out();
+            }
+            if clock::now() >= begun + time {
+                return;
+            }
         }
+    }
+
+    fn handle_readiness(&mut self, events: &mut Events) -> io::Result<()> {
+        loop {
+            // If the worker was spinning, it already has the events.
+            if events.is_empty() {
+                self.turn.poller.take_ready(events)?;
+            }
+            let queued_before = self.read_queues.len();
+            self.handle_events(events);
+            // Events that only queue their connections take no time. Other clients' events may wait behind them.
+            if self.read_queues.len() - queued_before < EVENTS_PER_TURN / 2 {
+                return Ok(());
+            }
+            events.clear();
+        }
+    }
+
+    fn handle_events(&mut self, events: &Events) {
         for event in events.iter().filter(|event| !is_listener(event.token)) {
             self.handle_event(event);
         }
@@ -345,14 +378,17 @@ impl EventLoop {
         if events.iter().any(|event| is_listener(event.token)) {
             self.accept();
         }
-        Ok(())
     }
 
-    /// Reads the connections that wait in the read queues. Each queue gets a limited time, which depends on how long
-    /// this turn has taken since `begun`.
-    fn serve_read_queues(&mut self, begun: Instant) {
+    /// Executes the commands that are left, and reads the connections that wait in the read queues. Each gets a limited
+    /// time, which depends on how long this turn has taken since `begun`.
+    fn serve_backlog(&mut self, begun: Instant) {
         let mut now = clock::now();
         let taken = now.saturating_duration_since(begun);
+        if self.turn.inbox.has_polled() {
+            self.apply_commands(now, taken);
+            now = clock::now();
+        }
         for kind in CostlyInput::ALL {
             let until = now + ReadQueues::share(kind, taken);
             while now < until
@@ -419,7 +455,7 @@ impl EventLoop {
             return NextRead::Later;
         }
 
-        let was_quiet = connection.volume == InputVolume::Small;
+        let was_quiet = connection.volume <= InputVolume::Small;
         let kept = connection.rest.len();
         // The rest of a large message goes directly into its own memory, and all other input into the shared buffer.
         let payload = connection.read_payload();

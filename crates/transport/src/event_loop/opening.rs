@@ -13,6 +13,7 @@ use http::{HeaderValue, StatusCode, header};
 use wingbeat_websocket::handshake::write_response_head;
 use wingbeat_websocket::{self as websocket, Role};
 
+use crate::connection::InputVolume;
 use crate::connection::life::OpeningStep;
 use crate::connection::quota::ConnectionPermit;
 use crate::context::Context;
@@ -78,6 +79,7 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     }
     connection.takes_parts = options.has_fragments || !options.checks_text;
     connection.options = options;
+    connection.volume = InputVolume::Unknown;
     connection.change_life(|life| life.open());
     connection.note_open(&upgrade.response, upgrade.request_head);
     connection.read_again();

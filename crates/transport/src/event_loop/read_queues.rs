@@ -1,6 +1,7 @@
 //! Queues for connections whose input takes long to handle, and so waits until the worker has time. A handshake can
-//! cost as much as hundreds of messages, because TLS computes a signature. One read of an upload can cost as much. A
-//! turn therefore first serves the connections with little input, and limits its time for the queued connections.
+//! cost as much as hundreds of messages, because TLS computes a signature. One read of an upload can cost as much, and
+//! so can a client's first messages, with which it joins its topics and asks for what it has missed. A turn therefore
+//! first serves the other connections, and limits its time for the queued ones.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -24,6 +25,8 @@ const MAX_HANDSHAKES: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CostlyInput {
     Handshake,
+    /// The first input after the handshake.
+    First,
     /// The connection's `volume` is `InputVolume::Medium`.
     Medium,
     /// The connection's `volume` is `InputVolume::Bulk`, as in an upload.
@@ -31,13 +34,14 @@ pub(crate) enum CostlyInput {
 }
 
 impl CostlyInput {
-    pub(crate) const ALL: [Self; 3] = [Self::Handshake, Self::Medium, Self::Bulk];
+    pub(crate) const ALL: [Self; 4] = [Self::Handshake, Self::First, Self::Medium, Self::Bulk];
 
     /// The kind of input that `connection` has; `None` if the input is small, so that the worker reads it at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
         match connection.volume {
             _ if connection.life.awaits_request() => Some(Self::Handshake),
+            InputVolume::Unknown => Some(Self::First),
             InputVolume::Small => None,
             InputVolume::Medium => Some(Self::Medium),
             InputVolume::Bulk => Some(Self::Bulk),
@@ -51,7 +55,7 @@ impl CostlyInput {
 pub(crate) struct ReadQueues {
     queues: [VecDeque<u32>; CostlyInput::ALL.len()],
     /// When the current turn began, if all queues were empty then. For [`UPLOAD_TIME`] from then on, the worker reads
-    /// uploads at once instead of queueing them.
+    /// open connections at once instead of queueing them.
     prompt_since: Option<Instant>,
 }
 
@@ -59,7 +63,10 @@ impl ReadQueues {
     /// How long a turn may read from the queue for `kind`, after it has spent `taken` on other work. The queue gets as
     /// much time as that work, within limits, so that a busy worker still serves new clients and uploads.
     pub(crate) fn share(kind: CostlyInput, taken: Duration) -> Duration {
-        if kind == CostlyInput::Handshake { taken.max(MIN_SHARE) } else { taken.clamp(MIN_SHARE, UPLOAD_TIME) }
+        match kind {
+            CostlyInput::Handshake | CostlyInput::First => taken.max(MIN_SHARE),
+            CostlyInput::Medium | CostlyInput::Bulk => taken.clamp(MIN_SHARE, UPLOAD_TIME),
+        }
     }
 
     #[inline]
@@ -84,6 +91,10 @@ impl ReadQueues {
     /// Removes the oldest connection from the queue for `kind`. The caller must clear the connection's `is_queued`.
     pub(crate) fn pop(&mut self, kind: CostlyInput) -> Option<u32> {
         self.queues[kind as usize].pop_front()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.queues.iter().map(VecDeque::len).sum()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

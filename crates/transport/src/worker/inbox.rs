@@ -220,7 +220,7 @@ impl InboxState {
 /// The worker's end of its inbox.
 pub(crate) struct InboxReceiver {
     receiver: mpsc::UnboundedReceiver<PostedCommand>,
-    /// The commands that `poll_commands` has taken for this turn, and that are not executed yet. The next one is last.
+    /// The commands that `poll_commands` has taken, and that are not executed yet. The next one is last.
     taken: Vec<PostedCommand>,
     /// The memory of executed small commands that the inbox still counts.
     executed_bytes: usize,
@@ -413,13 +413,20 @@ impl InboxReceiver {
     /// Takes up to [`COMMANDS_PER_TURN`] commands from the inbox. Returns whether there were any; if not, the task of
     /// `cx` is woken when a command arrives.
     pub(crate) fn poll_commands(&mut self, cx: &mut Context<'_>) -> bool {
-        debug_assert!(self.taken.len() <= 1, "only `apply_earlier_commands` leaves a command");
-        let Poll::Ready(count) = self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_TURN) else {
-            return !self.taken.is_empty();
-        };
-        self.state.waiting.fetch_sub(count, Ordering::Relaxed);
+        // The commands that are left from the last turn stay first.
         self.taken.reverse();
-        true
+        let space = COMMANDS_PER_TURN.saturating_sub(self.taken.len());
+        if let Poll::Ready(count) = self.receiver.poll_recv_many(cx, &mut self.taken, space) {
+            self.state.waiting.fetch_sub(count, Ordering::Relaxed);
+        }
+        self.taken.reverse();
+        self.has_polled()
+    }
+
+    /// Whether `poll_commands` has taken commands that are not executed yet.
+    #[inline]
+    pub(crate) fn has_polled(&self) -> bool {
+        !self.taken.is_empty()
     }
 
     /// Removes the next of the commands that `poll_commands` has taken.
