@@ -320,17 +320,15 @@ fn with_retry_after(mut response: http::Response<Bytes>, refusal: &Refusal) -> h
 }
 
 fn accept(head: &Parts, subprotocol: Option<&str>, handler: Box<dyn Handler>, options: Arc<SocketOptions>) -> Answer {
-    if head.version <= HttpVersion::HTTP_11
-        && let Some(why) = crate::mount::handshake::refusal(&head.headers)
+    let error = match Handshake::parse(head).and_then(|request| Upgrade::accept(request, subprotocol, handler, options))
     {
-        return respond(StatusCode::BAD_REQUEST, &why);
-    }
-    // `Handshake::parse` also refuses requests that Phoenix accepts although RFC 6455 forbids them: those with an
-    // invalid key, two hosts, or a body.
-    match Handshake::parse(head).and_then(|request| Upgrade::accept(request, subprotocol, handler, options)) {
-        Ok(upgrade) => Answer::Upgrade(upgrade),
-        Err(error) => respond(StatusCode::BAD_REQUEST, &error.to_string()),
-    }
+        Ok(upgrade) => return Answer::Upgrade(upgrade),
+        Err(error) => error,
+    };
+    // Phoenix has no text for the requests that it accepts although RFC 6455 forbids them: those with an invalid key,
+    // two hosts, or a body.
+    let of_phoenix = if head.version <= HttpVersion::HTTP_11 { handshake::refusal(&head.headers) } else { None };
+    respond(StatusCode::BAD_REQUEST, &of_phoenix.unwrap_or_else(|| error.to_string()))
 }
 
 fn respond(status: StatusCode, body: &str) -> Answer {

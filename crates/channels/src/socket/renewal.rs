@@ -81,7 +81,10 @@ impl KeptRequest {
     }
 
     fn new(uri: &Uri, peer_addr: Option<SocketAddr>, path_params: &PathParams) -> Self {
-        let uri = uri.to_string().split('?').next().unwrap_or_default().into();
+        let uri = match (uri.scheme_str(), uri.authority()) {
+            (Some(scheme), Some(authority)) => [scheme, "://", authority.as_str(), uri.path()].concat().into(),
+            _ => uri.path().into(),
+        };
         let target = ConnectTarget { uri, path_params: path_params.clone() };
         LAST_TARGET.with_borrow_mut(|last| {
             if **last != target {
