@@ -1,5 +1,8 @@
 //! Revokes the tokens of users, everywhere or in one topic, and removes their clients.
 
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
 use wingbeat_phoenix::events;
 
 use super::Api;
@@ -25,6 +28,10 @@ impl Api {
         space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
         let revocation = Revocation::at(now.wall);
         self.send(messages(&keys, topic.is_some(), revocation), None).await?;
+        // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
+        if self.handle.pubsub().cluster().is_some() {
+            wait_for_own_turn().await;
+        }
 
         // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
         // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
@@ -58,6 +65,16 @@ impl Api {
              release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
         )))
     }
+}
+
+/// Lets the worker serve its clients before each of its calls goes on. The broker confirms many calls together, and each
+/// may then take milliseconds.
+async fn wait_for_own_turn() {
+    thread_local! {
+        static CALLS: Arc<Mutex<()>> = Arc::default();
+    }
+    let _first_in_line = CALLS.with(Arc::clone).lock_owned().await;
+    tokio::task::yield_now().await;
 }
 
 /// The messages for the shared log. A logout follows each revocation of a whole user, so that nodes of all releases close
