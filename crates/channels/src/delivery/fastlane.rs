@@ -6,7 +6,6 @@
 //! number `SOCKET`, and are members only so that logouts and kicks find them. Their clients get no broadcasts that way.
 
 use std::cell::OnceCell;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Topic, events};
@@ -16,7 +15,8 @@ use wingbeat_websocket::CloseCode;
 use super::broadcast::Broadcast;
 use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
-use super::registry::{DeliveryPath, Registry, TopicMembers};
+use super::registry::{DeliveryPath, Registry};
+use super::topic_members::TopicMembers;
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
 
@@ -104,7 +104,7 @@ fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
 }
 
 /// The connections of this worker whose socket has this id.
-fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
+fn sockets(id: &Topic, registry: &Registry) -> Vec<ConnectionId> {
     let connections = |members: &TopicMembers| {
         members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
     };
@@ -113,13 +113,9 @@ fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
 
 /// Sends a kick to the sockets with this id.
 pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, turn: &mut Turn) {
-    let kicked = sockets(id, registry);
-    if kicked.is_empty() {
-        return;
-    }
-    // Stop the broadcasts to the kicked channels now: more may be delivered before the handlers get the `Kick` command.
-    registry.mute(topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
-    for connection in kicked {
+    for connection in sockets(id, registry) {
+        // Stop the broadcasts to the channel now: more may be delivered before the handler gets the `Kick` command.
+        registry.mute(topic, connection);
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time)));
     }
 }

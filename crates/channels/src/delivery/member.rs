@@ -1,5 +1,7 @@
 //! The data that the registry stores for each member of a topic.
 
+use std::ops::RangeInclusive;
+
 use wingbeat_transport::ConnectionId;
 
 use crate::serializers::SerializerId;
@@ -9,10 +11,17 @@ use crate::serializers::SerializerId;
 pub(crate) const SOCKET: u32 = 0;
 
 /// Identifies one channel of a connection, or the socket itself if `instance` is [`SOCKET`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct MemberId {
     pub(crate) connection: ConnectionId,
     pub(crate) instance: u32,
+}
+
+impl MemberId {
+    /// The ids of all channels that `connection` can have.
+    pub(crate) fn channels_of(connection: ConnectionId) -> RangeInclusive<Self> {
+        Self { connection, instance: SOCKET + 1 }..=Self { connection, instance: u32::MAX }
+    }
 }
 
 /// A receiver of broadcasts.

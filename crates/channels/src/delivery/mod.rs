@@ -20,6 +20,7 @@ mod position;
 mod registry;
 mod shared_push;
 mod subscription;
+mod topic_members;
 mod when_slow;
 
 pub use broadcast::{Broadcast, SubscriberId};
@@ -34,9 +35,10 @@ pub(crate) use member::{DeliveryLane, Member, MemberId, SOCKET};
 pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
-pub(crate) use registry::{DeliveryPath, MemberIndex, Registry, TopicMembers};
+pub(crate) use registry::{DeliveryPath, Registry};
 pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};
+pub(crate) use topic_members::{MemberIndex, TopicMembers};
 pub(crate) use when_slow::SlowPolicy;
 pub use when_slow::{BroadcastKey, DROPPED, KeyFn, WhenSlow};

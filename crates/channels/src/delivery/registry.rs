@@ -6,61 +6,15 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
-use std::num::NonZeroU32;
 use std::sync::{Arc, Weak};
 
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::ConnectionId;
 
 use super::interests::{Interest, KeptInterests, shrink};
 use super::member::{DeliveryLane, Member, MemberId};
+use super::topic_members::{MemberIndex, TopicMembers};
 use super::when_slow::SlowPolicy;
-use crate::serializers::{MAX_SERIALIZERS, SerializerSet};
-
-/// The number of a member within its topic, so that it can be removed without a search. It stores the index plus one,
-/// so that an `Option<MemberIndex>` needs no extra space.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MemberIndex(NonZeroU32);
-
-impl MemberIndex {
-    const FIRST: Self = Self(NonZeroU32::MIN);
-
-    fn new(index: u32) -> Self {
-        Self(NonZeroU32::MIN.saturating_add(index))
-    }
-
-    fn get(self) -> usize {
-        self.0.get() as usize - 1
-    }
-}
-
-/// The members of one topic. Most topics have one member, and need no table.
-#[derive(Debug)]
-pub(crate) enum TopicMembers {
-    One(Member),
-    Many(Box<MemberTable>),
-}
-
-/// The members of a topic that has more than one. They are contiguous in memory, because a broadcast iterates over all
-/// of them.
-#[derive(Debug, Default)]
-pub(crate) struct MemberTable {
-    members: Vec<Member>,
-    /// The [`MemberIndex`] of each member, in the order of `members`.
-    indexes: Vec<u32>,
-    /// For each [`MemberIndex`], where its member is in `members`; [`VACANT`] if the index is unused.
-    places: Vec<u32>,
-    /// The unused indexes, which new members get first.
-    vacant: Vec<u32>,
-    /// The number of members that are muted or have delivery rules, so that not every broadcast goes directly to them.
-    special_count: u32,
-    /// The number of members for each serializer.
-    count_by_serializer: [u32; MAX_SERIALIZERS],
-    /// The serializers that have members.
-    serializers: SerializerSet,
-}
-
-/// The value in `MemberTable::places` for an index that no member has.
-const VACANT: u32 = u32::MAX;
 
 /// The subscriptions of a channel to a topic other than its own.
 #[derive(Debug)]
@@ -140,79 +94,47 @@ impl Registry {
             let _ = self.interests.set(interest.keep());
             return MemberIndex::FIRST;
         };
-        if let TopicMembers::One(first) = members {
-            let mut many = MemberTable::default();
-            // The first member keeps its index, because the table also starts with index 0.
-            many.insert(*first);
-            *members = TopicMembers::Many(Box::new(many));
-        }
-        match members {
-            TopicMembers::Many(many) => many.insert(member),
-            TopicMembers::One(_) => unreachable!("made many above"),
-        }
+        members.insert(member)
     }
 
-    pub(crate) fn unsubscribe(&self, topic: &Topic, index: MemberIndex) {
+    /// Removes a member, and returns it.
+    pub(crate) fn unsubscribe(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         let mut topics = self.topics.borrow_mut();
-        let is_empty = match topics.get_mut(topic) {
-            None => return,
-            Some(TopicMembers::One(_)) => true,
-            Some(TopicMembers::Many(many)) => {
-                many.remove(index);
-                many.members.is_empty()
-            }
-        };
-        if is_empty {
+        let members = topics.get_mut(topic)?;
+        let member = members.get(index)?;
+        if let TopicMembers::Many(many) = members
+            && many.len() > 1
+        {
+            many.remove(index);
+        } else {
             self.interests.get().expect("the first member has set it").end(topic);
             topics.remove(topic);
             shrink(&mut topics);
         }
+        Some(member)
     }
 
-    /// Stops all broadcasts to the members of `topic` that are about to be unsubscribed.
-    pub(super) fn mute(&self, topic: &Topic, is_leaving: impl Fn(MemberId) -> bool) {
-        match self.topics.borrow_mut().get_mut(topic) {
-            Some(TopicMembers::One(member)) if is_leaving(member.id) => member.lane = DeliveryLane::MUTED,
-            Some(TopicMembers::Many(many)) => {
-                for member in many.members.iter_mut().filter(|member| is_leaving(member.id)) {
-                    if member.lane == DeliveryLane::FAST {
-                        many.special_count += 1;
-                    }
-                    member.lane = DeliveryLane::MUTED;
-                }
+    /// Stops all broadcasts to the channel of `connection` in `topic`, which is about to be unsubscribed.
+    pub(super) fn mute(&self, topic: &Topic, connection: ConnectionId) {
+        if let Some(members) = self.topics.borrow_mut().get_mut(topic) {
+            for index in members.channels_of(connection) {
+                members.mute(index);
             }
-            Some(TopicMembers::One(_)) | None => {}
         }
     }
 
     /// As [`mute`](Self::mute), for the member with this index. Does nothing if the index no longer belongs to `id`.
     pub(crate) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
-        match self.topics.borrow_mut().get_mut(topic) {
-            Some(TopicMembers::One(member)) if member.id == id => member.lane = DeliveryLane::MUTED,
-            Some(TopicMembers::Many(many)) => {
-                let place = many.places.get(index.get()).copied().unwrap_or(VACANT);
-                if let Some(member) = many.members.get_mut(place as usize)
-                    && member.id == id
-                {
-                    if member.lane == DeliveryLane::FAST {
-                        many.special_count += 1;
-                    }
-                    member.lane = DeliveryLane::MUTED;
-                }
-            }
-            Some(TopicMembers::One(_)) | None => {}
+        if let Some(members) = self.topics.borrow_mut().get_mut(topic)
+            && members.get(index).is_some_and(|member| member.id == id)
+        {
+            members.mute(index);
         }
     }
 
     /// The member with this index in `topic`.
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
-        match self.topics.borrow().get(topic)? {
-            TopicMembers::One(member) => Some(*member),
-            TopicMembers::Many(many) => {
-                let place = many.places.get(index.get()).filter(|place| **place != VACANT)?;
-                many.members.get(*place as usize).copied()
-            }
-        }
+        self.topics.borrow().get(topic)?.get(index)
     }
 
     /// Calls `visit` with every member of every topic.
@@ -359,79 +281,6 @@ impl Registry {
             .iter()
             .map(|(topic, listeners)| (topic.clone(), 0, listeners.values().map(|listener| listener.copies).sum()));
         members.chain(listeners).collect()
-    }
-}
-
-impl TopicMembers {
-    pub(crate) fn as_slice(&self) -> &[Member] {
-        match self {
-            Self::One(member) => std::slice::from_ref(member),
-            Self::Many(many) => &many.members,
-        }
-    }
-
-    pub(crate) fn iter(&self) -> std::slice::Iter<'_, Member> {
-        self.as_slice().iter()
-    }
-
-    /// The serializers that the members use.
-    pub(crate) fn serializers(&self) -> SerializerSet {
-        match self {
-            Self::One(member) => SerializerSet::from(member.serializer),
-            Self::Many(many) => many.serializers,
-        }
-    }
-
-    /// Whether any member is muted or has delivery rules, so that not every broadcast goes directly to all members.
-    pub(crate) fn any_special(&self) -> bool {
-        match self {
-            Self::One(member) => member.lane != DeliveryLane::FAST,
-            Self::Many(many) => many.special_count > 0,
-        }
-    }
-}
-
-impl MemberTable {
-    fn insert(&mut self, member: Member) -> MemberIndex {
-        if member.lane != DeliveryLane::FAST {
-            self.special_count += 1;
-        }
-        self.count_by_serializer[member.serializer.index()] += 1;
-        self.serializers.insert(member.serializer);
-        let place = self.members.len() as u32;
-        let index = self.vacant.pop().unwrap_or_else(|| {
-            self.places.push(VACANT);
-            self.places.len() as u32 - 1
-        });
-        self.places[index as usize] = place;
-        self.members.push(member);
-        self.indexes.push(index);
-        MemberIndex::new(index)
-    }
-
-    /// Removes a member, and moves the last member into its slot of `members`.
-    fn remove(&mut self, index: MemberIndex) {
-        let Some(place) = self.places.get_mut(index.get()).filter(|place| **place != VACANT) else { return };
-        let place = std::mem::replace(place, VACANT) as usize;
-        let member = self.members.swap_remove(place);
-        self.indexes.swap_remove(place);
-        if let Some(moved) = self.indexes.get(place) {
-            self.places[*moved as usize] = place as u32;
-        }
-        self.vacant.push(index.get() as u32);
-
-        if member.lane != DeliveryLane::FAST {
-            self.special_count -= 1;
-        }
-        let count = &mut self.count_by_serializer[member.serializer.index()];
-        *count -= 1;
-        if *count == 0 {
-            self.serializers.remove(member.serializer);
-        }
-        if self.members.capacity() > 4 * self.members.len() + 64 {
-            self.members.shrink_to_fit();
-            self.indexes.shrink_to_fit();
-        }
     }
 }
 

@@ -492,7 +492,9 @@ impl EndpointHandle {
     /// history.
     pub fn history(&self, topic: impl Into<Topic>) -> Vec<Broadcast> {
         let Some(histories) = self.pubsub().histories() else { return Vec::new() };
-        histories.feed().recent(&topic.into(), now().instant)
+        let recent = histories.feed().recent(&topic.into(), now().instant);
+        histories.free_replays_later();
+        recent
     }
 
     /// Lists all topics of this node that have members or subscriptions, sorted by name. Cancel-safe.

@@ -49,6 +49,7 @@ mod revocations;
 mod runs;
 #[cfg(test)]
 mod simulation;
+mod standings;
 mod state;
 mod strays;
 mod summary;
@@ -69,7 +70,7 @@ pub(crate) use moment::Moment;
 pub use options::History;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};
-pub(crate) use queue::Serial;
+pub(crate) use queue::{Serial, WaitingItems};
 pub(crate) use reader::{Loss, ReadStep, SharedLogReader};
 pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};

@@ -9,7 +9,8 @@
 //! that it may have missed messages. A member that is not in step has a `Standing`: behind, ahead or paused.
 
 use std::cell::{Cell, Ref, RefCell};
-use std::collections::HashMap;
+use std::iter::from_fn;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::Topic;
@@ -18,6 +19,7 @@ use super::authors::Authors;
 use super::feed::Feed;
 use super::marks::PositionCheck;
 use super::queue::{FeedItem, Serial};
+use super::standings::{AheadMember, Standing, Standings};
 use crate::delivery::{Author, Broadcast, LogPlace, Member, MemberId, Position, Stamp};
 
 /// How long a client's position may be ahead of this node, because the client got messages elsewhere that this node has
@@ -43,45 +45,11 @@ pub(crate) trait MemberSink {
 #[derive(Debug, Default)]
 pub(crate) struct WorkerProgress {
     delivered: Cell<Option<Position>>,
-    out_of_step: RefCell<HashMap<Topic, OutOfStep>>,
-    /// A lower bound of the positions of all members that are ahead of the worker. Until the worker delivers a later
-    /// message, all these members stay ahead, so the worker need not look at them.
-    nearest_ahead: Cell<Option<LogPlace>>,
-    timer: Cell<AheadTimer>,
+    standings: RefCell<Standings>,
+    /// Whether a timer will call `handle_timeout`.
+    has_timer: Cell<bool>,
     /// The members that have joined again lately, by the sender id that their earlier messages carry.
     rejoined: RefCell<Authors<MemberId>>,
-}
-
-type OutOfStep = HashMap<MemberId, (Member, Standing)>;
-
-/// The state of a member whose position differs from the position that its worker has delivered.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Standing {
-    /// The member has got all messages up to `heard`. A replay sends it the next ones, except its own, which have the
-    /// sender id `author`.
-    Behind { heard: Position, author: Option<Author> },
-    /// The member has got the messages up to `heard` from another worker or node. If this node has not read them by
-    /// `check_at`, the member gets a gap.
-    Ahead { heard: Position, check_at: Option<Instant> },
-    /// The member gets no messages while the node reads the log from the start. After that, it gets a gap.
-    Paused,
-}
-
-/// A member whose standing is `Standing::Ahead`, with the fields of that standing.
-struct AheadMember {
-    topic: Topic,
-    member: Member,
-    heard: Position,
-    check_at: Option<Instant>,
-}
-
-/// The state of the timer that checks the members that are ahead. `Wanted` means that the worker has yet to start it.
-#[derive(Clone, Copy, Debug, Default)]
-enum AheadTimer {
-    #[default]
-    Off,
-    Wanted(Instant),
-    Running,
 }
 
 impl WorkerProgress {
@@ -90,18 +58,15 @@ impl WorkerProgress {
         self.reached(feed).filter(|delivered| feed.state().knows(*delivered))
     }
 
-    /// The position up to which a client has got all messages. `members` are the client's channels that get positions.
-    /// `None` if there are none, or if one of them is behind or ahead of the worker.
-    pub(crate) fn position(&self, feed: &Feed, members: impl Iterator<Item = (Topic, MemberId)>) -> Option<Position> {
-        let mut members = members.peekable();
-        members.peek()?;
-        let are_in_step = members.all(|(topic, member)| self.standing(&topic, member).is_none());
-        if are_in_step { self.delivered(feed) } else { None }
+    /// The position up to which a client with these `channels` has got all messages. `None` if one of them is behind or
+    /// ahead of the worker.
+    pub(crate) fn position(&self, feed: &Feed, channels: RangeInclusive<MemberId>) -> Option<Position> {
+        if self.are_in_step(channels) { self.delivered(feed) } else { None }
     }
 
-    /// Whether all members are at the position that the worker has delivered.
-    pub(crate) fn is_in_step(&self) -> bool {
-        self.out_of_step.borrow().is_empty()
+    /// Whether these members are at the position that the worker has delivered.
+    pub(crate) fn are_in_step(&self, members: RangeInclusive<MemberId>) -> bool {
+        !self.standings.borrow().has_any(members)
     }
 
     /// Delivers the queue of the worker with this index. Items after `last` stay there.
@@ -117,7 +82,7 @@ impl WorkerProgress {
                 FeedItem::Pause => self.delivered.set(None),
                 FeedItem::Resume(position) => {
                     // Clear all standings first, so that the gap reaches every member.
-                    self.out_of_step.take();
+                    self.standings.take();
                     self.deliver_gap(position, members);
                 }
             }
@@ -135,65 +100,44 @@ impl WorkerProgress {
     /// If a timer must be started, returns when it must call [`handle_timeout`](Self::handle_timeout). Call this after
     /// each join and each timeout.
     pub(crate) fn take_timer(&self) -> Option<Instant> {
-        let AheadTimer::Wanted(at) = self.timer.get() else { return None };
-        self.timer.set(AheadTimer::Running);
-        Some(at)
+        let at = self.standings.borrow().next_check()?;
+        if self.has_timer.replace(true) { None } else { Some(at) }
     }
 
     /// Sends a gap to the members whose position has been ahead of the node for too long.
     pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl MemberSink, now: Instant) {
-        self.timer.set(AheadTimer::Off);
+        self.has_timer.set(false);
         let delivered = self.delivered(feed);
-        for AheadMember { topic, member, heard, check_at } in self.members_ahead() {
-            let standing = match delivered {
-                _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
-                None => Some(Standing::Paused),
+        for AheadMember { topic, member, heard } in from_fn(|| self.standings.borrow_mut().take_due(now)) {
+            match delivered {
+                None => self.set(&topic, member, Some(Standing::Paused)),
                 // The node has read that position by now, and only this worker is late. No further check is needed.
                 Some(_) if feed.state().marks.check(heard) == PositionCheck::Known => {
-                    Some(Standing::Ahead { heard, check_at: None })
+                    self.set(&topic, member, Some(Standing::Ahead { heard, check_at: None }));
                 }
-                Some(delivered) => {
-                    members.send_gap(&topic, &member, delivered);
-                    None
-                }
-            };
-            self.set(&topic, member, standing);
+                Some(delivered) => members.send_gap(&topic, &member, delivered),
+            }
         }
     }
 
     /// Forgets that `member` was behind, ahead or paused, because it has left or is at the worker's position again.
-    pub(crate) fn forget(&self, topic: &Topic, member: MemberId) {
-        let mut topics = self.out_of_step.borrow_mut();
-        if let Some(members) = topics.get_mut(topic)
-            && members.remove(&member).is_some()
-            && members.is_empty()
-        {
-            topics.remove(topic);
-        }
+    pub(crate) fn forget(&self, member: MemberId) {
+        self.standings.borrow_mut().remove(member);
     }
 
     /// The state of a member that is behind, ahead or paused; `None` if the member is at the position that the worker
     /// has delivered.
-    pub(super) fn standing(&self, topic: &Topic, member: MemberId) -> Option<Standing> {
-        let topics = self.out_of_step.borrow();
-        let (_, standing) = topics.get(topic)?.get(&member)?;
-        Some(*standing)
+    pub(super) fn standing(&self, member: MemberId) -> Option<Standing> {
+        self.standings.borrow().get(member)
     }
 
-    /// Sets the standing of `member`; `None` puts it in step. For a member that is ahead, this also asks for the timer,
-    /// see [`take_timer`](Self::take_timer).
+    /// Sets the standing of `member`; `None` puts it in step. A member that is ahead needs the timer, see
+    /// [`take_timer`](Self::take_timer).
     pub(super) fn set(&self, topic: &Topic, member: Member, standing: Option<Standing>) {
-        let Some(standing) = standing else { return self.forget(topic, member.id) };
-        if let Standing::Ahead { heard, check_at } = standing {
-            let nearest = self.nearest_ahead.get().map_or(heard.place, |place| place.min(heard.place));
-            self.nearest_ahead.set(Some(nearest));
-            match (self.timer.get(), check_at) {
-                (AheadTimer::Off, Some(at)) => self.timer.set(AheadTimer::Wanted(at)),
-                (AheadTimer::Wanted(other), Some(at)) => self.timer.set(AheadTimer::Wanted(at.min(other))),
-                _ => {}
-            }
+        match standing {
+            Some(standing) => self.standings.borrow_mut().insert(topic, member, standing),
+            None => self.forget(member.id),
         }
-        self.out_of_step.borrow_mut().entry(topic.clone()).or_default().insert(member.id, (member, standing));
     }
 
     /// The state of a client that joins with a position after the newest message of this worker.
@@ -235,7 +179,7 @@ impl WorkerProgress {
         self.release_overtaken(position, feed, members);
         let excluded = self.excluded(broadcast.topic(), position.place, author);
         let congested = members.send(broadcast, if excluded.is_empty() { None } else { Some(&excluded) });
-        // `excluded` borrows `out_of_step`, which `set` changes below.
+        // `excluded` borrows `standings`, which `set` changes below.
         drop(excluded);
         for member in congested {
             let behind = self.reached(feed).map(|heard| Standing::Behind { heard, author: None });
@@ -258,14 +202,7 @@ impl WorkerProgress {
     /// Call this before the worker moves on to `next`. Members that were ahead of the worker, but are before `next`,
     /// get new messages again. If their position is from another log, they first get a gap.
     fn release_overtaken(&self, next: Position, feed: &Feed, members: &mut impl MemberSink) {
-        if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
-            return;
-        }
-        let (passed, still_ahead): (Vec<_>, _) =
-            self.members_ahead().into_iter().partition(|ahead| ahead.heard.place < next.place);
-        self.nearest_ahead.set(still_ahead.iter().map(|ahead| ahead.heard.place).min());
-        for AheadMember { topic, member, heard, .. } in passed {
-            self.forget(&topic, member.id);
+        for AheadMember { topic, member, heard } in from_fn(|| self.standings.borrow_mut().take_overtaken(next.place)) {
             let state = feed.state();
             let is_same_log = state.knows(next) && state.marks.check(heard) == PositionCheck::Known;
             drop(state);
@@ -275,33 +212,20 @@ impl WorkerProgress {
         }
     }
 
-    /// The members that are [ahead](Standing::Ahead).
-    fn members_ahead(&self) -> Vec<AheadMember> {
-        let mut ahead = Vec::new();
-        for (topic, members) in &*self.out_of_step.borrow() {
-            for (member, standing) in members.values() {
-                if let Standing::Ahead { heard, check_at } = standing {
-                    ahead.push(AheadMember {
-                        topic: topic.clone(),
-                        member: *member,
-                        heard: *heard,
-                        check_at: *check_at,
-                    });
-                }
-            }
-        }
-        ahead
-    }
-
     fn excluded(&self, topic: &Topic, place: LogPlace, author: Option<Author>) -> Excluded<'_> {
-        let out_of_step = Ref::filter_map(self.out_of_step.borrow(), |topics| topics.get(topic)).ok();
-        Excluded { out_of_step, place, rejoined: self.find_author(author) }
+        let standings = self.standings.borrow();
+        Excluded {
+            standings: standings.has_topic(topic).then_some(standings),
+            place,
+            rejoined: self.find_author(author),
+        }
     }
 }
 
 /// The members that must not get a message now: they get it later, got it elsewhere, or sent it.
 pub(crate) struct Excluded<'a> {
-    out_of_step: Option<Ref<'a, OutOfStep>>,
+    /// `None` if all members of the topic are in step.
+    standings: Option<Ref<'a, Standings>>,
     place: LogPlace,
     rejoined: Option<MemberId>,
 }
@@ -311,13 +235,13 @@ impl Excluded<'_> {
         if self.rejoined == Some(member) {
             return true;
         }
-        match self.out_of_step.as_ref().and_then(|members| members.get(&member)) {
-            Some((_, Standing::Ahead { heard, .. })) => heard.place >= self.place,
+        match self.standings.as_ref().and_then(|standings| standings.get(member)) {
+            Some(Standing::Ahead { heard, .. }) => heard.place >= self.place,
             standing => standing.is_some(),
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.out_of_step.is_none() && self.rejoined.is_none()
+        self.standings.is_none() && self.rejoined.is_none()
     }
 }

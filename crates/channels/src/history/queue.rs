@@ -38,6 +38,20 @@ pub(crate) struct Serial(u64);
 impl Serial {
     /// A number that is higher than that of any queued item.
     pub(super) const MAX: Self = Self(u64::MAX);
+
+    /// The number of the item that comes `count` items later.
+    pub(crate) fn plus(self, count: u64) -> Self {
+        Self(self.0 + count)
+    }
+}
+
+/// The items in the queues of all workers.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WaitingItems {
+    /// The workers whose queue is not empty.
+    pub(crate) workers: WorkerSet,
+    pub(crate) oldest: Serial,
+    pub(crate) newest: Serial,
 }
 
 #[derive(Debug, Default)]
@@ -89,9 +103,13 @@ impl FeedQueues {
         self.account.set(self.busy.iter().map(|worker| self.by_worker[*worker].bytes).max().unwrap_or(0));
     }
 
-    /// The workers whose queue is not empty, and the serial number of the item that was queued last.
-    pub(super) fn waiting(&self) -> (WorkerSet, Serial) {
-        (self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker)), self.newest)
+    pub(super) fn waiting(&self) -> WaitingItems {
+        let fronts = self.busy.iter().filter_map(|worker| self.by_worker[*worker].items.front());
+        WaitingItems {
+            workers: self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker)),
+            oldest: fronts.map(|(serial, _)| *serial).min().unwrap_or(self.newest),
+            newest: self.newest,
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -13,8 +13,9 @@ use wingbeat_phoenix::Topic;
 
 use super::feed::Feed;
 use super::memory::KeptRecord;
-use super::progress::{Standing, WorkerProgress};
+use super::progress::WorkerProgress;
 use super::request::{HistoryRequest, Recovery, RecoveryState};
+use super::standings::Standing;
 use super::state::HistoryId;
 use crate::delivery::{Author, Broadcast, Interest, Member, MemberIndex, Position, Registry, SubscriberId};
 
@@ -97,7 +98,7 @@ impl Replay<'_> {
     /// Sends missed messages until the member has all that its worker has delivered, or its connection is congested.
     pub(crate) fn resume(&self, client: &mut impl ReplayClient) {
         let Self { feed, progress, topic, member, .. } = *self;
-        let Some(Standing::Behind { heard, author }) = progress.standing(topic, member.id) else { return };
+        let Some(Standing::Behind { heard, author }) = progress.standing(member.id) else { return };
         let Some(history) = feed.patterns().find(topic) else { return };
         let standing = self.send_missed(history, heard, author, client);
         progress.set(topic, member, standing);

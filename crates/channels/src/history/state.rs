@@ -89,7 +89,7 @@ pub(crate) struct LogState {
     memories: Box<[HistoryMemory]>,
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
     last: LogPlace,
-    replayed: ReplayCache,
+    pub(super) replayed: ReplayCache,
     pub(super) checkpoints: CheckpointKeeper,
     pub(super) revocations: Revocations,
     /// The index of the history whose messages go to `revocations`. Its memory stays empty.
@@ -156,7 +156,6 @@ impl LogState {
             Some(HistoryId(index)) => self.memories[index].add(broadcast, age, now.instant),
             None => {}
         }
-        self.replayed.handle_message();
     }
 
     /// Call this instead of [`add`](Self::add) for a message between nodes. `note` is `None` if this release cannot

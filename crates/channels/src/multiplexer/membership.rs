@@ -43,7 +43,10 @@ impl OpenSocket<'_> {
         let id = MemberId { connection: self.client.connection.id(), instance };
         let deliveries = Deliveries::of(cx.turn());
         let lane = deliveries.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
-        let member = Member { id, serializer: self.client.serializer, lane };
+        let member = Member { id, serializer: self.serializer_for(history.as_deref()), lane };
+        if self.gets_positions(&member) {
+            self.history_count.update(|count| count + 1);
+        }
         let index = match history {
             Some(asked) => self.recover(HistoryChannel { topic, join_ref: &join_ref, member }, &asked, interest, cx),
             None => deliveries.add_member(topic, member, interest),
@@ -64,7 +67,10 @@ impl OpenSocket<'_> {
     pub(super) fn leave_topic(&self, topic: &Topic, join: &ActiveJoin, cx: &mut transport::Context<'_>) {
         let Some(member_index) = join.member_index else { return };
         let id = MemberId { connection: self.client.connection.id(), instance: join.instance };
-        Deliveries::of(cx.turn()).remove_member(topic, id, member_index);
+        let removed = Deliveries::of(cx.turn()).remove_member(topic, id, member_index);
+        if removed.is_some_and(|member| self.gets_positions(&member)) {
+            self.history_count.update(|count| count - 1);
+        }
         self.pubsub().memory().release(self.join_bytes(topic, &join.join_ref));
         if let Some(cluster) = self.pubsub().cluster() {
             cluster.unsubscribe(topic);

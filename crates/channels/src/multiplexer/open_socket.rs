@@ -5,6 +5,7 @@
 //! Each topic of the client has a *slot*. A slot is idle, or busy while a callback waits; a busy slot queues further
 //! messages in its *mailbox*. `mod.rs` has a diagram of these stages.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +46,8 @@ pub(super) struct SocketState {
     /// The socket's membership in the topic whose name is the socket's id. Logouts and kicks are broadcast to that
     /// topic.
     member_index: Option<MemberIndex>,
+    /// The number of channels in which the client gets positions. With it, a heartbeat visits no channel.
+    history_count: Cell<u32>,
     /// The token bucket for the rate limit of this client's joins.
     joins: Bucket,
     rare: Option<Box<RareSocketState>>,
@@ -60,6 +63,7 @@ pub(super) struct OpenSocket<'a> {
     pub(super) slots: &'a mut TopicSlots,
     pub(super) instances: &'a mut u32,
     pub(super) member_index: &'a mut Option<MemberIndex>,
+    pub(super) history_count: &'a Cell<u32>,
     pub(super) joins: &'a mut Bucket,
     pub(super) rare: &'a mut Option<Box<RareSocketState>>,
     /// Set when all channels have ended with the connection. The `Multiplexer` then drops the socket's state after the
@@ -147,15 +151,21 @@ impl SocketState {
         } else {
             None
         };
-        let state =
-            Self { slots: TopicSlots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare };
+        let state = Self {
+            slots: TopicSlots::default(),
+            instances: SOCKET,
+            member_index,
+            history_count: Cell::new(0),
+            joins: Bucket::default(),
+            rare,
+        };
         (client, state)
     }
 
     #[inline]
     pub(super) fn view<'a>(&'a mut self, client: &'a Client, socket: &'a dyn AnySocket) -> OpenSocket<'a> {
-        let Self { slots, instances, member_index, joins, rare } = self;
-        OpenSocket { client, socket, slots, instances, member_index, joins, rare, has_ended: false }
+        let Self { slots, instances, member_index, history_count, joins, rare } = self;
+        OpenSocket { client, socket, slots, instances, member_index, history_count, joins, rare, has_ended: false }
     }
 }
 

@@ -15,8 +15,9 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
-use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position};
+use crate::delivery::{Broadcast, Interest, Member, MemberId, MemberIndex, Position};
 use crate::history::{Feed, HistoryAnswer, HistoryId, HistoryRequest, RecoveryState, ReplayClient, gap, not_kept};
+use crate::serializers::SerializerId;
 use crate::worker::Deliveries;
 
 /// A joining client's request for the history of a topic, with the id of that history.
@@ -35,10 +36,24 @@ pub(super) struct HistoryChannel<'a> {
 }
 
 impl OpenSocket<'_> {
+    /// The serializer of a new member. With a history, this is the variant of the client's serializer that also sends
+    /// the position of each broadcast.
+    pub(super) fn serializer_for(&self, request: Option<&RecoveryRequest>) -> SerializerId {
+        let own = self.client.serializer;
+        match request.and_then(|request| request.history) {
+            Some(_) => self.client.mounted.serializers.with_positions(own).unwrap_or(own),
+            None => own,
+        }
+    }
+
+    pub(super) fn gets_positions(&self, member: &Member) -> bool {
+        self.client.mounted.serializers.sends_positions(member.serializer)
+    }
+
     /// Adds a member to its topic, and answers its history request.
     pub(super) fn recover(
         &self,
-        channel @ HistoryChannel { topic, join_ref, mut member }: HistoryChannel<'_>,
+        channel @ HistoryChannel { topic, member, .. }: HistoryChannel<'_>,
         RecoveryRequest { history, request }: &RecoveryRequest,
         interest: Interest,
         cx: &mut transport::Context<'_>,
@@ -58,16 +73,14 @@ impl OpenSocket<'_> {
             return index;
         };
         let histories = self.pubsub().histories().expect("the topic has a history");
-        let serializers = &self.client.mounted.serializers;
-        // Switch to the variant of the client's serializer that also sends the position of each broadcast.
-        member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
         let feed = histories.feed();
         let deliveries = Deliveries::of(cx.turn());
         deliveries.catch_up(feed, cx.turn());
         let replay = deliveries.replay(feed, topic, member);
-        let mut client = ReplayOutput { socket: self, channel: HistoryChannel { topic, join_ref, member }, cx };
+        let mut client = ReplayOutput { socket: self, channel, cx };
         let index = replay.join(*history, request, interest, &mut client, Instant::now().into_std());
         deliveries.start_timer(feed, cx.turn());
+        histories.free_replays_later();
         index
     }
 
@@ -80,23 +93,27 @@ impl OpenSocket<'_> {
 
     /// Continues to send missed messages, because the client has read the earlier ones.
     pub(super) fn continue_recovery(&self, cx: &mut transport::Context<'_>) {
-        let Some(feed) = self.feed() else { return };
+        let Some(histories) = self.pubsub().histories() else { return };
+        let feed = histories.feed();
         let deliveries = Deliveries::of(cx.turn());
-        if deliveries.catch_up(feed, cx.turn()).is_in_step() {
+        if deliveries.catch_up(feed, cx.turn()).are_in_step(MemberId::channels_of(cx.id())) {
             return;
         }
         for channel @ HistoryChannel { topic, member, .. } in self.history_channels(&deliveries) {
             deliveries.replay(feed, topic, member).resume(&mut ReplayOutput { socket: self, channel, cx });
         }
+        histories.free_replays_later();
     }
 
     /// The payload of the reply to a heartbeat: the position up to which the client has got all messages of its topics
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
         let feed = self.feed()?;
+        if self.history_count.get() == 0 {
+            return None;
+        }
         let deliveries = Deliveries::of(cx.turn());
-        let members = self.history_channels(&deliveries).map(|channel| (channel.topic.clone(), channel.member.id));
-        let at = deliveries.catch_up(feed, cx.turn()).position(feed, members)?;
+        let at = deliveries.catch_up(feed, cx.turn()).position(feed, MemberId::channels_of(cx.id()))?;
         Payload::json(&json!({ "at": at.to_string() })).ok()
     }
 
@@ -118,8 +135,11 @@ impl OpenSocket<'_> {
         self.slots.iter().filter_map(|slot| {
             let join = slot.join()?;
             let member = deliveries.member(&slot.topic, join.member_index?)?;
-            let gets_positions = self.client.mounted.serializers.sends_positions(member.serializer);
-            gets_positions.then_some(HistoryChannel { topic: &slot.topic, join_ref: &join.join_ref, member })
+            self.gets_positions(&member).then_some(HistoryChannel {
+                topic: &slot.topic,
+                join_ref: &join.join_ref,
+                member,
+            })
         })
     }
 

@@ -15,11 +15,14 @@ use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};
 use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
-use crate::worker::{LocalDelivery, Missed, Removal};
+use crate::worker::{LocalDelivery, Missed, Removal, post};
 
 /// The space in the log for messages that the broker appends itself, such as broadcasts from SQL. They need it until
 /// all nodes have read them, even if no history keeps them.
 const BROKER_BYTES: usize = 64 << 20;
+
+/// A replayed message stays ready for further clients at least this long, and at most twice as long.
+const REPLAY_PERIOD: Duration = Duration::from_secs(5);
 
 /// The recent messages of all topics with history.
 pub(crate) struct Histories {
@@ -79,6 +82,25 @@ impl Histories {
 
     pub(crate) fn feed(&self) -> &Arc<Feed> {
         &self.feed
+    }
+
+    /// Starts the task that empties the cache of replayed messages, if one is needed. Call this after a replay.
+    pub(crate) fn free_replays_later(&self) {
+        let Some(workers) = self.local.workers() else { return };
+        if !self.feed.replays().take_timer() {
+            return;
+        }
+        let feed = self.feed.clone();
+        post::task(workers, post::first(workers), async move {
+            loop {
+                tokio::time::sleep(REPLAY_PERIOD).await;
+                let mut replays = feed.replays();
+                replays.handle_timeout();
+                if !replays.take_timer() {
+                    return;
+                }
+            }
+        });
     }
 
     /// The driver that appends to the shared log and reads it, if this node is in a cluster.

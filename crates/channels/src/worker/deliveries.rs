@@ -128,9 +128,9 @@ impl Deliveries {
         count.unwrap_or(0)
     }
 
-    pub(crate) fn remove_member(&self, topic: &Topic, member: MemberId, index: MemberIndex) {
-        self.registry.unsubscribe(topic, index);
-        self.progress.forget(topic, member);
+    pub(crate) fn remove_member(&self, topic: &Topic, member: MemberId, index: MemberIndex) -> Option<Member> {
+        self.progress.forget(member);
+        self.registry.unsubscribe(topic, index)
     }
 
     /// Drops all later replies of a channel that was kicked or has expired. Returns `false` if its connection has too

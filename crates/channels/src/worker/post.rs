@@ -26,10 +26,14 @@ use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding, 
 use super::deliveries::Deliveries;
 use super::event::{LastItem, WorkerEvent};
 use crate::delivery::WorkerSet;
-use crate::history::{Feed, Serial};
+use crate::history::{Feed, Serial, WaitingItems};
 
 /// The number of receivers of an event that goes to a single worker, whose inbox then counts all of its memory.
 const ONE_RECEIVER: usize = 1;
+
+/// The most messages of histories that one event delivers. A worker can serve its clients only between two events, and
+/// a node that catches up with its broker reads thousands of messages at once.
+const ITEMS_PER_EVENT: u64 = 64;
 
 /// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
@@ -127,6 +131,10 @@ struct HistoryEvents {
 #[derive(Default)]
 struct PostedHistory {
     last: Weak<LastItem>,
+    /// The last item that the event delivers.
+    upto: Serial,
+    /// The last item to which the event may be extended.
+    limit: Serial,
     /// The value of `HistoryEvents::others` when the event was posted.
     others: u64,
 }
@@ -176,24 +184,36 @@ impl Poster {
 
     /// Makes the workers deliver the messages that are in their queues of `feed` now.
     pub(super) fn post_history(&self, feed: &Arc<Feed>) -> Result<(), SendError> {
-        let (to, last) = feed.waiting();
-        self.for_each(to, |worker| self.post_or_merge(worker, feed, last).inspect_err(|_| feed.discard(worker.index())))
+        let waiting = feed.waiting();
+        let post = |worker| self.post_or_merge(worker, feed, waiting).inspect_err(|_| feed.discard(worker.index()));
+        self.for_each(waiting.workers, post)
     }
 
-    /// Makes `worker` deliver its queue of `feed` up to the message `last`.
-    fn post_or_merge(&self, worker: WorkerId, feed: &Arc<Feed>, last: Serial) -> Result<(), SendError> {
+    /// Makes `worker` deliver those of the `waiting` items that are in its queue of `feed`.
+    fn post_or_merge(&self, worker: WorkerId, feed: &Arc<Feed>, waiting: WaitingItems) -> Result<(), SendError> {
         let histories = &self.histories[worker.index()];
         let mut newest = histories.newest.lock();
         let others = histories.others.load(Ordering::Acquire);
         let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
         let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.others == others);
-        // If the newest event still waits in the inbox, extend it to the message `last` instead of posting another.
-        if may_merge && newest.last.upgrade().is_some_and(|waiting| waiting.extend(last)) {
+        // If the newest event still waits in the inbox and has space, extend it instead of posting another.
+        if may_merge
+            && waiting.newest <= newest.limit
+            && newest.last.upgrade().is_some_and(|last| last.extend(waiting.newest))
+        {
+            newest.upto = waiting.newest;
             return Ok(());
         }
-        let last = Arc::new(LastItem::new(last));
-        *newest = PostedHistory { last: Arc::downgrade(&last), others };
-        event(&self.workers, worker, WorkerEvent::History(feed.clone(), last))
+        loop {
+            let limit = waiting.oldest.max(newest.upto).plus(ITEMS_PER_EVENT);
+            let upto = waiting.newest.min(limit);
+            let last = Arc::new(LastItem::new(upto));
+            *newest = PostedHistory { last: Arc::downgrade(&last), upto, limit, others };
+            event(&self.workers, worker, WorkerEvent::History(feed.clone(), last))?;
+            if upto == waiting.newest {
+                return Ok(());
+            }
+        }
     }
 
     /// Calls `post` for all workers in `to`, and then returns the first error. If `to` is empty, it still fails if the

@@ -7,7 +7,7 @@
 //! | input | the messages of clients, from their first byte until they are handled |
 //! | output | the messages that clients have not read yet |
 //! | queues | the workers' inboxes, and the queues of brokers, histories and rooms |
-//! | the rest | histories, compressors, the backend's requests, the program, and what the allocator wastes |
+//! | the rest | histories and their replays, compressors, the backend's requests, the program, and what the allocator wastes |
 //!
 //! As clients come, the first three shrink to a sixteenth each. The last one must not shrink, because an allocator wastes
 //! the most when large messages come and go between the small blocks of many clients.
@@ -162,6 +162,12 @@ impl ServerMemory {
     #[must_use]
     pub fn history_bytes(&self) -> usize {
         self.assumed_bytes() / 16
+    }
+
+    /// The memory for the messages of histories that stay encoded for returning clients. It shrinks with the quarters.
+    #[must_use]
+    pub fn replay_bytes(&self) -> usize {
+        self.quarter_bytes() / 2
     }
 
     /// Warns if `limit`, which a user has set, allows `bytes` while the server has only `max_bytes` for it.

@@ -21,7 +21,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use wingbeat_phoenix::{Payload, Topic};
 
 pub(super) use self::reading::EntryTiming;
@@ -31,7 +31,8 @@ use super::checkpoints::LogShare;
 use super::entry::LogMessage;
 use super::marks::Marks;
 use super::moment::Moment;
-use super::queue::{FeedItem, FeedQueues, Serial};
+use super::queue::{FeedItem, FeedQueues, Serial, WaitingItems};
+use super::replayed::ReplayCache;
 use super::state::{HistoryId, LogState, Patterns};
 use super::strays::BypassReports;
 use super::summary::KeptMessages;
@@ -161,6 +162,11 @@ impl Feed {
         self.patterns.find(topic).map(|history| self.state().recent(history, topic, now)).unwrap_or_default()
     }
 
+    /// The cache of replayed messages.
+    pub(crate) fn replays(&self) -> MappedMutexGuard<'_, ReplayCache> {
+        MutexGuard::map(self.state(), |state| &mut state.replayed)
+    }
+
     /// Describes the kept messages of `topic`; `None` if it has no history.
     pub(crate) fn describe(&self, topic: &str, now: Instant) -> Option<KeptMessages> {
         let history = self.patterns.find(topic)?;
@@ -230,8 +236,8 @@ impl Feed {
         self.queues()?.passed(worker)
     }
 
-    /// The workers whose queue is not empty, and the serial number of the item that was queued last.
-    pub(crate) fn waiting(&self) -> (WorkerSet, Serial) {
+    /// The items that the workers have not taken yet.
+    pub(crate) fn waiting(&self) -> WaitingItems {
         self.queues().map(|queues| queues.waiting()).unwrap_or_default()
     }
 

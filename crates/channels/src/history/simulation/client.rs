@@ -96,7 +96,7 @@ impl HistoryClient {
         if let Some(ClientLink { node, worker, member, index: Some(index), .. }) = self.link.take() {
             let (worker, topic) = (&nodes[node].workers[worker], &world.topics[self.topic]);
             worker.registry.unsubscribe(topic, index);
-            worker.progress.forget(topic, member.id);
+            worker.progress.forget(member.id);
         }
     }
 
@@ -140,10 +140,10 @@ impl HistoryClient {
 
     /// Simulates a heartbeat, whose reply gives the client a position. Before the worker has handled the join, that
     /// position stands for another topic of the same connection.
-    pub(super) fn beat(&mut self, nodes: &[HistoryNode], world: &HistoryWorld) {
+    pub(super) fn beat(&mut self, nodes: &[HistoryNode]) {
         let Some(link) = &mut self.link else { return };
-        let (node, member) = (&nodes[link.node], (world.topics[self.topic].clone(), link.member.id));
-        let at = node.workers[link.worker].progress.position(&node.feed, [member].into_iter());
+        let node = &nodes[link.node];
+        let at = node.workers[link.worker].progress.position(&node.feed, link.member.id..=link.member.id);
         link.frames.extend(at.map(ServerFrame::Heartbeat));
     }
 

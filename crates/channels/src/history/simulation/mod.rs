@@ -238,7 +238,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
             48..55 => nodes[node].turn(worker, usize::MAX, &mut clients, world),
             55..78 => drop(clients[client].receive(&nodes, world)?),
             78..90 => prepare(client, &mut clients, &nodes, world).join(&mut nodes, world),
-            90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes, world),
+            90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes),
             93..95 => clients[client].cut(&nodes, world),
             95 => {
                 // A client that has read everything and returns at once is often ahead of its next worker.

@@ -222,7 +222,7 @@ impl HistoryNode {
 
     /// Posts an event to each worker that has queued items, which makes the worker deliver them.
     fn post_events(&mut self) {
-        let (to, last) = self.feed.waiting();
+        let crate::history::WaitingItems { workers: to, newest: last, .. } = self.feed.waiting();
         for (_, worker) in self.workers.iter_mut().enumerate().filter(|(index, _)| to.contains(*index)) {
             if worker.events.back() != Some(&last) {
                 worker.events.push_back(last);
