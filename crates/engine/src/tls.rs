@@ -37,7 +37,7 @@ impl BrokerTls {
     /// # Errors
     /// A file cannot be used.
     pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Fault> {
-        let mut config = ClientTls { listed_by, ..ClientTls::new(self.policy.load()?) }.config()?;
+        let mut config = ClientTls::new(self.policy.load()?).config_for_listed(listed_by)?;
         if let Some((chain, key)) = &self.client_certificate {
             Identity::read(chain, key)?.add_to(&mut config).map_err(|error| explain(&error))?;
         }

@@ -81,8 +81,6 @@ pub struct ClientTls {
     pub trust: Trust,
     /// Whether the certificate must name the host. Only PostgreSQL's `sslmode` turns this off.
     pub checks_name: bool,
-    /// A name that a server may prove instead of its IP address, because the host of that name has listed it.
-    pub listed_by: Option<DnsName<'static>>,
     /// Whether a root counts only if it is valid now and may issue certificates, as in libpq. Default: no, as in rustls.
     pub checks_roots: bool,
     /// Default: TLS 1.2 and 1.3.
@@ -96,14 +94,7 @@ impl ClientTls {
     #[must_use]
     pub fn new(trust: Trust) -> Self {
         let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
-        Self {
-            trust,
-            checks_name: true,
-            listed_by: None,
-            checks_roots: false,
-            versions: rustls::DEFAULT_VERSIONS,
-            provider,
-        }
+        Self { trust, checks_name: true, checks_roots: false, versions: rustls::DEFAULT_VERSIONS, provider }
     }
 
     /// Builds the configuration, without a client certificate.
@@ -111,12 +102,21 @@ impl ClientTls {
     /// # Errors
     /// The system's verifier cannot be loaded, or the provider has none of the versions.
     pub fn config(&self) -> Result<ClientConfig, Error> {
-        let builder =
-            ClientConfig::builder_with_provider(self.provider.clone()).with_protocol_versions(self.versions)?;
-        Ok(builder.dangerous().with_custom_certificate_verifier(self.verifier()?).with_no_client_auth())
+        self.config_for_listed(None)
     }
 
-    fn verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+    /// As [`config`](Self::config), but a server may prove the name `listed_by` instead of its IP address, because the
+    /// host of that name has listed it. [`Trust::Platform`] does not allow this.
+    ///
+    /// # Errors
+    /// As [`config`](Self::config).
+    pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Error> {
+        let builder =
+            ClientConfig::builder_with_provider(self.provider.clone()).with_protocol_versions(self.versions)?;
+        Ok(builder.dangerous().with_custom_certificate_verifier(self.verifier(listed_by)?).with_no_client_auth())
+    }
+
+    fn verifier(&self, listed_by: Option<DnsName<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
         let trust = match &self.trust {
             Trust::Platform => return system::verifier(&self.provider),
             Trust::System => Some(TrustedRoots::public(system::roots())),
@@ -126,7 +126,7 @@ impl ClientTls {
         Ok(Arc::new(CertificateVerifier {
             trust,
             checks_name: self.checks_name,
-            listed_by: self.listed_by.clone().map(Into::into),
+            listed_by: listed_by.map(Into::into),
             checks_root_dates: self.checks_roots,
             algorithms: self.provider.signature_verification_algorithms,
         }))
