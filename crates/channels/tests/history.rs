@@ -3,6 +3,7 @@
 
 mod behind;
 mod busy_workers;
+mod crowds;
 mod deploys;
 mod outages;
 mod slow;

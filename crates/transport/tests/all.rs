@@ -16,6 +16,7 @@ mod commands;
 mod cowboy_callbacks;
 mod cowboy_endings;
 mod cowboy_options;
+mod crowds;
 mod deciding;
 mod drain;
 mod duplex;

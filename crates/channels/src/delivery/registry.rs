@@ -288,7 +288,7 @@ impl Registry {
 pub(crate) mod tests {
     use super::*;
     use crate::delivery::Interests;
-    use crate::delivery::WhenSlow;
+    use crate::delivery::{SOCKET, WhenSlow};
     use crate::serializers::{SerializerId, Serializers};
     use proptest::prelude::*;
     use std::sync::{Arc, mpsc};
@@ -310,13 +310,20 @@ pub(crate) mod tests {
 
     /// The id of a real connection, for tests that need any `ConnectionId`.
     pub(crate) fn connection() -> ConnectionId {
+        let [id] = connections();
+        id
+    }
+
+    fn connections<const N: usize>() -> [ConnectionId; N] {
         let (_, running) = Server::new(Config::default().with_threads(1)).into_service().expect("a worker");
-        let (sender, opened) = mpsc::channel();
-        let upgrade = Upgrade::without_handshake(Box::new(IdReporter(sender)), Arc::new(SocketOptions::default()));
         let workers = running.workers();
-        let (stream, _client) = memory(MemoryLimits::default());
-        workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("there is space");
-        opened.recv().expect("it opens")
+        std::array::from_fn(|_| {
+            let (sender, opened) = mpsc::channel();
+            let upgrade = Upgrade::without_handshake(Box::new(IdReporter(sender)), Arc::new(SocketOptions::default()));
+            let (stream, _client) = memory(MemoryLimits::default());
+            workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("there is space");
+            opened.recv().expect("it opens")
+        })
     }
 
     /// A member whose serializer and delivery rules depend on `instance`.
@@ -345,6 +352,32 @@ pub(crate) mod tests {
         };
         assert_eq!(walked("tick"), [lanes[3], lanes[1]]);
         assert_eq!(walked("presence_diff"), []);
+    }
+
+    #[test]
+    fn a_kick_mutes_only_its_connection_also_after_joins_and_leaves() {
+        let registry = Registry::default();
+        let topic = Topic::from("room:1");
+        let interests = Arc::<Interests>::default();
+        let serializer = SerializerId::all().next().expect("one");
+        let join = |connection, instance| {
+            let member = Member { id: MemberId { connection, instance }, serializer, lane: DeliveryLane::FAST };
+            registry.subscribe(&topic, member, interests.add(&topic, 0))
+        };
+        let is_muted = |index| registry.member(&topic, index).expect("a member").lane == DeliveryLane::MUTED;
+        let [ann, bob, cleo] = connections();
+        let socket = join(ann, SOCKET);
+        registry.mute(&topic, ann);
+        let first = [join(ann, 1), join(bob, 1)];
+        registry.mute(&topic, ann);
+        assert_eq!(first.map(is_muted), [true, false]);
+
+        // Cleo gets the index that Ann has had.
+        registry.unsubscribe(&topic, first[0]);
+        let later = [join(cleo, 1), join(ann, 2)];
+        registry.mute(&topic, ann);
+        assert_eq!(later.map(is_muted), [false, true]);
+        assert!(!is_muted(socket));
     }
 
     #[test]
