@@ -27,10 +27,10 @@ fn working_server(done: Arc<AtomicUsize>) -> TestServer {
 #[test]
 fn a_message_overtakes_the_first_messages_of_new_clients() {
     let server = working_server(Arc::default());
-    let mut bystander = server.connect();
+    let mut bystander = server.open("/");
     bystander.send_text("join");
     bystander.recv_text();
-    let mut crowd = Vec::from_iter((0..60).map(|_| server.connect()));
+    let mut crowd = Vec::from_iter((0..60).map(|_| server.open("/")));
 
     let held = hold(server.workers());
     for client in &mut crowd {
@@ -49,7 +49,7 @@ fn a_message_overtakes_the_first_messages_of_new_clients() {
 fn slow_commands_keep_their_order_and_let_a_message_pass() {
     let done = Arc::new(AtomicUsize::new(0));
     let server = working_server(done.clone());
-    let mut bystander = server.connect();
+    let mut bystander = server.open("/");
     bystander.send_text("join");
     bystander.recv_text();
 

@@ -49,7 +49,8 @@ struct Http1Connection {
 
 impl HttpContext {
     /// Serves a connection until it ends or is upgraded, or the server stops.
-    pub(super) fn spawn_http1(self, io: RewoundStream, source: RequestSource, permit: HttpPermit) {
+    pub(super) fn spawn_http1(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
+        io.writes_at_once = true;
         let config = &self.server.config;
         let mut builder = Builder::new();
         builder.half_close(config.half_close).keep_alive(source.reserve_cause.is_none());

@@ -20,7 +20,8 @@ pub(crate) struct RewoundStream {
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.
     has_ended: bool,
-    has_written: bool,
+    /// The next write does not ask tokio, which learns only at its next poll of all sockets that a new one is writable.
+    pub(super) writes_at_once: bool,
     /// The stream had no space for the last write.
     pub(super) is_blocked: bool,
     progress: Option<WriteProgress>,
@@ -28,7 +29,7 @@ pub(crate) struct RewoundStream {
 
 impl RewoundStream {
     pub(crate) fn new(early: Bytes, stream: AsyncStream) -> Self {
-        Self { early, stream, has_ended: false, has_written: false, is_blocked: false, progress: None }
+        Self { early, stream, has_ended: false, writes_at_once: false, is_blocked: false, progress: None }
     }
 
     /// Counts from now on how often the stream accepts output again after it was full.
@@ -84,8 +85,8 @@ impl AsyncWrite for RewoundStream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // tokio learns only at its next poll of all sockets that a new one is writable. After an error, it tries again.
-        if !std::mem::replace(&mut self.has_written, true)
+        // After an error, tokio's write waits or reports it.
+        if std::mem::take(&mut self.writes_at_once)
             && let AsyncStream::Tcp(stream) = &self.stream
             && let Ok(count) = SockRef::from(stream).send_vectored(slices)
         {
