@@ -68,15 +68,17 @@ describe("a node with host names", { concurrency: true }, () => {
   });
 
   for (const { name, skip } of brokersFor(["redis"], ["redis"])) {
-    test("finds the primary of Redis although a replica has the first address, and answers sooner", { ...limit, skip }, async (t) => {
-      const primary = await Broker.start(t, name);
-      const relay = await FaultyProxy.start(primary.url, t);
-      relay.delay(20);
-      const url = relay.reroute(primary.url);
-      const options = `--bind 127.0.0.2 --port ${new URL(url).port} --dir ${folder} --replicaof 127.0.0.1 ${primary.port}`;
-      await new Program(["redis-server", ...options.split(" ")], { t, isQuiet: true }).untilPrints(/Ready to accept/);
-      const node = await serve(t, `--redis ${withHost(url, "0.test")}`, { LD_PRELOAD });
-      assert.doesNotMatch(node.output, /cannot be reached/);
-    });
+    for (const [what, more] of Object.entries({ answers: "", refuses: " --requirepass other" })) {
+      test(`finds the primary of Redis although a replica has the first address, and ${what} sooner`, { ...limit, skip }, async (t) => {
+        const primary = await Broker.start(t, name);
+        const relay = await FaultyProxy.start(primary.url, t);
+        relay.delay(20);
+        const url = relay.reroute(primary.url);
+        const options = `--bind 127.0.0.2 --port ${new URL(url).port} --dir ${folder} --replicaof 127.0.0.1 ${primary.port}${more}`;
+        await new Program(["redis-server", ...options.split(" ")], { t, isQuiet: true }).untilPrints(/Ready to accept/);
+        const node = await serve(t, `--redis ${withHost(url, "0.test")}`, { LD_PRELOAD });
+        assert.doesNotMatch(node.output, /cannot be reached/);
+      });
+    }
   }
 });

@@ -82,6 +82,7 @@ mod engine_packet;
 
 // A private file of the Redis adapter: the decoder of replies.
 #[rustfmt::skip]
+#[allow(dead_code, reason = "the fuzzer only decodes")]
 #[path = "../../crates/redis/src/replies.rs"]
 mod reply_decoder;
 

@@ -13,7 +13,7 @@ use wingbeat_engine::{ConnectError, Session};
 use crate::address::ServerAddress;
 use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
-use crate::search::ServerSearch;
+use crate::search::{ServerSearch, WantedServer};
 use crate::server_connection::ServerConnection;
 use crate::stream::ServerStream;
 
@@ -80,7 +80,8 @@ pub(crate) async fn dial_sentinel(
 ) -> RedisResult<ServerConnection> {
     let handler = PushHandler::default();
     handler.get_or_init(|| Box::new(handle_push));
-    ServerSearch::DEFAULT.connect(address, |stream| log_in(address, stream, handler.clone())).await
+    let search = ServerSearch { wanted: WantedServer::Sentinel, ..ServerSearch::DEFAULT };
+    search.connect(address, |stream| log_in(address, stream, handler.clone())).await
 }
 
 /// Once it is set, this function gets the published messages of a connection, and its end.

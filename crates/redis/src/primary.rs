@@ -1,8 +1,8 @@
 //! Finds the primary: the one server on which all nodes publish, and which has the log. A message that is published on
 //! a replica does not reach the other servers.
 
-use std::collections::VecDeque;
-
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use redis::{ConnectionAddr, RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
@@ -40,23 +40,35 @@ impl ServerDirectory {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
         addresses.extend(learnt.into_iter().filter(|new| self.addresses.iter().all(|old| old.addr() != new.addr())));
-        let mut reasons = Vec::new();
-        let mut is_refused = false;
+        let open = &open;
+        let ask = |address: ServerAddress, on_replica| async move {
+            let search = ServerSearch { on_replica, ..ServerSearch::DEFAULT };
+            self.ask(&address, search, key, open).await.map_err(|error| (address, error))
+        };
+
         // An address that leads to a replica is tried again only after all others, one of which is usually the primary.
+        // These retries run together, because a failover may promote any of their servers.
         let at_first = if addresses.len() == 1 { OnReplica::Retry } else { OnReplica::GiveUp };
-        let mut waiting = VecDeque::from_iter(addresses.into_iter().map(|address| (address, at_first)));
-        while let Some((address, on_replica)) = waiting.pop_front() {
-            match self.ask(&address, ServerSearch { on_replica, ..ServerSearch::DEFAULT }, key, &open).await {
+        let mut retries = FuturesUnordered::new();
+        let mut failures = Vec::new();
+        for address in addresses {
+            match ask(address, at_first).await {
                 Ok(primary) => return Ok(primary),
-                Err(error) if on_replica == OnReplica::GiveUp && has_reached_replica(&error) => {
-                    waiting.push_back((address, OnReplica::Retry));
+                Err((address, error)) if at_first == OnReplica::GiveUp && has_reached_replica(&error) => {
+                    retries.push(ask(address, OnReplica::Retry));
                 }
-                Err(error) => {
-                    is_refused |= matches!(error, ConnectError::Refused(_));
-                    reasons.push(format!("{}: {error}", address.addr()));
-                }
+                Err(failure) => failures.push(failure),
             }
         }
+        while let Some(retried) = retries.next().await {
+            match retried {
+                Ok(primary) => return Ok(primary),
+                Err(failure) => failures.push(failure),
+            }
+        }
+
+        let is_refused = failures.iter().any(|(_, error)| matches!(error, ConnectError::Refused(_)));
+        let reasons = Vec::from_iter(failures.iter().map(|(address, error)| format!("{}: {error}", address.addr())));
         let reasons = reasons.join("; ").into();
         Err(if is_refused { ConnectError::Refused(reasons) } else { ConnectError::Unreachable(reasons) })
     }

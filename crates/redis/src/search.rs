@@ -36,6 +36,7 @@ pub(crate) enum WantedServer {
     Primary,
     /// Any server of a Redis Cluster will do, because it can name the primary.
     PrimaryOrCluster,
+    Sentinel,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,13 +65,15 @@ impl ServerSearch {
         while let Some(attempt) = attempts.next().await {
             match attempt {
                 Ok(connection) => return Ok(connection),
-                Err(error) if error.kind() == ErrorKind::AuthenticationFailed => return Err(error),
+                // All Sentinels are alike, and the caller tries again with a password.
+                Err(error) if is_refusal(&error) && self.wanted == WantedServer::Sentinel => return Err(error),
                 Err(error) if is_replica(&error) && self.on_replica == OnReplica::GiveUp => return Err(error),
                 Err(error) => errors.push(error),
             }
         }
         // The answer of a server says more than an address at which none listens.
-        let error = errors.into_iter().max_by_key(|error| (!error.is_io_error(), !error.is_connection_refusal()));
+        let rank = |error: &RedisError| (is_refusal(error), !error.is_io_error(), !error.is_connection_refusal());
+        let error = errors.into_iter().max_by_key(rank);
         Err(error.unwrap_or_else(|| io::Error::other("the host has no address").into()))
     }
 
@@ -103,6 +106,10 @@ impl ServerSearch {
 /// Whether `error` is that of [`ServerSearch::check`].
 pub(crate) fn is_replica(error: &RedisError) -> bool {
     error.kind() == ErrorKind::Client && error.detail() == Some(REPLICA)
+}
+
+fn is_refusal(error: &RedisError) -> bool {
+    error.kind() == ErrorKind::AuthenticationFailed
 }
 
 /// Adds the server to the error of a refused login. It need not be the server in the URL.

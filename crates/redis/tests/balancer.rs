@@ -3,12 +3,13 @@
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
+use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::{Config, Endpoint, History, not_found};
-use wingbeat_engine::hooks::HeldPort;
+use wingbeat_engine::hooks::{DistantLink, HeldPort};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
 use wingbeat_testkit::PATIENCE;
@@ -95,4 +96,15 @@ async fn a_node_leaves_a_former_primary_on_which_it_only_subscribes() {
     let [old, new] = if channels.is_empty() { [other, one] } else { [one, other] };
     let _closed = cut_off(&old);
     says(&new, "PUBSUB NUMSUB wingbeat:{default}:all", "int(1)").await;
+}
+
+/// The last address leads to a replica for the first connections, and then to the primary.
+#[tokio::test]
+async fn a_promoted_server_does_not_wait_until_the_other_replicas_are_given_up_in_time() {
+    let Some([primary, replica]) = primary_and_replica("").await else { return };
+    let distant = DistantLink::start(&replica, Duration::from_millis(20));
+    let promoted = balancer(&[[&replica; 2].as_slice(), &[&primary; 20]].concat());
+    let node = Node::start(Redis::connect(format!("{},{promoted}", distant.url())));
+    node.append(1).await;
+    assert!(distant.count("HELLO") < 32, "{} greetings of the replica", distant.count("HELLO"));
 }
