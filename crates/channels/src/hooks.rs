@@ -98,7 +98,7 @@ pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Re
 /// Call this before a broadcast whose sender waits for the outcome.
 ///
 /// # Errors
-/// The broadcast is too large for the broker, or needs the shared log while that is unavailable.
+/// The broadcast is too large for the broker, or the broker cannot take it now.
 pub fn check_broker(
     endpoint: &EndpointHandle,
     topic: &Topic,

@@ -108,9 +108,11 @@ fn a_request_that_is_certain_to_fail_sends_nothing() {
     let node = Node::start();
     let mut bob = node.member("plain", false);
     node.broker.change(|state| state.is_away = true);
-    let (status, body) = node.post(&["plain", "kept"], "refused");
-    assert_eq!(status, 503);
-    assert!(body.to_string().contains("nothing was sent"), "{body}");
+    for names in [["plain", "kept"], ["plain", "plain"]] {
+        let (status, body) = node.post(&names, "refused");
+        assert_eq!(status, 503);
+        assert!(body.to_string().contains("nothing was sent"), "{body}");
+    }
     node.broker.change(|state| state.is_away = false);
     assert_eq!(node.post(&["plain"], "sent").0, 202);
     assert_eq!(next_payload(&mut bob)["payload"]["text"], "sent");

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, events};
 
-use super::batch::check_log;
+use super::batch::{BatchError, check_log};
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
 use crate::cluster::{
@@ -77,6 +77,8 @@ impl PubSub {
         {
             TooLarge::check("a broadcast", bytes, histories.feed().max_entry_bytes())?;
             check_log(cluster, driver).map_err(|error| AdapterError::Engine(error.into()))?;
+        } else if !self.is_connected() {
+            return Err(AdapterError::Engine(BatchError::BrokerAway.into()).into());
         }
         Ok(())
     }
