@@ -19,7 +19,11 @@ use crate::alarms::AlarmTime;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A smaller difference between the clocks may come from their resolution.
-const MIN_SLEEP: Duration = Duration::from_millis(500);
+const MIN_STEP: Duration = Duration::from_millis(500);
+
+/// How much of a jump ahead may count as the correction of earlier steps back. If it is a sleep after all, credentials
+/// that were accepted after these steps last this much too long.
+const MAX_CORRECTION: Duration = Duration::from_secs(60);
 
 /// The sum of all sleeps so far.
 static SLEPT_MILLIS: AtomicU64 = AtomicU64::new(0);
@@ -27,8 +31,8 @@ static SLEPT_MILLIS: AtomicU64 = AtomicU64::new(0);
 /// Reports that `SLEPT_MILLIS` has grown.
 static WOKEN: Notify = Notify::const_new();
 
-/// The latest reading. Its first use starts the thread.
-static LATEST: LazyLock<Mutex<ClockReading>> = LazyLock::new(|| {
+/// Its first use starts the thread.
+static WATCH: LazyLock<Mutex<SleepWatch>> = LazyLock::new(|| {
     // If the system has no thread left, each `ExpiryTime::now` still notices a sleep.
     let _ = thread::Builder::new().name("wingbeat-clock".into()).spawn(|| {
         loop {
@@ -36,7 +40,7 @@ static LATEST: LazyLock<Mutex<ClockReading>> = LazyLock::new(|| {
             compare_clocks();
         }
     });
-    Mutex::new(ClockReading::now())
+    Mutex::new(SleepWatch { latest: ClockReading::now(), set_back: Duration::ZERO })
 });
 
 /// A point in time on a clock that also counts the sleeps of the machine.
@@ -78,6 +82,14 @@ impl std::ops::Add<Duration> for ExpiryTime {
     }
 }
 
+impl std::ops::Sub<Duration> for ExpiryTime {
+    type Output = Self;
+
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0 - duration)
+    }
+}
+
 impl AlarmTime for ExpiryTime {
     #[inline]
     fn has_passed(self) -> bool {
@@ -104,16 +116,47 @@ fn slept() -> Duration {
 }
 
 fn compare_clocks() {
-    let mut latest = LATEST.lock();
-    let earlier = std::mem::replace(&mut *latest, ClockReading::now());
-    if let Some(sleep) = latest.sleep_since(&earlier) {
+    let mut watch = WATCH.lock();
+    if let Some(sleep) = watch.handle_reading(ClockReading::now()) {
         SLEPT_MILLIS.fetch_add(sleep.as_millis() as u64, Ordering::Relaxed);
-        drop(latest);
+        drop(watch);
         WOKEN.notify_waiters();
     }
 }
 
+/// Finds the sleeps in a series of readings.
+struct SleepWatch {
+    latest: ClockReading,
+    /// How far the wall clock was set back, and not corrected since.
+    set_back: Duration,
+}
+
+impl SleepWatch {
+    /// Returns the sleep since the reading before.
+    fn handle_reading(&mut self, now: ClockReading) -> Option<Duration> {
+        let earlier = std::mem::replace(&mut self.latest, now);
+        let expected_from = earlier.wall + (now.before - earlier.after);
+        let expected_until = earlier.wall + (now.after - earlier.before);
+        if let Some(back) = step(now.wall, expected_from) {
+            self.set_back = (self.set_back + back).min(MAX_CORRECTION);
+        }
+        let ahead = step(expected_until, now.wall)?;
+        // A jump that goes further than all steps back is no correction.
+        if ahead >= self.set_back + MIN_STEP {
+            self.set_back = Duration::ZERO;
+            return Some(ahead);
+        }
+        self.set_back = self.set_back.saturating_sub(ahead);
+        None
+    }
+}
+
+fn step(from: SystemTime, to: SystemTime) -> Option<Duration> {
+    to.duration_since(from).ok().filter(|step| *step >= MIN_STEP)
+}
+
 /// The wall clock between two readings of the monotonic clock, so that a delayed thread does not look like a sleep.
+#[derive(Clone, Copy)]
 struct ClockReading {
     before: Instant,
     wall: SystemTime,
@@ -123,12 +166,6 @@ struct ClockReading {
 impl ClockReading {
     fn now() -> Self {
         Self { before: Instant::now(), wall: SystemTime::now(), after: Instant::now() }
-    }
-
-    fn sleep_since(&self, earlier: &Self) -> Option<Duration> {
-        let passed = self.wall.duration_since(earlier.wall).ok()?;
-        let sleep = passed.saturating_sub(self.after - earlier.before);
-        (sleep >= MIN_SLEEP).then_some(sleep)
     }
 }
 
@@ -150,7 +187,18 @@ mod tests {
             ("a delay in the earlier reading", [0, 100, 9], [10, 110, 10], None),
             ("a delay in the later reading", [0, 100, 0], [1, 110, 10], None),
         ] {
-            assert_eq!(reading(later).sleep_since(&reading(earlier)), sleep.map(Duration::from_secs), "{name}");
+            let mut watch = SleepWatch { latest: reading(earlier), set_back: Duration::ZERO };
+            assert_eq!(watch.handle_reading(reading(later)), sleep.map(Duration::from_secs), "{name}");
+        }
+        for (name, walls, slept) in [
+            ("corrected steps", [950, 1000, 950, 1000], 0),
+            ("a correction in two parts, and a sleep", [950, 970, 1000, 1010], 10),
+            ("a step back, and two sleeps", [950, 1950, 1960, 1960], 1010),
+            ("a long step back, and a sleep", [100, 900, 900, 900], 800),
+        ] {
+            let mut watch = SleepWatch { latest: reading([0, 1000, 0]), set_back: Duration::ZERO };
+            let sleeps = walls.into_iter().filter_map(|wall| watch.handle_reading(reading([0, wall, 0])));
+            assert_eq!(sleeps.sum::<Duration>().as_secs(), slept, "{name}");
         }
     }
 }

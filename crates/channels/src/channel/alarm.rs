@@ -30,11 +30,10 @@ const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
 pub(crate) fn next_notice(expiry: ExpiryTime) -> ExpiryTime {
-    let now = ExpiryTime::now();
     let remaining = expiry.remaining();
     let until_first_notice = remaining.saturating_sub(FIRST_NOTICE_LEAD);
     let pause = until_first_notice.max(remaining / 2).max(MIN_PAUSE);
-    if pause < remaining { now + pause } else { expiry }
+    expiry - remaining.saturating_sub(pause)
 }
 
 /// The timers of one channel. Most channels have none.
