@@ -6,10 +6,12 @@
 
 use std::borrow::ToOwned as _;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::string::String;
 use std::time::{Duration, Instant};
 use std::vec::Vec;
 use std::{io, thread, vec};
 
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::LogThrottle;
@@ -31,11 +33,25 @@ pub static FOR_BROKERS: Resolver = Resolver::new();
 pub struct Resolver {
     threads: Semaphore,
     warnings: LogThrottle,
+    slow_answers: Mutex<Vec<SlowAnswer>>,
+}
+
+/// The result of a slow lookup. Further connections use it for as long as it has taken, instead of waiting again.
+#[derive(Debug)]
+struct SlowAnswer {
+    host: String,
+    port: u16,
+    addresses: Vec<SocketAddr>,
+    until: Instant,
 }
 
 impl Resolver {
     const fn new() -> Self {
-        Self { threads: Semaphore::const_new(MAX_LOOKUPS), warnings: LogThrottle::new(Duration::from_secs(60)) }
+        Self {
+            threads: Semaphore::const_new(MAX_LOOKUPS),
+            warnings: LogThrottle::new(Duration::from_secs(60)),
+            slow_answers: Mutex::new(Vec::new()),
+        }
     }
 
     /// Returns the addresses of `host`, which may also be an IP address. Cancel-safe.
@@ -45,6 +61,9 @@ impl Resolver {
     pub async fn lookup(&'static self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(address, port)]);
+        }
+        if let Some(addresses) = self.slow_answer(host, port, Instant::now()) {
+            return Ok(addresses);
         }
         let host = host.to_owned();
         self.on_a_thread(move || self.ask_system(&host, port)).await
@@ -57,7 +76,23 @@ impl Resolver {
         if took >= SLOW && self.warnings.admit().is_some() {
             tracing::warn!(host, ?took, "a DNS lookup was slow: check that all nameservers of this machine answer");
         }
-        Ok(found?.collect())
+        let addresses = Vec::from_iter(found?);
+        if took >= SLOW {
+            let until = Instant::now() + took;
+            self.slow_answers.lock().push(SlowAnswer {
+                host: host.to_owned(),
+                port,
+                addresses: addresses.clone(),
+                until,
+            });
+        }
+        Ok(addresses)
+    }
+
+    fn slow_answer(&self, host: &str, port: u16, now: Instant) -> Option<Vec<SocketAddr>> {
+        let mut answers = self.slow_answers.lock();
+        answers.retain(|answer| now < answer.until);
+        answers.iter().rfind(|answer| answer.host == host && answer.port == port).map(|answer| answer.addresses.clone())
     }
 
     /// Runs `look_up` on a new thread. The resolver of the system cannot be interrupted and may take almost a minute.
@@ -98,6 +133,24 @@ mod tests {
         let has_ended = ended.recv_timeout(Duration::from_secs(30));
         drop(release);
         has_ended.expect("the runtime waits for the lookup");
+    }
+
+    #[tokio::test]
+    async fn a_slow_answer_serves_its_own_host_for_a_while() {
+        static RESOLVER: Resolver = Resolver::new();
+        // The resolver of the system refuses both names.
+        let host = "slow..invalid";
+        let addresses = vec!["127.0.0.7:9".parse().unwrap()];
+        let until = Instant::now() + Duration::from_secs(3_600);
+        RESOLVER.slow_answers.lock().push(SlowAnswer {
+            host: host.into(),
+            port: 9,
+            addresses: addresses.clone(),
+            until,
+        });
+        assert_eq!(RESOLVER.lookup(host, 9).await.unwrap(), addresses);
+        assert!(RESOLVER.lookup("other..invalid", 9).await.is_err());
+        assert_eq!(RESOLVER.slow_answer(host, 9, until), None);
     }
 
     #[tokio::test]
