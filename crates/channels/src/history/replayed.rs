@@ -16,7 +16,14 @@ const ENTRY_BYTES: usize = 80;
 /// The memory of a message's frames besides their content, roughly.
 const FRAMES_OVERHEAD_BYTES: usize = 400;
 
-/// The messages that were lately replayed. The oldest leave when the cache is full, and each at its second timeout.
+/// The cache keeps no copy of a message for this many replays. Otherwise it would fill up with private messages, which
+/// only the tabs of one user ask for.
+const PRIVATE_REPLAYS: u8 = 2;
+
+/// The messages that were lately replayed. Each leaves at its second timeout.
+///
+/// A full cache takes no more. If it dropped its oldest messages instead, topics whose clients come in turns would all
+/// displace each other.
 #[derive(Debug)]
 pub(crate) struct ReplayCache {
     context: Arc<BroadcastContext>,
@@ -31,8 +38,8 @@ pub(crate) struct ReplayCache {
 
 #[derive(Debug)]
 enum Replayed {
-    /// The cache keeps no copy yet. Otherwise private messages, which nobody asks for again, would fill it.
-    Once,
+    /// The number of replays so far.
+    Seldom(u8),
     Often(Broadcast),
 }
 
@@ -48,16 +55,19 @@ impl ReplayCache {
             return broadcast.clone();
         }
         let broadcast = record.to_broadcast(&self.context, topic);
-        if let Some(known) = known {
-            *known = Replayed::Often(broadcast.clone());
-            self.bytes += cached_bytes(&broadcast);
-        } else {
-            self.messages.insert(record.place(), Replayed::Once);
-            self.order.push_back(record.place());
-            self.bytes += ENTRY_BYTES;
-        }
-        while self.bytes > self.context.memory.replay_bytes() {
-            self.drop_oldest();
+        let free_bytes = self.context.memory.replay_bytes().saturating_sub(self.bytes);
+        match known {
+            Some(Replayed::Seldom(count)) if *count < PRIVATE_REPLAYS => *count += 1,
+            Some(known) if cached_bytes(&broadcast) <= free_bytes => {
+                *known = Replayed::Often(broadcast.clone());
+                self.bytes += cached_bytes(&broadcast);
+            }
+            None if ENTRY_BYTES <= free_bytes => {
+                self.messages.insert(record.place(), Replayed::Seldom(1));
+                self.order.push_back(record.place());
+                self.bytes += ENTRY_BYTES;
+            }
+            _ => {}
         }
         broadcast
     }
@@ -71,21 +81,15 @@ impl ReplayCache {
     /// Drops the messages that were already there at the last timeout.
     pub(crate) fn handle_timeout(&mut self) {
         self.has_timer = false;
-        while self.old_count > 0 {
-            self.drop_oldest();
+        for place in self.order.drain(..self.old_count) {
+            self.bytes -= ENTRY_BYTES;
+            if let Some(Replayed::Often(broadcast)) = self.messages.remove(&place) {
+                self.bytes -= cached_bytes(&broadcast);
+            }
         }
         self.old_count = self.order.len();
         self.order.shrink_to_fit();
         shrink(&mut self.messages);
-    }
-
-    fn drop_oldest(&mut self) {
-        let place = self.order.pop_front().expect("only messages are counted");
-        self.old_count = self.old_count.saturating_sub(1);
-        self.bytes -= ENTRY_BYTES;
-        if let Some(Replayed::Often(broadcast)) = self.messages.remove(&place) {
-            self.bytes -= cached_bytes(&broadcast);
-        }
     }
 }
 
@@ -115,9 +119,8 @@ mod tests {
         cache.broadcast(&"doc:1".into(), &KeptRecord::from_parts("edit", PayloadRef::Binary(&[7; 20_000]), None, stamp))
     }
 
-    fn replay_twice(cache: &mut ReplayCache, offset: u64) -> Broadcast {
-        replay(cache, offset);
-        replay(cache, offset)
+    fn replay_often(cache: &mut ReplayCache, offset: u64) -> Broadcast {
+        (0..=PRIVATE_REPLAYS).map(|_| replay(cache, offset)).reduce(|_, later| later).unwrap()
     }
 
     fn is_shared(cache: &mut ReplayCache, earlier: &Broadcast) -> bool {
@@ -126,29 +129,29 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_drops_only_its_oldest_messages_and_more_memory_keeps_more() {
+    fn messages_that_take_turns_are_shared_as_far_as_the_memory_allows() {
         for (mib, expected) in [(8, 15..25), (80, 150..250), (1024, 1000..1001)] {
             let mut cache = cache(mib);
-            let all = Vec::from_iter((0..1000).map(|offset| replay_twice(&mut cache, offset)));
-            let kept = all.iter().rev().take_while(|earlier| is_shared(&mut cache, earlier)).count();
-            assert!(expected.contains(&kept), "{kept} messages with {mib} MiB");
+            let replays = Vec::from_iter((0..3000).map(|number| replay(&mut cache, number % 1000)));
+            let shared = replays[2000..].iter().filter(|earlier| is_shared(&mut cache, earlier)).count();
+            assert!(expected.contains(&shared), "{shared} messages with {mib} MiB");
         }
     }
 
     #[test]
-    fn private_messages_do_not_displace_a_shared_one() {
+    fn the_messages_of_users_with_two_tabs_leave_space_for_a_shared_one() {
         let mut cache = cache(8);
-        let shared = replay_twice(&mut cache, 0);
-        for offset in 1..1000 {
-            replay(&mut cache, offset);
+        for number in 0..2000 {
+            replay(&mut cache, number / 2);
         }
+        let shared = replay_often(&mut cache, 1000);
         assert!(is_shared(&mut cache, &shared));
     }
 
     #[test]
     fn the_second_timeout_frees_a_message_and_an_empty_cache_needs_no_timer() {
         let mut cache = cache(8);
-        let shared = replay_twice(&mut cache, 0);
+        let shared = replay_often(&mut cache, 0);
         for _ in 0..2 {
             assert!(is_shared(&mut cache, &shared));
             assert!(cache.take_timer());

@@ -9,8 +9,7 @@ fn replayed_messages_are_shared_for_some_seconds() {
     let kept = || server.handle.history("chat:1").remove(0);
     // The timer must start again for a second storm.
     for _ in 0..2 {
-        kept();
-        let shared = kept();
+        let [.., shared] = [kept(), kept(), kept()];
         let is_freed = || !std::ptr::eq(kept().payload(), shared.payload());
         let time = server.running.clock().advance_until("the cache is empty", is_freed);
         assert!(time >= Duration::from_secs(4), "{time:?}");
