@@ -17,6 +17,7 @@ use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
 pub use crate::system::at_exit;
 use crate::worker::held_output::Holds;
+use crate::worker::inbox::Command;
 pub use crate::worker::own_task::OwnTask;
 use crate::worker::watchdog::WorkerActivity;
 use crate::workers::{Turn, WorkerId, Workers};
@@ -117,6 +118,14 @@ impl Workers {
         job: impl FnOnce(&mut Turn) + Send + 'static,
     ) -> Result<(), SendError> {
         self.inbox(worker).post_in_order(Box::new(job), bytes, is_refusable)
+    }
+
+    /// Lifts the limit on the time of a turn's commands, up to the last one that was posted to `worker`.
+    ///
+    /// # Errors
+    /// The worker has ended.
+    pub fn post_barrier(&self, worker: WorkerId) -> Result<(), SendError> {
+        self.inbox(worker).post_even_if_full(Command::Barrier)
     }
 
     /// Whether a drain or shutdown has begun.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use wingbeat_testkit::{block_on, eventually};
+use wingbeat_testkit::{PATIENCE, Peer, block_on};
 use wingbeat_transport::{
     ConnectionId, Context, EncodedMessage, MemoryClient, MemoryLimits, Message, Server, Turn, Upgrade, memory,
 };
@@ -24,12 +24,17 @@ fn working_server(done: Arc<AtomicUsize>) -> TestServer {
     probe_server(options(), answer).0
 }
 
+fn joined(server: &TestServer) -> Peer {
+    let mut client = server.open("/");
+    client.send_text("join");
+    client.recv_text();
+    client
+}
+
 #[test]
 fn a_message_overtakes_the_first_messages_of_new_clients() {
     let server = working_server(Arc::default());
-    let mut bystander = server.open("/");
-    bystander.send_text("join");
-    bystander.recv_text();
+    let mut bystander = joined(&server);
     let mut crowd = Vec::from_iter((0..60).map(|_| server.open("/")));
 
     let held = hold(server.workers());
@@ -46,12 +51,30 @@ fn a_message_overtakes_the_first_messages_of_new_clients() {
 }
 
 #[test]
+fn a_message_overtakes_the_last_messages_of_leaving_clients() {
+    let server = working_server(Arc::default());
+    let mut crowd = Vec::from_iter((0..60).map(|_| joined(&server)));
+    let mut bystander = joined(&server);
+
+    let held = hold(server.workers());
+    for client in &mut crowd {
+        client.send_text("leave");
+        client.hang_up();
+    }
+    bystander.send_text("heartbeat");
+    drop(held);
+    let earlier: usize = bystander.recv_text().parse().unwrap();
+    assert!(earlier < 61 + 40, "{earlier} messages came first");
+    for client in &mut crowd {
+        client.recv_text();
+    }
+}
+
+#[test]
 fn slow_commands_keep_their_order_and_let_a_message_pass() {
     let done = Arc::new(AtomicUsize::new(0));
     let server = working_server(done.clone());
-    let mut bystander = server.open("/");
-    bystander.send_text("join");
-    bystander.recv_text();
+    let mut bystander = joined(&server);
 
     let workers = server.workers();
     let held = hold(workers);
@@ -69,8 +92,9 @@ fn slow_commands_keep_their_order_and_let_a_message_pass() {
     drop(held);
     let earlier: usize = bystander.recv_text().parse().unwrap();
     assert!(earlier < 500, "{earlier} commands came first");
-    eventually("all commands have run", || done.load(Ordering::Relaxed) == 3_002);
-    assert!(order.try_iter().take(2_999).eq(0..2_999));
+    for number in 0..3_000 {
+        assert_eq!(order.recv_timeout(PATIENCE), Ok(number));
+    }
 }
 
 fn open_in_memory(server: &TestServer) -> (ConnectionId, MemoryClient) {
@@ -84,8 +108,8 @@ fn open_in_memory(server: &TestServer) -> (ConnectionId, MemoryClient) {
 /// With little memory, the worker rather writes than stores.
 #[test]
 fn a_full_write_buffer_leaves_writes_to_later_turns_and_loses_nothing() {
-    for (memory_bytes, is_spread) in [(1 << 30, true), (1 << 20, false)] {
-        let server = TestServer::start(Server::new(config().with_output_budget_bytes(memory_bytes)));
+    for (budget_bytes, is_spread) in [(1 << 30, true), (1 << 20, false)] {
+        let server = TestServer::start(Server::new(config().with_output_budget_bytes(budget_bytes)));
         let (ids, clients): (Vec<_>, Vec<_>) = (0..2_000).map(|_| open_in_memory(&server)).unzip();
         let private = |number: usize| format!("{number:>600}");
         let unwritten = in_turn(&server, move |turn| {

@@ -40,6 +40,8 @@ const ITEMS_PER_EVENT: u64 = 64;
 enum EventOrder {
     /// The worker first handles all that waits in its inbox.
     BehindInbox,
+    /// The same, and a worker with a backlog does not read the input of its clients first.
+    BeforeInput,
     /// The worker handles the event right after the callback.
     Next,
 }
@@ -64,8 +66,8 @@ fn rule(event: &WorkerEvent) -> (EventOrder, WhenInboxFull) {
         // batch has a limited size.
         WorkerEvent::BatchPart(..) => (BehindInbox, Accept),
         // A logout or kick must reach even a worker whose inbox is full. `LocalDelivery` limits the memory of these
-        // events.
-        WorkerEvent::Removal(..) => (BehindInbox, Accept),
+        // events. If input overtook one, it would also end the user's next connection or join.
+        WorkerEvent::Removal(..) => (BeforeInput, Accept),
         // These events must not be refused, because their messages are already in the log of histories. The `Feed`
         // limits how many messages wait.
         WorkerEvent::History(..) => (BehindInbox, Accept),
@@ -96,9 +98,10 @@ fn shared_event(workers: &Workers, worker: WorkerId, event: WorkerEvent, receive
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
     // `planted` lets tests break the rule on purpose. Outside tests it returns `None`.
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
-        (EventOrder::BehindInbox, when_full) => {
+        (order @ (EventOrder::BehindInbox | EventOrder::BeforeInput), when_full) => {
             let is_refusable = matches!(when_full, WhenInboxFull::Refuse);
-            workers.deliver_in_order(worker, event.memory_bytes() / receivers, is_refusable, job(event))
+            workers.deliver_in_order(worker, event.memory_bytes() / receivers, is_refusable, job(event))?;
+            if matches!(order, EventOrder::BeforeInput) { workers.post_barrier(worker) } else { Ok(()) }
         }
         (EventOrder::Next, WhenInboxFull::Refuse) => workers.run(worker, job(event)),
         (EventOrder::Next, WhenInboxFull::Accept) => workers.run_always(worker, job(event)),

@@ -1,4 +1,5 @@
 //! Tests that a logout, a kick and an expiry hold at every moment of a connection's life.
 
+mod backlog;
 mod edges;
 mod seeded;

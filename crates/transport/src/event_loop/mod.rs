@@ -52,8 +52,11 @@ use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 const EVENTS_PER_TURN: usize = 1024;
 /// How long a turn executes commands before it reads the ready connections. In a cluster, each join ends in a command.
 const COMMAND_TIME: Duration = Duration::from_millis(3);
-/// The worker looks at the clock after this many commands.
-const COMMANDS_PER_CLOCK: usize = 16;
+/// A turn executes this many commands however long they take, so that the usual turn need not look at the clock.
+const MIN_COMMANDS: usize = 16;
+/// The most connections that a turn reads from one of the [`ReadQueues`]. The next messages of new clients are not
+/// queued, so this also limits how many of those come at once.
+const READS_PER_QUEUE: usize = 256;
 /// The minimum free space in the read buffer, in addition to the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
 /// The number of connections that are written at the end of a turn, before the worker checks for ready sockets again.
@@ -294,7 +297,7 @@ impl EventLoop {
         self.turn.state.deadlines.advance(begun);
 
         // Commands and input.
-        self.apply_commands(begun, COMMAND_TIME);
+        self.apply_commands(MIN_COMMANDS, begun, COMMAND_TIME);
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
             let is_deferred = self
@@ -338,16 +341,16 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Executes the commands that the worker has taken from its inbox, for about `time` from `begun`.
+    /// Executes the commands that the worker has taken from its inbox, for about `time` from `begun`. Before it looks at
+    /// the clock, it executes `min_count` of them.
     #[inline]
-    fn apply_commands(&mut self, begun: Instant, time: Duration) {
-        loop {
-            for _ in 0..COMMANDS_PER_CLOCK {
-                let Some(command) = self.turn.inbox.take_polled() else { return };
-                self.turn.apply(command);
-                self.turn.carry_out();
-            }
-            if clock::now() >= begun + time {
+    fn apply_commands(&mut self, min_count: usize, begun: Instant, time: Duration) {
+        let mut count = 0;
+        while let Some(command) = self.turn.inbox.take_polled() {
+            self.turn.apply(command);
+            self.turn.carry_out();
+            count += 1;
+            if count >= min_count && clock::now() >= begun + time && !self.turn.inbox.has_polled_barrier() {
                 return;
             }
         }
@@ -386,14 +389,13 @@ impl EventLoop {
         let mut now = clock::now();
         let taken = now.saturating_duration_since(begun);
         if self.turn.inbox.has_polled() {
-            self.apply_commands(now, taken);
+            self.apply_commands(0, now, taken);
             now = clock::now();
         }
         for kind in CostlyInput::ALL {
             let until = now + ReadQueues::share(kind, taken);
-            while now < until
-                && let Some(index) = self.read_queues.pop(kind)
-            {
+            for _ in 0..READS_PER_QUEUE {
+                let Some(index) = self.read_queues.pop(kind) else { break };
                 if let Some(mut connection) = self.turn.connection(index) {
                     connection.is_queued = false;
                 }
@@ -401,6 +403,9 @@ impl EventLoop {
                 self.serve_connection(index);
                 self.turn.register(index);
                 now = clock::now();
+                if now >= until {
+                    break;
+                }
             }
         }
     }
@@ -426,11 +431,8 @@ impl EventLoop {
             connection.connection.life.note_alive(connection.turn.deadlines.now);
             connection.note_blocked(0);
         }
-        // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
-        // once, instead of queueing the connection for later.
-        let is_last_input = event.has_ended && CostlyInput::of(&connection) != Some(CostlyInput::Handshake);
         let has_input = event.is_readable || event.has_ended;
-        if is_last_input || (has_input && !self.read_queues.defer(index, &mut connection)) {
+        if has_input && !self.read_queues.defer(index, &mut connection) {
             self.serve_connection(index);
         }
     }

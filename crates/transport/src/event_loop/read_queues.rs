@@ -27,6 +27,8 @@ pub(crate) enum CostlyInput {
     Handshake,
     /// The first input after the handshake.
     First,
+    /// The peer has closed its side. All clients of a proxy that fails do so at once.
+    Last,
     /// The connection's `volume` is `InputVolume::Medium`.
     Medium,
     /// The connection's `volume` is `InputVolume::Bulk`, as in an upload.
@@ -34,13 +36,14 @@ pub(crate) enum CostlyInput {
 }
 
 impl CostlyInput {
-    pub(crate) const ALL: [Self; 4] = [Self::Handshake, Self::First, Self::Medium, Self::Bulk];
+    pub(crate) const ALL: [Self; 5] = [Self::Last, Self::Handshake, Self::First, Self::Medium, Self::Bulk];
 
     /// The kind of input that `connection` has; `None` if the input is small, so that the worker reads it at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
         match connection.volume {
             _ if connection.life.awaits_request() => Some(Self::Handshake),
+            _ if connection.hung_up => Some(Self::Last),
             InputVolume::Unknown => Some(Self::First),
             InputVolume::Small => None,
             InputVolume::Medium => Some(Self::Medium),
@@ -64,7 +67,7 @@ impl ReadQueues {
     /// much time as that work, within limits, so that a busy worker still serves new clients and uploads.
     pub(crate) fn share(kind: CostlyInput, taken: Duration) -> Duration {
         match kind {
-            CostlyInput::Handshake | CostlyInput::First => taken.max(MIN_SHARE),
+            CostlyInput::Handshake | CostlyInput::First | CostlyInput::Last => taken.max(MIN_SHARE),
             CostlyInput::Medium | CostlyInput::Bulk => taken.clamp(MIN_SHARE, UPLOAD_TIME),
         }
     }

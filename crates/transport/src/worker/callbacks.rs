@@ -111,7 +111,7 @@ impl Turn {
             }
             Command::Run(job) => self.run_job(job),
             Command::RunLater(job) => self.deferred_commands.push_back(Command::Run(job)),
-            Command::Mark => {}
+            Command::Mark | Command::Barrier => {}
         }
     }
 

@@ -74,6 +74,8 @@ pub(crate) enum Command {
     RunLater(Job),
     /// A marker in the inbox. `catch_up` executes all commands before it, and then stops.
     Mark,
+    /// The worker executes the commands before this one however long they take, before it reads more input.
+    Barrier,
 }
 
 /// Every message between threads is a command, so it must be small.
@@ -427,6 +429,11 @@ impl InboxReceiver {
     #[inline]
     pub(crate) fn has_polled(&self) -> bool {
         !self.taken.is_empty()
+    }
+
+    /// Whether one of those commands is a [`Command::Barrier`].
+    pub(crate) fn has_polled_barrier(&self) -> bool {
+        self.taken.iter().rev().any(|(command, _)| matches!(command, Command::Barrier))
     }
 
     /// Removes the next of the commands that `poll_commands` has taken.
