@@ -38,6 +38,7 @@ describe("a node with host names", { concurrency: true }, () => {
       const node = await serve(t, `${optionOf(name)} ${withHost(broker.url, SLOW)}`, { LD_PRELOAD });
       await node.untilPrints(WARNING);
       assert.doesNotMatch(node.output, /cannot be reached/);
+      if (name === "redis") assert.doesNotMatch(node.output, /is connected.*looking up/s, "the log's connections reuse the answer");
     });
 
     test(`stops during lookups that never end: ${name}`, { ...limit, skip }, async (t) => {

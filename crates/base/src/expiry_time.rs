@@ -21,8 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A smaller difference between the clocks may come from their resolution.
 const MIN_STEP: Duration = Duration::from_millis(500);
 
-/// How much of a jump ahead may count as the correction of earlier steps back. If it is a sleep after all, credentials
-/// that were accepted after these steps last this much too long.
+/// How much of a jump ahead may count as the correction of earlier steps back. Credentials that were accepted after
+/// these steps can last this much too long, and so can all if the jump is a sleep after all.
 const MAX_CORRECTION: Duration = Duration::from_secs(60);
 
 /// The sum of all sleeps so far.
