@@ -21,6 +21,7 @@ use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, Rate
 use wingbeat_testkit::{Background, ask, dial};
 use wingbeat_websocket::CloseCode;
 
+use crate::removals::backlog::behind_backlog;
 use crate::support::broker::Broker;
 use crate::support::poller::Answer;
 use crate::support::room::RoomSocket;
@@ -135,6 +136,18 @@ fn kick_and_disconnect_end_channels_and_connections() {
     client.expect_silence();
     assert_eq!(outcome(&node.post("/api/disconnect", &json!({ "id": "users:7" }))), ok());
     assert_eq!(client.recv_close().code(), CloseCode::GOING_AWAY);
+}
+
+#[test]
+fn a_join_after_the_answer_to_a_kick_is_accepted_despite_a_long_backlog() {
+    let running = Started::of(endpoint(config().with_threads(1)).start(not_found()).expect("a port"));
+    let mut client = Client::connect(running.addr(), "/socket/websocket?vsn=2.0.0&uid=7");
+    let mut backend = running.connect();
+    behind_backlog(&running, 4_500, || {
+        backend.write(request("/api/kick", AUTHORIZATION, r#"{"id":"users:7","topic":"room:1"}"#).as_bytes());
+    });
+    assert_eq!(backend.response().status, 200);
+    client.join("1", "room:1");
 }
 
 #[test]

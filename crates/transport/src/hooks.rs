@@ -125,7 +125,7 @@ impl Workers {
     /// # Errors
     /// The worker has ended.
     pub fn post_barrier(&self, worker: WorkerId) -> Result<(), SendError> {
-        self.inbox(worker).post_even_if_full(Command::Barrier)
+        self.inbox(worker).post_always(Command::Barrier)
     }
 
     /// Whether a drain or shutdown has begun.

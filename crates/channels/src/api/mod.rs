@@ -46,7 +46,7 @@ use crate::telemetry::{self, PeerIp};
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long the broker may take to confirm a disconnect or a kick.
+/// How long the workers, and then the broker, may take to confirm a disconnect or a kick.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time between two warnings of one kind.
@@ -223,17 +223,17 @@ impl Api {
             }
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
-                self.confirm_removal(None).await
+                self.confirm_removal(&[id], None).await
             }
             ApiCall::Revoke(request) if request.ids.is_empty() => Ok("{}".into()),
             ApiCall::Revoke(request) => {
                 Box::pin(self.revoke(&request)).await?;
-                self.confirm_removal(request.topic.as_deref()).await
+                self.confirm_removal(&request.ids, request.topic.as_deref()).await
             }
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
                 self.handle.kick(&id, topic.as_str())?;
-                self.confirm_removal(Some(&topic)).await
+                self.confirm_removal(&[id], Some(&topic)).await
             }
         }
     }
@@ -246,9 +246,12 @@ impl Api {
         }
     }
 
-    /// In a cluster, waits until the broker has taken a disconnect, or a kick from `topic`. Returns the body of the
-    /// response.
-    async fn confirm_removal(&self, topic: Option<&str>) -> Result<Bytes, ApiFailure> {
+    /// Waits until this node has carried out a disconnect, or a kick from `topic`, and until the broker has taken it.
+    /// Returns the body of the response.
+    async fn confirm_removal(&self, ids: &[String], topic: Option<&str>) -> Result<Bytes, ApiFailure> {
+        // The users have lost their access already, so a stuck worker is no error. But until their workers have come to
+        // the removal, it would also end a new connection or join.
+        let _ = Box::pin(timeout(CONFIRM_TIMEOUT, self.handle.pubsub().local().wait_for_workers_of(ids))).await;
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
         match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topic))).await {
             Ok(true) => Ok("{}".into()),

@@ -5,13 +5,14 @@
 
 use std::sync::{Arc, OnceLock};
 
+use tokio::sync::oneshot;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::hooks::QueueAccount;
 use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
 use super::event::{PostedRemoval, WorkerEvent};
-use super::post::Poster;
+use super::post::{self, Poster};
 use super::removals::{Missed, Removal, Removals};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
@@ -104,6 +105,18 @@ impl LocalDelivery {
         let posted =
             Arc::new(PostedRemoval { broadcast: broadcast.clone(), topic: removal.topic, time, _bytes: bytes });
         self.post_to(self.context.interests.workers(&removal.id), || WorkerEvent::Removal(posted.clone()))
+    }
+
+    /// Waits until the workers with sockets of these `ids` have handled all earlier events, such as their removal.
+    pub(crate) async fn wait_for_workers_of(&self, ids: &[String]) {
+        let Some(workers) = self.workers() else { return };
+        let to = ids.iter().fold(WorkerSet::NONE, |all, id| all | self.context.interests.workers(id));
+        for worker in workers.ids().filter(|worker| to.contains(worker.index())) {
+            // A worker that has ended drops the sender, too.
+            let (sender, done) = oneshot::channel::<()>();
+            let _ = post::job_between_callbacks(workers, worker, move |_| drop(sender));
+            let _ = done.await;
+        }
     }
 
     /// Delivers a broadcast of a batch, even if an inbox is full.

@@ -40,7 +40,7 @@ const ITEMS_PER_EVENT: u64 = 64;
 enum EventOrder {
     /// The worker first handles all that waits in its inbox.
     BehindInbox,
-    /// The same, and a worker with a backlog does not read the input of its clients first.
+    /// The same, and a turn that has taken the event does not put it off in favour of input.
     BeforeInput,
     /// The worker handles the event right after the callback.
     Next,

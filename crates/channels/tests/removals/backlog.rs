@@ -8,14 +8,14 @@ use wingbeat_testkit::Peer;
 
 use crate::support::client::upgrade;
 use crate::support::clock::block_for;
-use crate::support::{TestServer, serve_with};
+use crate::support::{Started, serve_with};
 
 const TARGET: &str = "/socket/websocket?vsn=2.0.0&uid=7";
 const JOIN: &str = r#"["2","2","room:1","phx_join",{}]"#;
 
-/// Runs `act` while the worker is blocked, and has half a second of work in its inbox.
-fn behind_backlog(server: &TestServer, act: impl FnOnce()) {
-    let workers = server.running.workers();
+/// Runs `act` while the worker is blocked, and has `count` jobs of a millisecond in its inbox.
+pub(crate) fn behind_backlog(running: &Started, count: usize, act: impl FnOnce()) {
+    let workers = running.workers();
     let worker = workers.ids().next().unwrap();
     let (blocks, is_blocked) = channel();
     let (_release, released) = channel::<()>();
@@ -25,7 +25,7 @@ fn behind_backlog(server: &TestServer, act: impl FnOnce()) {
     };
     workers.run(worker, block).unwrap();
     is_blocked.recv().unwrap();
-    for _ in 0..500 {
+    for _ in 0..count {
         workers.run(worker, |_| block_for(Duration::from_millis(1))).unwrap();
     }
     act();
@@ -37,7 +37,7 @@ fn a_join_after_a_kick_is_accepted() {
     let mut client = server.connect_to(TARGET);
     client.expect_silence();
     server.running.clock().advance(Duration::from_millis(1));
-    behind_backlog(&server, || {
+    behind_backlog(&server.running, 500, || {
         server.handle.kick("users:7", "room:1").unwrap();
         client.send(JOIN);
     });
@@ -52,7 +52,7 @@ fn a_connection_after_a_logout_stays() {
     let mut new = Peer::connect(server.running.addr());
     old.expect_silence();
     server.running.clock().advance(Duration::from_millis(1));
-    behind_backlog(&server, || {
+    behind_backlog(&server.running, 500, || {
         server.handle.disconnect("users:7").unwrap();
         new.write(upgrade(TARGET, "").as_bytes());
     });

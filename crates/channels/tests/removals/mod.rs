@@ -1,5 +1,5 @@
 //! Tests that a logout, a kick and an expiry hold at every moment of a connection's life.
 
-mod backlog;
+pub(crate) mod backlog;
 mod edges;
 mod seeded;

@@ -74,7 +74,7 @@ pub(crate) enum Command {
     RunLater(Job),
     /// A marker in the inbox. `catch_up` executes all commands before it, and then stops.
     Mark,
-    /// The worker executes the commands before this one however long they take, before it reads more input.
+    /// Once this is among the commands of a turn, the worker executes those before it however long they take.
     Barrier,
 }
 
