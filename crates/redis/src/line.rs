@@ -48,7 +48,7 @@ pub(crate) struct PrimaryConnections {
 #[derive(Clone, Debug)]
 pub(crate) struct PrimaryConnection {
     connection: ServerConnection,
-    /// What the server said of itself when the connection was opened.
+    /// The server's description of itself, from the time when the connection was opened.
     pub(crate) hello: Arc<Hello>,
     heard: Arc<Mutex<LastInput>>,
     /// Whether the connection uses the timeout for leases, which follows the measured round trip.

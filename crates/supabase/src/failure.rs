@@ -1,5 +1,5 @@
-//! What a sender learns of a failed broadcast. The cause stays in the log, because it may reveal how the server is set
-//! up.
+//! The error that the sender of a failed broadcast gets. The cause stays in the log, because it may reveal how the
+//! server is set up.
 
 use http::StatusCode;
 use wingbeat_channels::pubsub::{AdapterError, BroadcastError};

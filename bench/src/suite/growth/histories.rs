@@ -13,7 +13,7 @@ const OPTIONS: &str = "--allow topic:* --history topic:* --max-channels 1000";
 const SMALL_BYTES: usize = 200;
 const HEARTBEATS: usize = 10_000;
 
-/// What clients miss during a restart.
+/// The messages that clients miss during a restart.
 #[derive(Clone, Copy)]
 pub(super) struct Missed {
     pub(super) topics: Topics,

@@ -26,7 +26,7 @@ const SETTINGS: [(&str, &str); 5] = [
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a load needs to run.
+/// The server's program, the cores and the clients with which a load runs.
 pub(super) struct Stage {
     pub(super) program: Program,
     pub(super) placement: Placement,

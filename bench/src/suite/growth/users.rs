@@ -67,7 +67,7 @@ pub(super) fn gather(stage: &Stage, users: usize) -> io::Result<Sample> {
     })
 }
 
-/// What a revocation takes from its users.
+/// The scope of a revocation.
 #[derive(Clone, Copy)]
 pub(super) enum Revoked {
     Login,
