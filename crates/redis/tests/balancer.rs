@@ -23,7 +23,8 @@ fn balancer(servers: &[&Server]) -> String {
     let addresses = Vec::from_iter(servers.iter().map(|server| server.address()));
     thread::spawn(move || {
         for (node, address) in listener.incoming().zip(addresses.iter().cycle()) {
-            let (node, server) = (node?, TcpStream::connect(address)?);
+            let node = node?;
+            let server = TcpStream::connect(address)?;
             for (mut from, mut to) in [(node.try_clone()?, server.try_clone()?), (server, node)] {
                 to.set_nodelay(true)?;
                 thread::spawn(move || {
