@@ -101,6 +101,23 @@ fn list_of_programs(workspace: &Workspace) -> PathBuf {
 mod tests {
     use super::*;
 
+    /// Otherwise that dependency, and all crates above it, would be compiled twice.
+    #[test]
+    fn leaving_out_the_tools_changes_the_features_of_no_dependency() {
+        let workspace = Workspace::find().unwrap();
+        let crates_without = |excluded: &[&String]| {
+            let mut tree = workspace.cargo(["tree", "--prefix=none", "--format={p} [{f}]"]);
+            let lines = String::from_utf8(workspace.output(tree.args(SAME_FEATURES).args(excluded)).unwrap()).unwrap();
+            BTreeSet::from_iter(lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()))
+        };
+        let programs = TestPrograms::select(&workspace.packages().unwrap(), |_, _| false);
+        let without_tools = crates_without(&Vec::from_iter(&programs.options));
+        let with_tools = crates_without(&[]);
+        assert!(without_tools.len() < with_tools.len());
+        let changed = Vec::from_iter(without_tools.difference(&with_tools));
+        assert!(changed.is_empty(), "add the tools' features to a dev-dependency of a crate: {changed:?}");
+    }
+
     #[test]
     fn the_tests_of_a_crate_build_no_benchmark() {
         let packages = Workspace::find().unwrap().packages().unwrap();
