@@ -18,8 +18,8 @@ mod incoming;
 mod inflater;
 mod intake;
 mod jwt;
+mod log_control;
 mod negotiation;
-mod notes;
 mod packet;
 mod pem;
 mod phoenix;
@@ -111,8 +111,8 @@ pub use incoming::incoming;
 pub use inflater::inflater;
 pub use intake::intake;
 pub use jwt::jwt;
+pub use log_control::log_control;
 pub use negotiation::negotiation;
-pub use notes::notes;
 pub use packet::packet;
 pub use pem::pem;
 pub use phoenix::phoenix;
@@ -143,7 +143,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("intake", intake),
     ("jwt", jwt),
     ("negotiation", negotiation),
-    ("notes", notes),
+    ("log_control", log_control),
     ("packet", packet),
     ("pem", pem),
     ("phoenix", phoenix),

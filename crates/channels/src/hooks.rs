@@ -24,7 +24,7 @@ use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
 #[cfg(feature = "testing")]
-pub use crate::history::read_notes;
+pub use crate::history::read_control_messages;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -188,7 +188,8 @@ pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
     Some(Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
 }
 
-/// Lets `forwarder` handle the pushes that wait for the channel of `cx`, as long as it exists. Call this once, in `join`.
+/// Lets `forwarder` handle the pushes that wait for the channel of `cx`, as long as it exists. Call this once, in
+/// `join`.
 pub fn add_forwarder<C: Channel>(cx: &Context<C>, forwarder: Weak<dyn PushForwarder>) {
     post::report(&cx.client.connection, ChannelCommand::AddForwarder(cx.instance, forwarder));
 }

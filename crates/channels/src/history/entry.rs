@@ -55,13 +55,13 @@ pub(crate) struct EntryContent {
 }
 
 impl LogMessage {
-    /// A notice: a message which records that the log has lost messages before it. Its envelope is empty, so nodes of
-    /// all releases fail to decode it, and report a gap to their clients.
-    pub(super) fn notice() -> Self {
+    /// A loss report: a message which records that the log has lost messages before it. Its envelope is empty, so nodes
+    /// of all releases fail to decode it, and report a gap to their clients.
+    pub(super) fn loss_report() -> Self {
         Self { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() }
     }
 
-    pub(super) fn is_notice(&self) -> bool {
+    pub(super) fn is_loss_report(&self) -> bool {
         self.envelope.is_empty()
     }
 
@@ -131,7 +131,7 @@ pub fn log_entry(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> B
         // object.
         let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
         let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
-        envelope.map_or_else(|_| LogMessage::notice(), |envelope| LogMessage { author: None, sent_at, envelope })
+        envelope.map_or_else(|_| LogMessage::loss_report(), |envelope| LogMessage { author: None, sent_at, envelope })
     };
     EntryContent { mark: to_mark(random), messages: messages.iter().map(message).collect() }.encode()
 }

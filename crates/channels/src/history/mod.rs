@@ -26,6 +26,7 @@
 mod authors;
 mod checkpoints;
 mod clock;
+mod control;
 mod cursor;
 mod entry;
 mod feed;
@@ -36,7 +37,6 @@ mod log;
 mod marks;
 mod memory;
 mod moment;
-mod note;
 mod options;
 mod outbox;
 mod progress;
@@ -64,7 +64,7 @@ pub(crate) use entry::LogMessage;
 pub use entry::log_entry;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 #[cfg(feature = "testing")]
-pub use fuzzing::read_notes;
+pub use fuzzing::read_control_messages;
 pub use log::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub(crate) use moment::Moment;
 pub use options::History;

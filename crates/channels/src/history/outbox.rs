@@ -2,8 +2,8 @@
 //! This file does no IO.
 //!
 //! ```text
-//! push_together ─► waiting ─► broadcasts ─┬─► one call to the broker ─► confirmed, retried or given up
-//! push_note ─────► note ────► notes ──────┘
+//! push_together ─► waiting ─► broadcasts ───┬─► one call to the broker ─► confirmed, retried or given up
+//! push_control ──► control ─► control_call ─┘
 //! ```
 //!
 //! A *group* is the messages of one `push_together`. An *entry* is what the log stores: whole groups, with an id by
@@ -18,8 +18,9 @@
 //! messages of a call that have no id share one entry, and overtake those with an id. These come from calls of the HTTP
 //! API that began less than a second earlier and have no answer yet, so nobody relies on their order.
 //!
-//! The node's messages for other nodes ([notes](super::note)) have calls of their own, which alternate with those for
-//! broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind them.
+//! The node's messages for other nodes ([control messages](super::control)) have calls of their own, which alternate
+//! with those for broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind
+//! them.
 //!
 //! A node with nothing to send appends an entry without messages now and then. A log is identified only by the random
 //! marks of its entries, so it must not become empty when old entries expire.
@@ -82,17 +83,17 @@ pub(crate) struct Outbox<C> {
     added: u64,
     /// The number of groups in `waiting` that have an id.
     groups_with_id: usize,
-    /// The unconfirmed entries of the call for broadcasts. Notices and empty entries also use this call.
+    /// The unconfirmed entries of the call for broadcasts. Loss reports and empty entries also use this call.
     broadcasts: PendingCall<C>,
-    /// The unconfirmed entry of the call for notes.
-    notes: PendingCall<C>,
-    /// The id of a [notice of lost entries](LogMessage::notice) that the broker has not confirmed yet. The node retries
+    /// The unconfirmed entry of the call for control messages.
+    control_call: PendingCall<C>,
+    /// The id of a [loss report](LogMessage::loss_report) that the broker has not confirmed yet. The node retries
     /// it without a time limit.
-    notice: Option<u64>,
-    /// The next note, until it becomes an entry in `notes`.
-    note: Option<Vec<LogMessage>>,
+    loss_report: Option<u64>,
+    /// The next control message, until it becomes an entry in `control_call`.
+    control: Option<Vec<LogMessage>>,
     /// Whether the last call held a message for other nodes, so that broadcasts go next.
-    is_last_call_note: bool,
+    is_last_call_control: bool,
     /// The mark (the identifier) of this node's last entry. The first mark is random, and each later one is greater by
     /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
@@ -180,10 +181,10 @@ impl<C> Outbox<C> {
             added: 0,
             groups_with_id: 0,
             broadcasts: PendingCall { entries: VecDeque::new(), retry_at: None },
-            notes: PendingCall { entries: VecDeque::new(), retry_at: None },
-            notice: None,
-            note: None,
-            is_last_call_note: false,
+            control_call: PendingCall { entries: VecDeque::new(), retry_at: None },
+            loss_report: None,
+            control: None,
+            is_last_call_control: false,
             mark: None,
             unread: Arc::default(),
             entry_due_at: now + max_quiet,
@@ -196,7 +197,7 @@ impl<C> Outbox<C> {
 
     /// The serial numbers of the messages that are neither confirmed nor given up.
     pub(crate) fn unconfirmed_numbers(&self) -> std::ops::Range<u64> {
-        let messages = self.unconfirmed() - usize::from(self.notice.is_some());
+        let messages = self.unconfirmed() - usize::from(self.loss_report.is_some());
         self.added - messages as u64..self.added
     }
 
@@ -238,19 +239,19 @@ impl<C> Outbox<C> {
         self.owes_empty_entry = true;
     }
 
-    /// Appends a [notice of lost entries](LogMessage::notice) with this id, before the messages that wait.
-    pub(crate) fn request_notice(&mut self, id: u64) {
-        self.notice = Some(id);
+    /// Appends a [loss report](LogMessage::loss_report) with this id, before the messages that wait.
+    pub(crate) fn request_loss_report(&mut self, id: u64) {
+        self.loss_report = Some(id);
     }
 
     /// Whether the outbox may take a message for other nodes. It holds one at a time.
-    pub(crate) fn takes_note(&self) -> bool {
-        self.permit > WritePermit::Nothing && self.note.is_none() && self.notes.entries.is_empty()
+    pub(crate) fn takes_control(&self) -> bool {
+        self.permit > WritePermit::Nothing && self.control.is_none() && self.control_call.entries.is_empty()
     }
 
     /// Adds the messages of an entry for other nodes, unless such an entry waits already.
-    pub(crate) fn push_note(&mut self, note: Vec<LogMessage>) {
-        self.note.get_or_insert(note);
+    pub(crate) fn push_control(&mut self, control: Vec<LogMessage>) {
+        self.control.get_or_insert(control);
     }
 
     /// Sets what the next calls may append, and up to which size messages share a call.
@@ -265,20 +266,20 @@ impl<C> Outbox<C> {
         if !expired.is_empty() {
             return SendStep::GiveUp(expired);
         }
-        let has_note = self.note.is_some() || !self.notes.entries.is_empty();
-        let note_at = has_note.then(|| self.notes.retry_at.unwrap_or(now));
+        let has_control = self.control.is_some() || !self.control_call.entries.is_empty();
+        let control_at = has_control.then(|| self.control_call.retry_at.unwrap_or(now));
         let broadcasts_at = self.broadcasts_due_at(now);
-        let is_note_due = note_at.is_some_and(|at| at <= now);
+        let is_control_due = control_at.is_some_and(|at| at <= now);
         let are_broadcasts_due = broadcasts_at <= now;
-        // If both are due, notes and broadcasts take turns.
-        if is_note_due && (!are_broadcasts_due || !self.is_last_call_note) {
-            self.is_last_call_note = true;
-            self.fill_notes(now, random);
+        // If both are due, control messages and broadcasts alternate.
+        if is_control_due && (!are_broadcasts_due || !self.is_last_call_control) {
+            self.is_last_call_control = true;
+            self.fill_control_call(now, random);
         } else if are_broadcasts_due {
-            self.is_last_call_note = false;
+            self.is_last_call_control = false;
             self.fill_broadcasts(now, &mut random);
         } else {
-            return SendStep::Wait(note_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
+            return SendStep::Wait(control_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
         }
 
         let entries = Vec::from_iter(self.last_call().entries.iter().map(|pending| pending.entry.clone()));
@@ -301,8 +302,8 @@ impl<C> Outbox<C> {
             } else {
                 self.unread.lock().handle_confirmed(pending.mark, now);
             }
-            if self.notice == Some(pending.entry.id) {
-                self.notice = None;
+            if self.loss_report == Some(pending.entry.id) {
+                self.loss_report = None;
             }
             confirms.extend(pending.confirms);
         }
@@ -322,9 +323,10 @@ impl<C> Outbox<C> {
 
     /// The broker has confirmed no entry of the call.
     pub(crate) fn handle_failure(&mut self, now: Instant) {
-        // A note can be large, so the delay before its retry grows: it is a quarter of the time that it has waited.
-        let waited = match self.notes.entries.front() {
-            Some(note) if self.is_last_call_note => now.saturating_duration_since(note.since),
+        // A control message can be large, so the delay before its retry grows: it is a quarter of the time that it has
+        // waited.
+        let waited = match self.control_call.entries.front() {
+            Some(control) if self.is_last_call_control => now.saturating_duration_since(control.since),
             _ => Duration::ZERO,
         };
         self.last_call().retry_at = Some(now + (waited / 4).clamp(RETRY_DELAY, ANSWER_TIMEOUT));
@@ -335,7 +337,7 @@ impl<C> Outbox<C> {
     /// The number of messages that are neither confirmed nor given up.
     pub(crate) fn unconfirmed(&self) -> usize {
         let sending: usize = self.broadcasts.entries.iter().map(|entry| entry.confirms.len()).sum();
-        self.waiting.len() + sending + usize::from(self.notice.is_some())
+        self.waiting.len() + sending + usize::from(self.loss_report.is_some())
     }
 
     /// How far the node's appends are ahead of its reader.
@@ -345,13 +347,13 @@ impl<C> Outbox<C> {
 
     /// The call that the last `SendStep::Append` has made, and to which the broker's answer belongs.
     fn last_call(&mut self) -> &mut PendingCall<C> {
-        if self.is_last_call_note { &mut self.notes } else { &mut self.broadcasts }
+        if self.is_last_call_control { &mut self.control_call } else { &mut self.broadcasts }
     }
 
     /// When the next call for broadcasts is due. Without a permit, this is the time to check again.
     fn broadcasts_due_at(&self, now: Instant) -> Instant {
-        // A notice, and a call that has begun, need no permit.
-        if self.notice.is_some() || !self.broadcasts.entries.is_empty() {
+        // A loss report, and a call that has begun, need no permit.
+        if self.loss_report.is_some() || !self.broadcasts.entries.is_empty() {
             return self.broadcasts.retry_at.unwrap_or(now);
         }
         if self.permit < WritePermit::Broadcasts {
@@ -368,7 +370,7 @@ impl<C> Outbox<C> {
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
         let mut expired = Vec::new();
-        for entries in [&mut self.notes.entries, &mut self.broadcasts.entries] {
+        for entries in [&mut self.control_call.entries, &mut self.broadcasts.entries] {
             let count = entries.iter().take_while(|next| is_expired(next.since)).count();
             for pending in entries.drain(..count) {
                 self.unread.lock().forget_unconfirmed(pending.mark);
@@ -393,21 +395,22 @@ impl<C> Outbox<C> {
         Some(next)
     }
 
-    /// Makes an entry of the next note, unless the entry of an earlier note is still unconfirmed.
-    fn fill_notes(&mut self, now: Instant, random: impl FnOnce() -> u64) {
-        if self.notes.entries.is_empty()
-            && let Some(messages) = self.note.take()
+    /// Makes an entry of the next control message, unless the entry of an earlier control message is still unconfirmed.
+    fn fill_control_call(&mut self, now: Instant, random: impl FnOnce() -> u64) {
+        if self.control_call.entries.is_empty()
+            && let Some(messages) = self.control.take()
         {
-            let mut note = self.new_entry(None, messages, now, random());
-            // In a full broker, nodes need their notes to get ready, to keep revocations, and to compact the log.
-            note.entry.frees_space = true;
-            self.unread.lock().add(note.mark, note.entry.entry.len() + ENTRY_OVERHEAD);
-            self.notes.entries.push_back(note);
+            let mut control = self.new_entry(None, messages, now, random());
+            // In a full broker, nodes need their control messages to get ready, to keep revocations, and to compact the
+            // log.
+            control.entry.frees_space = true;
+            self.unread.lock().add(control.mark, control.entry.entry.len() + ENTRY_OVERHEAD);
+            self.control_call.entries.push_back(control);
         }
     }
 
     /// Prepares the next call for broadcasts. It holds the first of these that exists: the unconfirmed entries of the
-    /// last call, a notice, the waiting messages, or else an empty entry.
+    /// last call, a loss report, the waiting messages, or else an empty entry.
     fn fill_broadcasts(&mut self, now: Instant, random: &mut impl FnMut() -> u64) {
         if let Some(last) = self.broadcasts.entries.back() {
             // If the broker calls an entry with a sender's id a duplicate, the node does not expect to read it back.
@@ -419,9 +422,9 @@ impl<C> Outbox<C> {
                 self.unread.lock().add(witness.mark, ENTRY_OVERHEAD);
                 self.broadcasts.entries.push_back(witness);
             }
-        } else if let Some(id) = self.notice {
-            let notice = self.new_entry(Some(id), vec![LogMessage::notice()], now, random());
-            self.broadcasts.entries.push_back(notice);
+        } else if let Some(id) = self.loss_report {
+            let loss_report = self.new_entry(Some(id), vec![LogMessage::loss_report()], now, random());
+            self.broadcasts.entries.push_back(loss_report);
         } else if self.waiting.is_empty() {
             self.owes_empty_entry = false;
             let empty = self.new_entry(None, Vec::new(), now, random());
@@ -616,10 +619,10 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_failing_note_nor_an_unstorable_entry_blocks_other_entries() {
+    fn neither_a_failing_control_message_nor_an_unstorable_entry_blocks_other_entries() {
         let now = Instant::now();
         let outbox = &mut with_groups(&[Some(7), None], now);
-        outbox.push_note(vec![LogMessage::notice()]);
+        outbox.push_control(vec![LogMessage::loss_report()]);
         assert_eq!(next_call(outbox, now), [(1, 1)]);
         outbox.handle_failure(now);
         assert_eq!(next_call(outbox, now), [(7, 2), (1, 3)]);
@@ -630,12 +633,12 @@ mod tests {
     }
 
     #[test]
-    fn notes_and_messages_take_turns() {
+    fn control_messages_and_broadcasts_alternate() {
         let now = Instant::now();
         let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         (0..2).for_each(|_| outbox.push_together(group(2, MAX_BATCH_BYTES), None, now).expect("there is space"));
         let confirmed = [(); 6].map(|()| {
-            outbox.push_note(vec![LogMessage::notice()]);
+            outbox.push_control(vec![LogMessage::loss_report()]);
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
             outbox.handle_confirmed(&[true], now).len()
         });

@@ -29,10 +29,11 @@
 //! reader asked for the bounds, that entry must be within the bounds.
 //!
 //! After a failover or a restore, older positions are still valid in the log, so clients that were away cannot detect
-//! the loss. A node that had read the lost entries appends a [notice](ReadStep::Notice), which empties all histories.
+//! the loss. A node that had read the lost entries appends a [loss report](ReadStep::ReportLoss), which empties all
+//! histories.
 //!
 //! A log can also drop its oldest entries before a slow node has read them. The node has then [fallen
-//! behind](Loss::Behind), and appends no notice.
+//! behind](Loss::Behind), and appends no loss report.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -78,10 +79,10 @@ pub(crate) struct SharedLogReader {
     losses: Vec<Loss>,
     /// The last position that the node had read, while it reads the log from the start again.
     former_position: Option<Position>,
-    /// The log was emptied and has begun again at offset 1, which needs no notice. If a backup without its oldest
+    /// The log was emptied and has begun again at offset 1, which needs no loss report. If a backup without its oldest
     /// entries replaces that log later, it looks as if the log had only dropped old entries. This flag makes the next
     /// `check_former` suspect a loss in that case.
-    has_loss_without_notice: bool,
+    has_unreported_loss: bool,
     /// The latest time at which the first message of an entry that the node has read was sent.
     newest_sent_at: Option<SystemTime>,
     /// The entries that this node has appended and not read back yet. Shared with the outbox.
@@ -125,12 +126,12 @@ pub(crate) enum ReadStep {
     /// Read the entries after this offset, and call [`SharedLogReader::handle_entries`] or
     /// [`SharedLogReader::handle_failure`].
     Entries { after: u64 },
-    /// The log is empty. Make the outbox append an entry: the [announcement of the node's histories](Feed::first_note),
-    /// or an entry without messages.
+    /// The log is empty. Make the outbox append an entry: the [announcement of the node's
+    /// histories](Feed::first_control), or an entry without messages.
     Fill,
-    /// The log has lost entries. Call [`Outbox::request_notice`](super::Outbox::request_notice), which reports that to
-    /// all nodes.
-    Notice { id: u64 },
+    /// The log has lost entries. Call [`Outbox::request_loss_report`](super::Outbox::request_loss_report), which
+    /// reports that to all nodes.
+    ReportLoss { id: u64 },
     /// Wait until this time.
     Wait(Instant),
 }
@@ -172,7 +173,7 @@ impl SharedLogReader {
             is_live: false,
             losses: Vec::new(),
             former_position: None,
-            has_loss_without_notice: false,
+            has_unreported_loss: false,
             newest_sent_at: None,
             unread: outbox.unread.clone(),
             bounds_asked_at: now,
@@ -197,10 +198,10 @@ impl SharedLogReader {
     /// Returns the next step of the task that reads the log.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
         if let Some(id) = self.check_former(feed) {
-            return ReadStep::Notice { id };
+            return ReadStep::ReportLoss { id };
         }
         if let Some(id) = self.check_unread(now) {
-            return ReadStep::Notice { id };
+            return ReadStep::ReportLoss { id };
         }
         match (self.phase, &self.cursor) {
             (ReaderPhase::Empty, _) => {
@@ -312,10 +313,10 @@ impl SharedLogReader {
         {
             self.losses.push(Loss::Behind);
         }
-        // A log that has begun after the loss accepts no position from before it, and needs no notice.
+        // A log that has begun after the loss accepts no position from before it, and needs no loss report.
         if self.former_position.is_some() && self.begins_new_log(offset, sent_at) {
             self.former_position = None;
-            self.has_loss_without_notice = true;
+            self.has_unreported_loss = true;
         }
 
         self.newest_sent_at = self.newest_sent_at.max(sent_at);
@@ -359,9 +360,9 @@ impl SharedLogReader {
             return None;
         }
         let last = self.former_position.take()?;
-        let is_suspected = std::mem::take(&mut self.has_loss_without_notice);
+        let is_suspected = std::mem::take(&mut self.has_unreported_loss);
         let has_lost = feed.state().marks.has_lost(last, is_suspected);
-        has_lost.then(|| notice_id(last.mark, last.place.offset))
+        has_lost.then(|| report_id(last.mark, last.place.offset))
     }
 
     /// Checks whether the log has lost an entry of this node that the node had not read back. If so, returns the id for
@@ -375,10 +376,10 @@ impl SharedLogReader {
         if let Some(last) = self.reported_last.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.bounds_asked_at)
         {
-            // Forget all unread entries: the notice of this loss is appended after them, so it covers their loss, too.
+            // Forget all unread entries: the report of this loss is appended after them, so it covers their loss, too.
             unread.clear();
             self.losses.push(Loss::Confirmed);
-            return Some(notice_id(mark, last));
+            return Some(report_id(mark, last));
         }
         if self.reported_last.is_none()
             && let Some(late_before) = now.checked_sub(MAX_UNREAD)
@@ -421,9 +422,9 @@ impl SharedLogReader {
     }
 }
 
-/// When the first message of an entry was sent. Notices do not count.
+/// When the first message of an entry was sent. Loss reports do not count.
 fn first_sent_at(content: &EntryContent) -> Option<SystemTime> {
-    content.messages.iter().find(|message| !message.is_notice()).map(|message| message.sent_at)
+    content.messages.iter().find(|message| !message.is_loss_report()).map(|message| message.sent_at)
 }
 
 /// Whether the log may have dropped broadcasts or logouts for the clients that a node has served before it first
@@ -445,8 +446,8 @@ fn has_missed_since_start(
 }
 
 /// The id of the entry that reports a loss. Nodes that have lost the same entries choose the same id, so the broker
-/// appends only one notice.
-fn notice_id(mark: u32, offset: u64) -> u64 {
+/// appends only one loss report.
+fn report_id(mark: u32, offset: u64) -> u64 {
     (u64::from(mark) << 32) ^ offset
 }
 
@@ -455,8 +456,8 @@ mod tests {
     use wingbeat_transport::hooks::QueueAccount;
 
     use super::super::checkpoints::LogShare;
+    use super::super::control::ControlMessage;
     use super::super::feed::FeedSource;
-    use super::super::note::Note;
     use super::super::state::Patterns;
     use super::*;
 
@@ -514,7 +515,7 @@ mod tests {
                 start.instant,
             );
             let now = Moment { instant: start.instant + waited, ..start };
-            let messages = Vec::from_iter(sent_at.map(|at| Note::Histories(Vec::new()).encode(1, at)));
+            let messages = Vec::from_iter(sent_at.map(|at| ControlMessage::Histories(Vec::new()).encode(1, at)));
             let entry = EntryContent { mark: 1, messages }.encode();
             reader.handle_bounds(LogBounds { first: offset, last: offset }, &feed, now.instant);
             reader.handle_entries(&[LogEntry { offset, entry }], &feed, now, |_| {});

@@ -22,7 +22,7 @@ const PRIVATE_REPLAYS: u8 = 2;
 
 /// The messages that were lately replayed. Each leaves at its second timeout.
 ///
-/// A full cache takes no more. If it dropped its oldest messages instead, topics whose clients come in turns would all
+/// A full cache takes no more. If it dropped its oldest messages instead, topics whose clients alternate would all
 /// displace each other.
 #[derive(Debug)]
 pub(crate) struct ReplayCache {

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
-use super::checkpoints::{CheckpointKeeper, LiveContent, LogShare, ReadContext};
+use super::checkpoints::{CheckpointKeeper, KeptContent, LogShare, ReadContext};
+use super::control::ControlMessage;
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
-use super::note::Note;
 use super::options::History;
 use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
@@ -158,20 +158,25 @@ impl LogState {
         }
     }
 
-    /// Call this instead of [`add`](Self::add) for a message between nodes. `note` is `None` if this release cannot
-    /// decode it.
-    pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: ReadContext) {
+    /// Call this instead of [`add`](Self::add) for a message between nodes. `control message` is `None` if this release
+    /// cannot decode it.
+    pub(super) fn add_control_message(
+        &mut self,
+        control: Option<ControlMessage>,
+        patterns: &Patterns,
+        reading: ReadContext,
+    ) {
         self.last = reading.place;
         let Self { marks, memories, checkpoints, revocations, of_revocations, .. } = self;
-        let Some(note) = note else { return };
-        // The log of a single node has no `MarkRuns`, but it has no notes either.
+        let Some(control) = control else { return };
+        // The log of a single node has no `MarkRuns`, but it has no control messages either.
         let Some(runs) = marks.runs() else { return };
         let revocations = if of_revocations.is_some() { Some(revocations) } else { None };
-        match note {
-            Note::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
-            Note::Claim { id, seen, of } => checkpoints.handle_claim(id, seen, of, memories, reading),
-            Note::Part(part) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
-            Note::Strays { broadcasts, patterns: bypassed_patterns, .. } => {
+        match control {
+            ControlMessage::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
+            ControlMessage::Bid { id, seen, of } => checkpoints.handle_bid(id, seen, of, memories, reading),
+            ControlMessage::Part(part) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
+            ControlMessage::Strays { broadcasts, patterns: bypassed_patterns, .. } => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
                     if bypassed_patterns.iter().any(|pattern| history.overlaps(pattern)) {
                         memory.bypassed.raise_floor(reading.place);
@@ -186,13 +191,13 @@ impl LogState {
     }
 
     /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
-    pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<Note> {
+    pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<ControlMessage> {
         let revocations = self.of_revocations.map(|index| (index, &self.revocations));
         self.checkpoints.poll_part(&self.memories, revocations, self.marks.runs()?, max_bytes, now)
     }
 
     /// Drops what has expired, and describes the rest of each history.
-    pub(super) fn contents(&mut self, now: Moment) -> Vec<LiveContent> {
+    pub(super) fn contents(&mut self, now: Moment) -> Vec<KeptContent> {
         self.revocations.expire(now);
         let no_runs = MarkRuns::default();
         let runs = self.marks.runs().map_or(&no_runs, |runs| runs);
@@ -206,7 +211,7 @@ impl LogState {
                 (memory.bytes(), memory.oldest_offset(), runs)
             };
             let bytes = bytes as u64 + self.checkpoints.overhead_bytes(index, runs);
-            LiveContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
+            KeptContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
         };
         self.memories.iter_mut().enumerate().map(describe).collect()
     }
@@ -214,8 +219,8 @@ impl LogState {
     /// Drops the oldest messages of the largest history until all checkpoints fit into the log's share of the broker.
     /// Returns whether that was necessary.
     pub(super) fn shorten(&mut self) -> bool {
-        let window = self.checkpoints.small_window().unwrap_or(usize::MAX);
-        let max_bytes = window - self.revocations.bytes().min(self.checkpoints.max_revocation_bytes());
+        let segment = self.checkpoints.small_segment().unwrap_or(usize::MAX);
+        let max_bytes = segment - self.revocations.bytes().min(self.checkpoints.max_revocation_bytes());
         let count = self.memories.len();
         for memory in &mut self.memories {
             memory.limit_losses(max_bytes / count);

@@ -2,8 +2,8 @@
 //! happens in a deploy that adds a history. This file does no IO.
 //!
 //! Connected clients get such a broadcast as usual. Clients that were away must get a gap, on every node and also
-//! later, so this node reports the topic in the log, with a [`Note::Strays`]. Until the node has read that report back,
-//! it looks up joining clients' topics in this list.
+//! later, so this node reports the topic in the log, with a [`ControlMessage::Strays`]. Until the node has read that
+//! report back, it looks up joining clients' topics in this list.
 //!
 //! The code calls such a broadcast a *stray*. A *gap* tells a client that it may have missed messages.
 
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::Topic;
 
-use super::note::Note;
+use super::control::ControlMessage;
 
 /// A node reports in the log which broadcasts have bypassed it. This is the most bytes of topics and events in one
 /// report. Beyond it, the report names the pattern of their whole history.
@@ -86,7 +86,7 @@ impl BypassReports {
 
     /// Returns the report that the node must append now, if any. A new report begins only after the previous one has
     /// been read back. Until then, the previous one is repeated with the same id.
-    pub(super) fn poll_note(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
+    pub(super) fn poll_control(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<ControlMessage> {
         let pause = if self.sent.is_some() { RETRY_AFTER } else { INTERVAL };
         if self.is_empty() || self.sent_at.is_some_and(|at| now < at + pause) {
             return None;
@@ -96,7 +96,7 @@ impl BypassReports {
         let broadcasts =
             report.events.iter().flat_map(|(topic, events)| events.iter().map(move |event| (topic, event)));
         let broadcasts = broadcasts.map(|(topic, event)| (topic.to_string(), event.clone())).collect();
-        Some(Note::Strays { id: *id, broadcasts, patterns: report.patterns.iter().cloned().collect() })
+        Some(ControlMessage::Strays { id: *id, broadcasts, patterns: report.patterns.iter().cloned().collect() })
     }
 
     /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns `true` only
@@ -121,16 +121,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_stays_until_a_note_that_was_made_after_its_broadcast_has_come_back() {
+    fn a_topic_stays_until_a_control_message_that_was_made_after_its_broadcast_has_come_back() {
         let (mut strays, now) = (BypassReports::default(), Instant::now());
         strays.add(Some((&"a:1".into(), "e")), "a:*");
-        let note = strays.poll_note(now, || 1).expect("a note");
+        let control = strays.poll_control(now, || 1).expect("a control");
         strays.add(Some((&"a:1".into(), "e")), "a:*");
-        assert_eq!(strays.poll_note(now + INTERVAL, || 2), None);
-        assert_eq!(strays.poll_note(now + RETRY_AFTER, || 2), Some(note));
+        assert_eq!(strays.poll_control(now + INTERVAL, || 2), None);
+        assert_eq!(strays.poll_control(now + RETRY_AFTER, || 2), Some(control));
         strays.handle_read(1);
         assert!(strays.contains("a:1", "a:*") && !strays.contains("a:2", "a:*"));
-        assert!(strays.poll_note(now + RETRY_AFTER + INTERVAL, || 2).is_some());
+        assert!(strays.poll_control(now + RETRY_AFTER + INTERVAL, || 2).is_some());
         strays.handle_read(2);
         assert!(strays.is_empty());
     }

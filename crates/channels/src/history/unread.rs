@@ -2,7 +2,7 @@
 //!
 //! A broker can confirm an entry and lose it before any node has read it. A Redis primary does so if it has been
 //! replaced and does not know that yet. Only the sending node can detect this loss. It then appends a
-//! [notice](super::entry::LogMessage::notice), which makes all nodes report a gap.
+//! [loss report](super::entry::LogMessage::loss_report), which makes all nodes report a gap.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -13,7 +13,8 @@ use super::outbox::MAX_CALL_ENTRIES;
 /// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
 
-/// How far an entry can be from its expected place. After a failure, a call and a note may change their order.
+/// How far an entry can be from its expected place. After a failure, a call and a control message may change their
+/// order.
 const MAX_DISORDER: usize = MAX_CALL_ENTRIES + 2;
 
 /// The entries that this node has appended to the shared log and not read back yet; see the [module](self). The

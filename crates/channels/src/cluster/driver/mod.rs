@@ -2,9 +2,9 @@
 //! that appends the entries of the [`Outbox`]. The others are in `reading`, `upkeep` and `lag`, and `ending` has the
 //! shutdown.
 //!
-//! The tasks only do the IO: the module `history` makes the decisions. A *note* is a message in the log for the other
-//! nodes, such as a part of a checkpoint. The node is *live* once it has read the old entries and the checkpoints that
-//! it needs.
+//! The tasks only do the IO: the module `history` makes the decisions. A *control message* is a message in the log for
+//! the other nodes, such as a part of a checkpoint. The node is *live* once it has read the old entries and the
+//! checkpoints that it needs.
 
 mod ending;
 mod lag;
@@ -284,15 +284,15 @@ impl SharedLogDriver {
                 self.outbox.lock().as_mut()?.request_empty_entry();
             }
 
-            // Queue a note for the other nodes if one is due, and report whether this node is ready.
-            let check_notes_at =
-                if self.may_settle() { Some(self.queue_note(plan, max_entry_bytes, now)?) } else { None };
+            // Queue a control message for the other nodes if one is due, and report whether this node is ready.
+            let check_control_at =
+                if self.may_settle() { Some(self.queue_control(plan, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
 
             match self.with_outbox(|outbox, now| outbox.poll_step(now, || ids.next_u64()))? {
                 SendStep::Wait(until) => {
-                    let until = check_notes_at.map_or(until, |at| at.min(until));
+                    let until = check_control_at.map_or(until, |at| at.min(until));
                     let _ = timeout_at(until.into(), self.filled.notified()).await;
                 }
                 SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),
@@ -321,8 +321,8 @@ impl SharedLogDriver {
 
     /// Makes one attempt to append `entries`. Returns `None` when the adapter is closed.
     async fn append(&self, entries: Vec<NewEntry>, limit: Duration) -> Option<()> {
-        // A full broker may accept notes, which does not end its refusal of broadcasts.
-        let is_note = entries.iter().any(|entry| entry.frees_space);
+        // A full broker may accept control messages, which does not end its refusal of broadcasts.
+        let is_control = entries.iter().any(|entry| entry.frees_space);
         let result = within(limit, self.log.append_many(entries)).await;
         let result = result.and_then(|are_new| {
             if are_new.is_empty() {
@@ -332,7 +332,7 @@ impl SharedLogDriver {
         });
         match result {
             Ok(are_new) => {
-                if !is_note {
+                if !is_control {
                     self.note_success(SharedLogCall::Append);
                 }
                 *self.confirmed_at.lock() = Instant::now();
@@ -375,14 +375,15 @@ impl SharedLogDriver {
 
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
     /// adapter is closed.
-    fn queue_note(&self, plan: WritePlan, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
+    fn queue_control(&self, plan: WritePlan, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
         let look_at = self.feed.handle_time(now.instant);
-        // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
-        let takes_note = self.outbox.lock().as_ref()?.takes_note();
-        if takes_note
-            && let Some(note) = self.feed.poll_note(plan.permit, max_entry_bytes, plan.batch_bytes, now, random_u64)
+        // Do not hold the outbox's lock during `poll_control`, because workers would wait for the lock.
+        let takes_control = self.outbox.lock().as_ref()?.takes_control();
+        if takes_control
+            && let Some(control) =
+                self.feed.poll_control(plan.permit, max_entry_bytes, plan.batch_bytes, now, random_u64)
         {
-            self.with_outbox(|outbox, _| outbox.push_note(note))?;
+            self.with_outbox(|outbox, _| outbox.push_control(control))?;
         }
         Some(look_at)
     }

@@ -31,8 +31,8 @@ impl SharedLogDriver {
                     self.request_filling_entry();
                     continue;
                 }
-                ReadStep::Notice { id } => {
-                    self.with_outbox(|outbox, _| outbox.request_notice(id));
+                ReadStep::ReportLoss { id } => {
+                    self.with_outbox(|outbox, _| outbox.request_loss_report(id));
                     self.filled.notify_one();
                     continue;
                 }
@@ -76,10 +76,10 @@ impl SharedLogDriver {
         }
     }
 
-    /// Has the task that appends add an entry to the log: a note if there is one, or else an empty entry.
+    /// Has the task that appends add an entry to the log: a control message if there is one, or else an empty entry.
     fn request_filling_entry(&self) {
-        match self.feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
-            Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
+        match self.feed.first_control(self.max_entry_bytes(), now(), random_u64()) {
+            Some(control) => self.with_outbox(|outbox, _| outbox.push_control(control)),
             None => self.with_outbox(Outbox::request_entry),
         };
         self.filled.notify_one();

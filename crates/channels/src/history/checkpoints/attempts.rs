@@ -21,8 +21,8 @@ impl CheckpointAttempts {
         self.retry_at.is_none_or(|at| at <= now)
     }
 
-    /// A node has won a claim, which has the age `age`. `is_repair` means that the log has dropped the last checkpoint.
-    pub(super) fn handle_claim(&mut self, is_repair: bool, age: Duration, now: Instant) {
+    /// A node has won a bid, which has the age `age`. `is_repair` means that the log has dropped the last checkpoint.
+    pub(super) fn handle_bid(&mut self, is_repair: bool, age: Duration, now: Instant) {
         self.failures = if is_repair || self.is_unfinished { MAX_DOUBLINGS.min(self.failures + 1) } else { 0 };
         self.is_unfinished = true;
         self.retry_at = Some(now + self.delay().saturating_sub(age));

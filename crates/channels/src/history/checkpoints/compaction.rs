@@ -1,21 +1,21 @@
 //! Decides how large the shared log may be, when a history needs a checkpoint, and which entries the broker can drop.
 //!
-//! As with the append-only file of Redis, the log is compacted when it has grown to a multiple of its live content: one
+//! As with the append-only file of Redis, the log is compacted when it has grown to a multiple of its kept content: one
 //! node writes checkpoints, and then all nodes may trim the entries before them.
 //!
-//! The *share* is the number of bytes that the log may take in the broker. A *window* is the most bytes of messages
-//! between two checkpoints of a history: at most a quarter of the share. A history is *covered* up to the claim with
-//! which its newest whole checkpoint began. A *claim* is the entry with which a node asks to write a checkpoint.
+//! The *share* is the number of bytes that the log may take in the broker. A *segment* is the most bytes of messages
+//! between two checkpoints of a history: at most a quarter of the share. A history is *covered* up to the bid with
+//! which its newest whole checkpoint began. A *bid* is the entry with which a node asks to write a checkpoint.
 //!
 //! Many offsets here come from `extent.before_newest(age, bytes, now)`. It returns the offset just before the newest
 //! entries that are younger than `age` and fit into `bytes`. `Duration::MAX` or `u64::MAX` turns that limit off.
 
 use std::time::{Duration, Instant};
 
-use super::share::WINDOWS_IN_LOG;
+use super::share::SEGMENTS_IN_LOG;
 use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
+use crate::history::control::ControlMessage;
 use crate::history::log::LogLimits;
-use crate::history::note::Note;
 use crate::history::revocations::{MAX_REVOCATION_BYTES, Revocations};
 use crate::history::summary::HistorySummary;
 use crate::times::MAX_OUTAGE;
@@ -23,7 +23,7 @@ use crate::times::MAX_OUTAGE;
 /// Checkpoints are due when they let the nodes trim this many times their own size.
 const GAIN: u64 = 2;
 
-/// Entries of this age may take three windows instead of one. In a burst, even a healthy node can be a window behind.
+/// Entries of this age may take three segments instead of one. In a burst, even a healthy node can be a segment behind.
 const BURST: Duration = Duration::from_secs(5);
 
 /// How long the broker counts as full after it has refused an entry for lack of space.
@@ -41,7 +41,7 @@ const MIN_BYTES_PER_COPIED_BYTE: u64 = 16;
 pub(crate) enum WritePermit {
     /// The node must first read back what it has written.
     Nothing,
-    /// Copies of revocations, and small notes. More could push the last copy of a revocation out of the log.
+    /// Copies of revocations, and small control messages. More could push the last copy of a revocation out of the log.
     Revocations,
     Checkpoints,
     Broadcasts,
@@ -49,7 +49,7 @@ pub(crate) enum WritePermit {
 
 /// The size and the start of the messages that this node keeps of one history now.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::history) struct LiveContent {
+pub(in crate::history) struct KeptContent {
     /// An upper estimate of the size of its checkpoint.
     pub(in crate::history) bytes: u64,
     /// How much has expired since its newest message came, if other messages have yet to expire.
@@ -74,45 +74,45 @@ impl CheckpointKeeper {
     }
 
     /// The bytes that all histories and revocations must fit into; `None` if their own limits ensure that.
-    pub(in crate::history) fn small_window(&self) -> Option<usize> {
-        (self.window() < self.needs.window()).then(|| self.window() as usize)
+    pub(in crate::history) fn small_segment(&self) -> Option<usize> {
+        (self.segment() < self.needs.segment()).then(|| self.segment() as usize)
     }
 
-    /// The size at which the API refuses further revocations. They leave a quarter of the window to the histories.
+    /// The size at which the API refuses further revocations. They leave a quarter of the segment to the histories.
     pub(in crate::history) fn max_revocation_bytes(&self) -> usize {
-        self.small_window().map_or(MAX_REVOCATION_BYTES, |window| MAX_REVOCATION_BYTES.min(window / 4 * 3))
+        self.small_segment().map_or(MAX_REVOCATION_BYTES, |segment| MAX_REVOCATION_BYTES.min(segment / 4 * 3))
     }
 
     /// The most bytes of messages between two checkpoints of a history.
-    pub(super) fn window(&self) -> u64 {
-        self.needs.window().min(self.largest_window())
+    pub(super) fn segment(&self) -> u64 {
+        self.needs.segment().min(self.largest_segment())
     }
 
-    /// The largest window that the share allows.
-    pub(in crate::history) fn largest_window(&self) -> u64 {
-        self.share_bytes() as u64 / WINDOWS_IN_LOG
+    /// The largest segment that the share allows.
+    pub(in crate::history) fn largest_segment(&self) -> u64 {
+        self.share_bytes() as u64 / SEGMENTS_IN_LOG
     }
 
     /// The limits beyond which the broker itself drops entries, whether or not a checkpoint has them.
-    pub(in crate::history) fn limits(&mut self, contents: &[LiveContent], min_bytes: usize, now: Instant) -> LogLimits {
+    pub(in crate::history) fn limits(&mut self, contents: &[KeptContent], min_bytes: usize, now: Instant) -> LogLimits {
         self.needs.expire(now);
         let needed = self.needed();
         // Revocations cannot be shortened if the share shrinks, so the log gets space for two checkpoints of them.
         let revocation_bytes = revocations_content(contents).map_or(0, |content| content.bytes);
-        // Round down to whole windows, so revocations that take less than a window add nothing.
-        let excess_bytes = revocation_bytes - revocation_bytes % self.window().max(1);
+        // Round down to whole segments, so revocations that take less than a segment add nothing.
+        let excess_bytes = revocation_bytes - revocation_bytes % self.segment().max(1);
         let wanted = self.share_bytes().saturating_add(2 * excess_bytes as usize).max(min_bytes);
 
         // Lower the limit only when that drops nothing that the histories need, and leaves space for a checkpoint.
-        let three_windows = wanted as u64 / WINDOWS_IN_LOG * 3;
-        let fits = self.extent.bytes_from(self.needed_from(contents)) <= three_windows;
+        let three_segments = wanted as u64 / SEGMENTS_IN_LOG * 3;
+        let fits = self.extent.bytes_from(self.needed_from(contents)) <= three_segments;
         let max_bytes = if fits { wanted } else { wanted.max(self.max_bytes.unwrap_or(needed.max_bytes)) };
         self.max_bytes = Some(max_bytes);
         LogLimits { max_bytes: self.share.granted(max_bytes), keep_from: self.keep_from(contents), ..needed }
     }
 
     /// No entry before this offset has the last copy of a revocation. That stays true however the log grows.
-    fn keep_from(&self, contents: &[LiveContent]) -> Option<u64> {
+    fn keep_from(&self, contents: &[KeptContent]) -> Option<u64> {
         let revocations = revocations_content(contents)?;
         Some(revocations.oldest.unwrap_or(self.extent.last()))
     }
@@ -129,11 +129,11 @@ impl CheckpointKeeper {
     /// Whether broadcasts must wait for a checkpoint that is being written, because they would soon push the previous
     /// one out of the log.
     pub(in crate::history) fn is_overdue(&self, now: Instant) -> bool {
-        let exceeds_one_and_a_half_windows = |history: &CheckpointedHistory| {
+        let exceeds_one_and_a_half_segments = |history: &CheckpointedHistory| {
             let uncovered_bytes = self.written - history.covered_at.written;
-            uncovered_bytes / 3 > self.window() / 2
+            uncovered_bytes / 3 > self.segment() / 2
         };
-        now < self.heard_at + MAX_PAUSE && self.histories.iter().any(exceeds_one_and_a_half_windows)
+        now < self.heard_at + MAX_PAUSE && self.histories.iter().any(exceeds_one_and_a_half_segments)
     }
 
     /// Schedules a new copy of each revocation whose last copy in the log is lost, or lies too far back. Returns
@@ -150,7 +150,7 @@ impl CheckpointKeeper {
         now: Instant,
     ) -> bool {
         let revocation_bytes = revocations.bytes() as u64;
-        let quarter = self.largest_window();
+        let quarter = self.largest_segment();
         // Seven eighths of the share.
         let seven_eighths = 7 * quarter / 2;
         let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
@@ -179,12 +179,12 @@ impl CheckpointKeeper {
     }
 
     /// If a checkpoint is due, returns the message with which this node asks to write it.
-    pub(in crate::history) fn poll_claim(
+    pub(in crate::history) fn poll_bid(
         &mut self,
-        contents: &[LiveContent],
+        contents: &[KeptContent],
         now: Instant,
         random: impl FnOnce() -> u64,
-    ) -> Option<Note> {
+    ) -> Option<ControlMessage> {
         if self.is_busy(now) {
             return None;
         }
@@ -193,25 +193,26 @@ impl CheckpointKeeper {
         let due = (0..contents.len()).filter(|index| self.is_due(*index, contents, now));
         let index = due.min_by_key(|index| self.histories[*index].covered_at)?;
         let id = random();
-        self.phase = CheckpointPhase::Claiming { id, index, stalls_at: now + STALL };
-        Some(Note::Claim { id, seen: self.extent.last(), of: self.histories[index].own.clone() })
+        self.phase = CheckpointPhase::Bidding { id, index, stalls_at: now + STALL };
+        Some(ControlMessage::Bid { id, seen: self.extent.last(), of: self.histories[index].own.clone() })
     }
 
-    /// Whether this node writes a checkpoint, has claimed one, or must claim one for messages that the log has dropped.
-    pub(in crate::history) fn is_writing(&self, contents: &[LiveContent], now: Instant) -> bool {
+    /// Whether this node writes a checkpoint, has bid for one, or must bid for one for messages that the log has
+    /// dropped.
+    pub(in crate::history) fn is_writing(&self, contents: &[KeptContent], now: Instant) -> bool {
         let must_repair = |index: usize| self.histories[index].is_lost && self.is_due(index, contents, now);
         if !self.is_busy(now) {
             return (0..contents.len()).any(must_repair);
         }
         match &self.phase {
-            CheckpointPhase::Claiming { .. } => true,
+            CheckpointPhase::Bidding { .. } => true,
             CheckpointPhase::Following { checkpoint, .. } => checkpoint.writer.is_some(),
             CheckpointPhase::Idle | CheckpointPhase::Missed { .. } => false,
         }
     }
 
     /// Whether the history with this index needs a checkpoint now.
-    fn is_due(&self, index: usize, contents: &[LiveContent], now: Instant) -> bool {
+    fn is_due(&self, index: usize, contents: &[KeptContent], now: Instant) -> bool {
         let history = &self.histories[index];
         let covered = history.covered_at;
         let may_retry = history.attempts.may_retry(now);
@@ -219,19 +220,19 @@ impl CheckpointKeeper {
             return false;
         }
 
-        let live_bytes: u64 = contents.iter().map(|content| content.bytes).sum();
+        let kept_bytes: u64 = contents.iter().map(|content| content.bytes).sum();
         if self.is_full(now) {
             // In a full broker, a checkpoint must free clearly more space than it takes.
-            let min_gain = live_bytes + live_bytes / 2 + self.min_trim_bytes();
+            let min_gain = kept_bytes + kept_bytes / 2 + self.min_trim_bytes();
             return may_retry && self.extent.bytes_from(covered.offset) >= min_gain;
         }
 
         // Count the expired messages, so that the node waits until a history that is expiring has become empty. A
         // checkpoint of its remaining messages would stay in the log for slow nodes.
         let expired_bytes: u64 = contents.iter().map(|content| content.expired_bytes).sum();
-        // Entries before the first note between nodes do not count; see `first_note`.
-        let from = covered.offset.max(self.first_note.unwrap_or(u64::MAX));
-        let min_gain = (GAIN * (live_bytes + expired_bytes)).max(self.share.min_window / 4);
+        // Entries before the first control message between nodes do not count; see `first_control`.
+        let from = covered.offset.max(self.first_control.unwrap_or(u64::MAX));
+        let min_gain = (GAIN * (kept_bytes + expired_bytes)).max(self.share.min_segment / 4);
         // The first comparison is cheap, and nearly always decides.
         let frees_enough = self.extent.bytes_from(from) >= min_gain
             && self.bytes_between(from, self.kept_for_slow_nodes(now)) >= min_gain;
@@ -239,20 +240,20 @@ impl CheckpointKeeper {
             return true;
         }
 
-        let is_window_full = self.written - covered.written >= self.window();
+        let is_segment_full = self.written - covered.written >= self.segment();
         // `wanted_after` is 0 if no node has asked, which `max(1)` rules out.
         let is_wanted_by_other_node = history.wanted_after >= covered.offset.max(1);
         let needs_repair = history.is_lost && may_retry;
-        is_window_full || is_wanted_by_other_node || needs_repair
+        is_segment_full || is_wanted_by_other_node || needs_repair
     }
 
     /// The broker has reported the offset of its oldest entry. Finds the histories whose messages are now neither in
     /// the log nor in a whole checkpoint. After the last check before a shutdown, each gets one more attempt at once.
-    pub(in crate::history) fn handle_first(&mut self, first: u64, is_last_check: bool, contents: &[LiveContent]) {
+    pub(in crate::history) fn handle_first(&mut self, first: u64, is_last_check: bool, contents: &[KeptContent]) {
         self.extent.set_first(first);
-        let has_dropped_note = self.first_note.is_some_and(|offset| offset < first);
+        let has_dropped_control = self.first_control.is_some_and(|offset| offset < first);
         for (history, content) in self.histories.iter_mut().zip(contents) {
-            history.is_lost = has_dropped_note && !content.has_revocations && history.needed_from(content) < first;
+            history.is_lost = has_dropped_control && !content.has_revocations && history.needed_from(content) < first;
             if is_last_check {
                 history.attempts.skip_delay();
             }
@@ -263,7 +264,7 @@ impl CheckpointKeeper {
     /// of the other running nodes. Those of stopped nodes count only while the broker has space.
     pub(in crate::history) fn trim_offset(
         &self,
-        contents: &[LiveContent],
+        contents: &[KeptContent],
         running: &[HistorySummary],
         now: Instant,
     ) -> Option<u64> {
@@ -287,7 +288,7 @@ impl CheckpointKeeper {
             offset = offset.min(covered.max(self.extent.before_newest(max_age, u64::MAX, now)));
         }
         if let CheckpointPhase::Following { checkpoint, .. } = &self.phase {
-            offset = offset.min(checkpoint.claim.at.offset);
+            offset = offset.min(checkpoint.bid.at.offset);
         }
 
         // Some brokers cannot spare the revocations when they drop entries for size, so their adapter leaves the size
@@ -313,14 +314,14 @@ impl CheckpointKeeper {
     }
 
     /// The offset from which a new node must read to get all that this node keeps.
-    fn needed_from(&self, contents: &[LiveContent]) -> u64 {
+    fn needed_from(&self, contents: &[KeptContent]) -> u64 {
         let offsets = self.histories.iter().zip(contents).map(|(history, content)| history.needed_from(content));
         offsets.min().unwrap_or(u64::MAX)
     }
 
     /// The offset from which entries stay although a checkpoint has them, because other nodes may not have read them.
     fn kept_for_slow_nodes(&self, now: Instant) -> u64 {
-        let quarter = self.largest_window();
+        let quarter = self.largest_segment();
         if self.is_full(now) {
             return self.extent.before_newest(BURST, quarter, now);
         }
@@ -333,7 +334,7 @@ impl CheckpointKeeper {
 
     /// The fewest bytes that are worth a call to trim: 64 KiB, outside tests.
     fn min_trim_bytes(&self) -> u64 {
-        self.share.min_window / 32
+        self.share.min_segment / 32
     }
 
     fn bytes_between(&self, from: u64, until: u64) -> u64 {
@@ -343,12 +344,12 @@ impl CheckpointKeeper {
 
 impl CheckpointedHistory {
     /// The offset from which a new node must read to get all that this node keeps of this history.
-    fn needed_from(&self, content: &LiveContent) -> u64 {
+    fn needed_from(&self, content: &KeptContent) -> u64 {
         let oldest = content.oldest.unwrap_or(u64::MAX);
         if content.has_revocations { oldest } else { oldest.max(self.covered_at.offset) }
     }
 }
 
-fn revocations_content(contents: &[LiveContent]) -> Option<&LiveContent> {
+fn revocations_content(contents: &[KeptContent]) -> Option<&KeptContent> {
     contents.iter().find(|content| content.has_revocations)
 }

@@ -118,8 +118,8 @@ pub(super) struct RevocationLoader {
 }
 
 impl RevocationLoader {
-    /// Reads the next part of the checkpoint that was claimed at the offset `claimed`.
-    pub(super) fn handle_part(&mut self, part: &[u8], claimed: u64, revocations: &mut Revocations, now: Moment) {
+    /// Reads the next part of the checkpoint that began at the offset `bid_offset`.
+    pub(super) fn handle_part(&mut self, part: &[u8], bid_offset: u64, revocations: &mut Revocations, now: Moment) {
         self.input.extend_from_slice(part);
         while let Some(item) = CheckpointItem::split_off(&mut self.input) {
             match CheckpointItem::decode(&item) {
@@ -130,7 +130,7 @@ impl RevocationLoader {
                         && let Some(payload) = record.payload()
                     {
                         let revocation = Revocation::read(&payload, record.sent_at());
-                        revocations.merge(id, revocation, RevocationSource::Checkpoint(claimed), now);
+                        revocations.merge(id, revocation, RevocationSource::Checkpoint(bid_offset), now);
                     }
                 }
                 Some(_) => {}

@@ -7,7 +7,7 @@
 //! oldest entry.
 //!
 //! ```text
-//!  dropped by the broker │ messages │ claim │ part │ messages │ part │ messages ... one window ... │ claim │ part
+//!  dropped by the broker │ messages │ bid │ part │ messages │ part │ messages ... one segment ... │ bid │ part
 //! ```
 //!
 //! The alternative would be a capped list for each topic in the broker. But each broker would need its own code for
@@ -15,12 +15,12 @@
 //! offers.
 //!
 //! The module [`compaction`] decides when a checkpoint is due. Only one is written at a time. A node that finds a
-//! checkpoint due appends a *claim*. The claim wins only if the log has no other winning claim, and no part of a
-//! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
-//! winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
+//! checkpoint due appends a *bid*. The bid wins only if the log has no other winning bid, and no part of a
+//! checkpoint, after the last entry that the bidding node had read. All nodes read the same log, so they agree on the
+//! winner without a lock or a leader. If the winner stops, another node bids after [`STALL`].
 //!
-//! The *share* is the number of bytes that the log may take in the broker, and a *window* is at most a quarter of it
-//! (see `share.rs`). This file follows the claims and parts that the node reads. `writer` and `loader` encode and
+//! The *share* is the number of bytes that the log may take in the broker, and a *segment* is at most a quarter of it
+//! (see `share.rs`). This file follows the bids and parts that the node reads. `writer` and `loader` encode and
 //! decode the content of a checkpoint, `needs` adds up the limits of all nodes, and `extent` measures the log.
 
 mod attempts;
@@ -37,19 +37,19 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::warn_throttled;
 
-use self::CheckpointPhase::{Claiming, Following, Idle, Missed};
+use self::CheckpointPhase::{Bidding, Following, Idle, Missed};
 use self::attempts::CheckpointAttempts;
-pub(super) use self::compaction::LiveContent;
+pub(super) use self::compaction::KeptContent;
 pub(crate) use self::compaction::WritePermit;
 use self::extent::LogExtent;
 use self::loader::{CheckpointLoader, RevocationLoader};
 use self::needs::LogNeeds;
 pub(crate) use self::share::LogShare;
 use self::writer::CheckpointWriter;
+use super::control::{CheckpointPart, ControlMessage, HeldHistory};
 use super::log::max_quiet;
 use super::memory::HistoryMemory;
 use super::moment::Moment;
-use super::note::{CheckpointPart, HeldHistory, Note};
 use super::revocations::{Revocation, Revocations};
 use super::runs::MarkRuns;
 use super::summary::HistorySummary;
@@ -75,7 +75,7 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: u64 = 8 << 20;
 const MAX_SPREAD: Duration = Duration::from_secs(8);
 
-/// The most claims that a node remembers while it cannot tell which has won.
+/// The most bids that a node remembers while it cannot tell which has won.
 const MAX_DOUBTFUL: usize = 64;
 
 /// Decides when this node writes a checkpoint, and loads the checkpoints of other nodes; see the [module](self).
@@ -92,19 +92,19 @@ pub(super) struct CheckpointKeeper {
     trimmed: u64,
     /// Until when the broker counts as full.
     full_until: Instant,
-    /// The claims that seem to have lost. Their rivals may have lost against a claim or a part from before the log's
+    /// The bids that seem to have lost. Their rivals may have lost against a bid or a part from before the log's
     /// oldest entry, so the first part of any of them decides.
-    doubtful: Vec<CheckpointClaim>,
-    /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
+    doubtful: Vec<CheckpointBid>,
+    /// The bytes of all log entries that the node has read since the first [`ControlMessage`], without
     /// the checkpoints.
     written: u64,
     largest_entry_bytes: u64,
-    /// The offset of the first [`Note`] (a message between nodes). The first builds of 0.1.0 write no notes, and
+    /// The offset of the first [`ControlMessage`]. The first builds of 0.1.0 write no control messages, and
     /// may have written all before it. They keep the log short, so a checkpoint would push out messages that their
     /// nodes need after a rollback.
-    first_note: Option<u64>,
+    first_control: Option<u64>,
     phase: CheckpointPhase,
-    /// The offset of the newest part or winning claim, and when the node has read it.
+    /// The offset of the newest part or winning bid, and when the node has read it.
     last_part: u64,
     heard_at: Instant,
     /// When the node had its one chance to ask the other nodes for the messages that it lacks.
@@ -113,13 +113,13 @@ pub(super) struct CheckpointKeeper {
     waited: Duration,
 }
 
-/// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may claim the next.
+/// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may bid for the next.
 ///
 /// | event                                                  | from        | to          |
 /// |--------------------------------------------------------|-------------|-------------|
-/// | this node finds a checkpoint due                       | `Idle`      | `Claiming`  |
-/// | this node's claim loses                                | `Claiming`  | `Idle`      |
-/// | a claim of any node wins                               | any         | `Following` |
+/// | this node finds a checkpoint due                       | `Idle`      | `Bidding`   |
+/// | this node's bid loses                                  | `Bidding`   | `Idle`      |
+/// | a bid of any node wins                                 | any         | `Following` |
 /// | a part comes while the node follows no checkpoint      | the others  | `Missed`    |
 /// | a part is missing or repeated                          | `Following` | `Idle`      |
 /// | the last part comes, or `stalls_at` has passed         | any         | `Idle`      |
@@ -127,9 +127,9 @@ pub(super) struct CheckpointKeeper {
 enum CheckpointPhase {
     /// The last checkpoint is whole, or was given up.
     Idle,
-    /// This node waits to read back its claim for the history with this index.
-    Claiming { id: u64, index: usize, stalls_at: Instant },
-    /// This node has read the winning claim, which may be its own, and all parts so far.
+    /// This node waits to read back its bid for the history with this index.
+    Bidding { id: u64, index: usize, stalls_at: Instant },
+    /// This node has read the winning bid, which may be its own, and all parts so far.
     Following { checkpoint: Box<Checkpoint>, stalls_at: Instant },
     /// Another node writes a checkpoint whose start this node has missed.
     Missed { stalls_at: Instant },
@@ -143,7 +143,7 @@ struct CheckpointedHistory {
     /// The quality of the checkpoint from which the node has loaded its older messages; `None` if it has loaded none.
     loaded: Option<Rank>,
     /// Where the newest checkpoint began that contains all of this node's messages of the history.
-    covered_at: ClaimPosition,
+    covered_at: BidPosition,
     /// Another node has announced that it lacks messages up to this offset, and this node has some of them. A
     /// checkpoint is due unless one has begun after this offset.
     wanted_after: u64,
@@ -163,15 +163,15 @@ struct Rank {
 }
 
 #[derive(Debug)]
-struct CheckpointClaim {
+struct CheckpointBid {
     id: u64,
     of: HeldHistory,
-    at: ClaimPosition,
+    at: BidPosition,
 }
 
-/// Where the claim of a checkpoint lies in the log.
+/// Where the bid of a checkpoint lies in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct ClaimPosition {
+struct BidPosition {
     offset: u64,
     /// The value of `CheckpointKeeper::written` at `offset`.
     written: u64,
@@ -179,7 +179,7 @@ struct ClaimPosition {
 
 #[derive(Debug)]
 struct Checkpoint {
-    claim: CheckpointClaim,
+    bid: CheckpointBid,
     /// Set if the checkpoint may contain revocations.
     revocations: Option<RevocationLoader>,
     /// When this node read the log entry with which a node has won the right to write this checkpoint.
@@ -221,7 +221,7 @@ impl CheckpointKeeper {
         let new_history = |history: &HistorySummary| CheckpointedHistory {
             own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
-            covered_at: ClaimPosition::default(),
+            covered_at: BidPosition::default(),
             wanted_after: 0,
             announce_at: None,
             is_lost: false,
@@ -229,16 +229,16 @@ impl CheckpointKeeper {
         };
         Self {
             histories: histories.iter().map(new_history).collect(),
-            needs: LogNeeds::new(histories, share.min_window),
+            needs: LogNeeds::new(histories, share.min_segment),
             share,
-            extent: LogExtent::new(start, share.min_window / 64, now),
+            extent: LogExtent::new(start, share.min_segment / 64, now),
             max_bytes: None,
             trimmed: 0,
             full_until: now,
             doubtful: Vec::new(),
             written: 0,
             largest_entry_bytes: 0,
-            first_note: None,
+            first_control: None,
             phase: Idle,
             last_part: 0,
             heard_at: now,
@@ -252,7 +252,7 @@ impl CheckpointKeeper {
         let bytes = (bytes + ENTRY_OVERHEAD) as u64;
         self.extent.push(bytes, age, now);
         // If `last_part` is this entry, it belongs to a checkpoint, and does not count.
-        if self.first_note.is_some() && self.last_part != self.extent.last() {
+        if self.first_control.is_some() && self.last_part != self.extent.last() {
             self.written += bytes;
             self.largest_entry_bytes = self.largest_entry_bytes.max(bytes);
         }
@@ -263,14 +263,14 @@ impl CheckpointKeeper {
         self.extent.first()
     }
 
-    /// The offset at which the newest whole checkpoint of any history of this node was claimed, or 0.
+    /// The offset at which the newest whole checkpoint of any history of this node began, or 0.
     pub(super) fn newest_checkpoint(&self) -> u64 {
         self.histories.iter().map(|history| history.covered_at.offset).max().unwrap_or(0)
     }
 
     /// The bytes that a checkpoint of the history with this index takes beside its content.
     pub(super) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
-        writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.window()))
+        writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.segment()))
     }
 
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
@@ -305,21 +305,21 @@ impl CheckpointKeeper {
     fn busy_until(&self) -> Option<Instant> {
         match self.phase {
             Idle => None,
-            Claiming { stalls_at, .. } | Following { stalls_at, .. } | Missed { stalls_at } => Some(stalls_at),
+            Bidding { stalls_at, .. } | Following { stalls_at, .. } | Missed { stalls_at } => Some(stalls_at),
         }
     }
 
     /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
-    pub(super) fn histories_note(&self) -> Option<Note> {
+    pub(super) fn announcement(&self) -> Option<ControlMessage> {
         if self.histories.is_empty() {
             return None;
         }
-        Some(Note::Histories(self.histories.iter().map(|history| history.own.clone()).collect()))
+        Some(ControlMessage::Histories(self.histories.iter().map(|history| history.own.clone()).collect()))
     }
 
-    /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
+    /// Returns the [announcement of this node's histories](Self::announcement) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
-    pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
+    pub(super) fn poll_histories(&mut self, now: Instant) -> Option<ControlMessage> {
         // The announcement also asks the other nodes for lacking messages, but only the first call may ask.
         let mut asks = false;
         if self.asked_at.is_none() {
@@ -335,7 +335,7 @@ impl CheckpointKeeper {
         for history in &mut self.histories {
             history.handle_announced(Duration::ZERO, now);
         }
-        self.histories_note()
+        self.announcement()
     }
 
     /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if the rate limit allows it at `now`.
@@ -347,19 +347,19 @@ impl CheckpointKeeper {
         runs: &MarkRuns,
         max_bytes: usize,
         now: Option<Instant>,
-    ) -> Option<Note> {
+    ) -> Option<ControlMessage> {
         let Following { checkpoint, .. } = &mut self.phase else { return None };
-        let Checkpoint { claim, began_at, writer, .. } = &mut **checkpoint;
+        let Checkpoint { bid, began_at, writer, .. } = &mut **checkpoint;
         let HistoryWriter { index, writer } = writer.as_mut()?;
 
-        let rate = BYTES_PER_SECOND.max(claim.of.history.max_bytes / MAX_SPREAD.as_secs());
+        let rate = BYTES_PER_SECOND.max(bid.of.history.max_bytes / MAX_SPREAD.as_secs());
         let allowed_by_rate = match now {
             Some(now) => (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64,
             None => u64::MAX,
         };
         // Exceed the rate limit if needed to write twice as fast as new messages arrive. The checkpoint must be
         // complete before the next one is due.
-        let allowed_by_growth = 2 * (self.written - claim.at.written);
+        let allowed_by_growth = 2 * (self.written - bid.at.written);
         if writer.taken_bytes > allowed_by_rate.max(allowed_by_growth) {
             return None;
         }
@@ -370,11 +370,11 @@ impl CheckpointKeeper {
             }
             _ => writer.take_part(&memories[*index], runs, max_bytes),
         };
-        part.map(Note::Part)
+        part.map(ControlMessage::Part)
     }
 
     pub(super) fn handle_histories(&mut self, holdings: &[HeldHistory], ReadContext { place, age, now }: ReadContext) {
-        self.first_note.get_or_insert(place.offset);
+        self.first_control.get_or_insert(place.offset);
         for HeldHistory { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
@@ -392,8 +392,8 @@ impl CheckpointKeeper {
         }
     }
 
-    /// Decides whether a claim has won. `seen` is the last offset that the claiming node had read.
-    pub(super) fn handle_claim(
+    /// Decides whether a bid has won. `seen` is the last offset that the bidding node had read.
+    pub(super) fn handle_bid(
         &mut self,
         id: u64,
         seen: u64,
@@ -401,33 +401,33 @@ impl CheckpointKeeper {
         memories: &[HistoryMemory],
         reading: ReadContext,
     ) {
-        self.first_note.get_or_insert(reading.place.offset);
+        self.first_control.get_or_insert(reading.place.offset);
         self.needs.add(&of.history, reading.age, reading.now.instant);
-        let at = ClaimPosition { offset: reading.place.offset, written: self.written };
-        let claim = CheckpointClaim { id, of, at };
+        let at = BidPosition { offset: reading.place.offset, written: self.written };
+        let bid = CheckpointBid { id, of, at };
 
-        // The claim wins if its node had read the newest part or winning claim.
+        // The bid wins if its node had read the newest part or winning bid.
         let has_won = (self.last_part..reading.place.offset).contains(&seen);
         if has_won {
-            self.begin(claim, memories, reading);
-        } else if matches!(self.phase, Claiming { id: own, .. } if own == id) {
+            self.begin(bid, memories, reading);
+        } else if matches!(self.phase, Bidding { id: own, .. } if own == id) {
             self.phase = Idle;
         } else if self.doubtful.len() < MAX_DOUBTFUL {
-            self.doubtful.push(claim);
+            self.doubtful.push(bid);
         }
     }
 
-    /// Begins the checkpoint of a claim that has won. Any other claim of this node that is still on its way has lost.
-    fn begin(&mut self, claim: CheckpointClaim, memories: &[HistoryMemory], reading: ReadContext) {
-        let of = &claim.of;
+    /// Begins the checkpoint of a bid that has won. Any other bid of this node that is still on its way has lost.
+    fn begin(&mut self, bid: CheckpointBid, memories: &[HistoryMemory], reading: ReadContext) {
+        let of = &bid.of;
         let now = reading.now.instant;
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
-            history.attempts.handle_claim(history.is_lost, reading.age, now);
+            history.attempts.handle_bid(history.is_lost, reading.age, now);
         }
 
         let writer = match self.phase {
-            Claiming { id, index, .. } if id == claim.id => {
-                let max_bytes = of.history.max_bytes.min(self.window());
+            Bidding { id, index, .. } if id == bid.id => {
+                let max_bytes = of.history.max_bytes.min(self.segment());
                 Some(HistoryWriter { index, writer: CheckpointWriter::new(id, reading.place, max_bytes) })
             }
             _ => None,
@@ -435,7 +435,7 @@ impl CheckpointKeeper {
         // A node does not load its own checkpoint.
         let loaders = if writer.is_some() { Vec::new() } else { self.loaders_for(of, memories) };
         let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
-        let checkpoint = Box::new(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
+        let checkpoint = Box::new(Checkpoint { bid, revocations, began_at: now, parts: 0, loaders, writer });
 
         let stalls_at = self.handle_progress(reading);
         if !checkpoint.loaders.is_empty() {
@@ -469,15 +469,15 @@ impl CheckpointKeeper {
         reading: ReadContext,
     ) {
         let stalls_at = self.handle_progress(reading);
-        // A node writes parts only if its claim has won, so this part shows that a doubtful claim has won after all.
-        if let Some(index) = self.doubtful.iter().position(|claim| claim.id == part.id) {
-            let claim = self.doubtful.swap_remove(index);
-            self.begin(claim, memories, reading);
+        // A node writes parts only if its bid has won, so this part shows that a doubtful bid has won after all.
+        if let Some(index) = self.doubtful.iter().position(|bid| bid.id == part.id) {
+            let bid = self.doubtful.swap_remove(index);
+            self.begin(bid, memories, reading);
         }
 
         self.phase = match std::mem::replace(&mut self.phase, Idle) {
             // The writer of this part has stalled, and another node has taken over.
-            Following { checkpoint, .. } if part.id != checkpoint.claim.id => Following { checkpoint, stalls_at },
+            Following { checkpoint, .. } if part.id != checkpoint.bid.id => Following { checkpoint, stalls_at },
             // A part is missing or repeated, so give the checkpoint up.
             Following { checkpoint, .. } if part.number != checkpoint.parts => {
                 self.doubtful.clear();
@@ -493,9 +493,9 @@ impl CheckpointKeeper {
                     Following { checkpoint, stalls_at }
                 }
             }
-            // This node has not read the claim of this checkpoint.
-            Idle | Claiming { .. } | Missed { .. } if part.is_last => Idle,
-            Idle | Claiming { .. } | Missed { .. } => Missed { stalls_at },
+            // This node has not read the bid of this checkpoint.
+            Idle | Bidding { .. } | Missed { .. } if part.is_last => Idle,
+            Idle | Bidding { .. } | Missed { .. } => Missed { stalls_at },
         };
     }
 
@@ -511,7 +511,7 @@ impl CheckpointKeeper {
         if let Some(loader) = &mut checkpoint.revocations
             && let Some(revocations) = revocations
         {
-            loader.handle_part(&part.bytes, checkpoint.claim.at.offset, revocations, now);
+            loader.handle_part(&part.bytes, checkpoint.bid.at.offset, revocations, now);
         }
         checkpoint.loaders.retain_mut(|HistoryLoader { index, loader }| {
             let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, now);
@@ -522,7 +522,7 @@ impl CheckpointKeeper {
         });
     }
 
-    /// Records a part or a winning claim. Returns when its writer counts as stalled.
+    /// Records a part or a winning bid. Returns when its writer counts as stalled.
     fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) -> Instant {
         // The time in which no checkpoint was under way counts towards `ANSWER_TIMEOUT`.
         if let Some(asked_at) = self.asked_at {
@@ -537,7 +537,7 @@ impl CheckpointKeeper {
     /// Call this after the last part. Adds the loaded messages to the histories, and records which histories the
     /// checkpoint covers.
     fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
-        let Checkpoint { claim: CheckpointClaim { of, at, .. }, loaders, .. } = checkpoint;
+        let Checkpoint { bid: CheckpointBid { of, at, .. }, loaders, .. } = checkpoint;
         for HistoryLoader { index, loader } in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
             match loader.finish(&mut memories[index], runs, now) {

@@ -4,14 +4,14 @@
 //! Nodes announce their histories in the log itself. So a node knows the limits of the other nodes before it first
 //! trims the log, even if those nodes are restarting.
 //!
-//! A *checkpoint* is a copy of a history in the log. A *window* is the most bytes of messages between two checkpoints
-//! of a history. The log needs space for `WINDOWS_IN_LOG` windows.
+//! A *checkpoint* is a copy of a history in the log. A *segment* is the most bytes of messages between two checkpoints
+//! of a history. The log needs space for `SEGMENTS_IN_LOG` segments.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use super::has_all_of;
-use super::share::WINDOWS_IN_LOG;
+use super::share::SEGMENTS_IN_LOG;
 use crate::history::log::{LogLimits, max_quiet};
 use crate::history::summary::HistorySummary;
 use crate::times::HISTORY_GONE_AFTER;
@@ -27,8 +27,8 @@ const MAX_HISTORIES: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct LogNeeds {
     histories: Vec<AnnouncedHistory>,
-    min_window: u64,
-    window: u64,
+    min_segment: u64,
+    segment: u64,
     max_age: Duration,
 }
 
@@ -39,30 +39,30 @@ struct AnnouncedHistory {
     is_own: bool,
     /// Until when the history counts; `None` means for ever.
     until: Option<Instant>,
-    /// The offset at which its newest whole checkpoint was claimed, or 0.
+    /// The offset at which its newest whole checkpoint began, or 0.
     covered: u64,
 }
 
 impl LogNeeds {
-    pub(super) fn new(own: &[HistorySummary], min_window: u64) -> Self {
+    pub(super) fn new(own: &[HistorySummary], min_segment: u64) -> Self {
         let histories = own
             .iter()
             .map(|history| AnnouncedHistory { history: history.clone(), is_own: true, until: None, covered: 0 })
             .collect();
-        let mut needs = Self { histories, min_window, window: 0, max_age: Duration::ZERO };
+        let mut needs = Self { histories, min_segment, segment: 0, max_age: Duration::ZERO };
         needs.update_totals();
         needs
     }
 
-    /// The [window](super::share) that holds the checkpoints of all histories, however full these are.
-    pub(super) fn window(&self) -> u64 {
-        self.window
+    /// The [segment](super::share) that holds the checkpoints of all histories, however full these are.
+    pub(super) fn segment(&self) -> u64 {
+        self.segment
     }
 
     pub(super) fn limits(&self) -> LogLimits {
         LogLimits::new(
             with_margin(self.max_age),
-            self.window.saturating_mul(WINDOWS_IN_LOG).try_into().unwrap_or(usize::MAX),
+            self.segment.saturating_mul(SEGMENTS_IN_LOG).try_into().unwrap_or(usize::MAX),
         )
     }
 
@@ -73,7 +73,7 @@ impl LogNeeds {
         others.map(|known| (known.covered, with_margin(known.history.max_age()))).collect()
     }
 
-    /// The checkpoint of `history` that was claimed at `offset` is complete.
+    /// The checkpoint of `history` that began at `offset` is complete.
     pub(super) fn handle_checkpoint(&mut self, history: &HistorySummary, offset: u64) {
         for known in &mut self.histories {
             if has_all_of(history, &known.history) {
@@ -111,7 +111,7 @@ impl LogNeeds {
             let bytes = by_pattern.entry(&history.pattern).or_default();
             *bytes = history.max_bytes.max(*bytes);
         }
-        self.window = by_pattern.into_values().fold(0, u64::saturating_add).max(self.min_window);
+        self.segment = by_pattern.into_values().fold(0, u64::saturating_add).max(self.min_segment);
         self.max_age = self.histories.iter().map(|known| known.history.max_age()).max().unwrap_or_default();
     }
 }

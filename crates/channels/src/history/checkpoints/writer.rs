@@ -4,15 +4,15 @@
 //! The history changes between two parts. New messages are not part of the checkpoint. A message that the history drops
 //! meanwhile may be missing, so the checkpoint ends with a list of what the history has dropped by then.
 //!
-//! A *checkpoint* is a copy of a history in the shared log, for nodes that start later. It begins with a *claim*: the
+//! A *checkpoint* is a copy of a history in the shared log, for nodes that start later. It begins with a *bid*: the
 //! entry with which a node has won the right to write it.
 
 use bytes::BytesMut;
 
 use super::format::{CheckpointItem, RUN_BYTES};
 use crate::delivery::LogPlace;
+use crate::history::control::CheckpointPart;
 use crate::history::memory::HistoryMemory;
-use crate::history::note::CheckpointPart;
 use crate::history::revocations::{Revocation, Revocations};
 use crate::history::runs::MarkRuns;
 
@@ -24,7 +24,7 @@ const RUNS_SHARE: u64 = 16;
 /// history is.
 const MIN_RUNS: usize = 256;
 
-/// The size of the claim and the end of a checkpoint, with their entries, in bytes.
+/// The size of the bid and the end of a checkpoint, with their entries, in bytes.
 const FRAME_BYTES: usize = 1 << 10;
 
 /// The bytes that a checkpoint takes beside the content of a history with the memory limit `max_bytes`.
@@ -80,7 +80,7 @@ impl CheckpointWriter {
     }
 
     /// As [`take_part`](Self::take_part), for the history of revocations. Such a checkpoint also has those that came
-    /// after its claim, because the map has forgotten what they replaced.
+    /// after its bid, because the map has forgotten what they replaced.
     pub(super) fn take_revocations(&mut self, revocations: &Revocations, max_bytes: usize) -> Option<CheckpointPart> {
         let nothing = LogPlace::default();
         let mut unwritten = revocations.after(self.last_id.as_deref());

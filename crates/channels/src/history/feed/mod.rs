@@ -4,13 +4,13 @@
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
 //!
-//! The other files add methods to the feed. `reading` adds the entries of the shared log, `noting` chooses the
+//! The other files add methods to the feed. `reading` adds the entries of the shared log, `control` chooses the
 //! messages for other nodes, `sizing` keeps the log within its size, and `revoking` checks tokens.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
 //! *share* is the number of bytes that it may take in the broker.
 
-mod noting;
+mod control;
 mod reading;
 mod revoking;
 mod sizing;

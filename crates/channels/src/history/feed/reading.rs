@@ -1,8 +1,8 @@
 //! Adds the entries of the shared log to the feed.
 //!
 //! An entry is *live* if the node reads it as it arrives, and *old* if it was in the log when the node began to read. A
-//! *gap* tells clients that they may have missed messages. A *note* is a message between nodes, which clients never
-//! get.
+//! *gap* tells clients that they may have missed messages. A *control message* is a message between nodes, which
+//! clients never get.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,9 +12,9 @@ use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
 use crate::history::checkpoints::ReadContext;
+use crate::history::control::ControlMessage;
 use crate::history::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::moment::Moment;
-use crate::history::note::Note;
 use crate::history::queue::FeedItem;
 use crate::history::state::LogState;
 
@@ -119,7 +119,7 @@ impl Feed {
         unreadable
     }
 
-    /// Decodes and handles one message of an entry: a notice of loss, a note, or a broadcast.
+    /// Decodes and handles one message of an entry: a loss report, a control message, or a broadcast.
     fn read_message(
         &self,
         state: &mut LogState,
@@ -131,10 +131,10 @@ impl Feed {
     ) -> Result<(), EnvelopeError> {
         let envelope = match Envelope::decode(&message.envelope, usize::MAX) {
             Ok(envelope) => envelope,
-            // A notice is undecodable on purpose: it says that the log has lost messages.
-            Err(_) if message.is_notice() => {
+            // A loss report is undecodable on purpose: it says that the log has lost messages.
+            Err(_) if message.is_loss_report() => {
                 self.skip_with_gap(state, position, timing);
-                state.revocations.handle_notice(now.instant);
+                state.revocations.handle_loss_report(now.instant);
                 return Ok(());
             }
             Err(error) => {
@@ -146,8 +146,8 @@ impl Feed {
         state.checkpoints.handle_age(age);
         let reading = ReadContext { place: position.place, age, now };
 
-        if let Some(payload) = Note::payload_of(&envelope) {
-            let is_gap = self.add_note(state, Note::decode(payload.clone()), reading);
+        if let Some(payload) = ControlMessage::payload_of(&envelope) {
+            let is_gap = self.add_control_message(state, ControlMessage::decode(payload.clone()), reading);
             let item = if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) };
             self.queue_if_live(&item, timing);
         } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
@@ -173,15 +173,15 @@ impl Feed {
     }
 
     /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
-    fn add_note(&self, state: &mut LogState, note: Option<Note>, reading: ReadContext) -> bool {
+    fn add_control_message(&self, state: &mut LogState, control: Option<ControlMessage>, reading: ReadContext) -> bool {
         // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
         // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`
         // waits for the lock of `state`, which the caller holds.
-        let is_gap = match &note {
-            Some(Note::Strays { id, .. }) => self.strays.lock().handle_read(*id),
+        let is_gap = match &control {
+            Some(ControlMessage::Strays { id, .. }) => self.strays.lock().handle_read(*id),
             _ => false,
         };
-        state.add_note(note, &self.patterns, reading);
+        state.add_control_message(control, &self.patterns, reading);
         is_gap
     }
 

@@ -25,7 +25,7 @@ impl Feed {
 
     /// The most bytes of histories and revocations that fit into the log's share.
     pub(crate) fn max_content_bytes(&self) -> u64 {
-        self.state().checkpoints.largest_window()
+        self.state().checkpoints.largest_segment()
     }
 
     /// The most bytes of messages in one entry. The broker would refuse a larger one, or it could push the checkpoints
@@ -74,7 +74,7 @@ impl Feed {
     /// Call this when the histories have grown, or the share has changed.
     pub(super) fn fit_share(&self, state: &mut LogState) {
         let of_broker = state.checkpoints.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
-        let of_share = state.checkpoints.small_window().unwrap_or(usize::MAX);
+        let of_share = state.checkpoints.small_segment().unwrap_or(usize::MAX);
         self.max_entry_bytes.store(of_broker.min(of_share), Ordering::Relaxed);
 
         if state.shorten() && !self.has_shortened.swap(true, Ordering::Relaxed) {

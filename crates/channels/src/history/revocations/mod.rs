@@ -6,8 +6,8 @@
 //! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
 //! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
 //! a new token. Instead, a node logs the id out itself if the revocation is new to it and covers a token that it has
-//! accepted. A revocation for one topic takes the same way, with a [key](Revocation::key) in place of the id, and a kick
-//! in place of the logout. This folder does no IO.
+//! accepted. A revocation for one topic takes the same way, with a [key](Revocation::key) in place of the id, and a
+//! kick in place of the logout. This folder does no IO.
 
 mod accepted;
 mod decision;
@@ -62,7 +62,8 @@ pub(crate) struct Revocations {
     renewing: Option<u64>,
     /// No revocation is due to be written back before this time.
     next_due: Option<Instant>,
-    /// The ids that were due at the last pass over the map, and are not taken yet. A long write-back needs only one pass.
+    /// The ids that were due at the last pass over the map, and are not taken yet. A long write-back needs only one
+    /// pass.
     backlog: VecDeque<Box<str>>,
     /// When `expire` next passes over the map; `None` means at its next call.
     expire_at: Option<Instant>,
@@ -86,7 +87,7 @@ pub(crate) enum RevocationSource {
     Confirmation,
     /// A message at this offset.
     Message(u64),
-    /// A checkpoint that was claimed at this offset.
+    /// A checkpoint that began at this offset.
     Checkpoint(u64),
 }
 
@@ -190,8 +191,8 @@ impl Revocations {
         self.check_at = None;
     }
 
-    /// The log has a notice of loss. Nodes up to 0.1.0 forget all revocations there, and need them again.
-    pub(super) fn handle_notice(&mut self, now: Instant) {
+    /// The log has a loss report. Nodes up to 0.1.0 forget all revocations there, and need them again.
+    pub(super) fn handle_loss_report(&mut self, now: Instant) {
         for known in self.by_id.values_mut() {
             known.due_at = Some(now);
         }
@@ -382,7 +383,7 @@ mod tests {
         map.merge("dropped", at(30), Message(9), now);
         let later = Moment { instant: now.instant + RETRY_AFTER, ..now };
         assert_eq!(map.take_due(1_000, later, || 0), messages(["left out", "own"]));
-        map.handle_notice(later.instant);
+        map.handle_loss_report(later.instant);
         assert_eq!(map.take_due(1_000, later, || 0).len(), 4);
     }
 

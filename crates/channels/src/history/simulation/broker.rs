@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::*;
 use crate::envelope::Envelope;
 use crate::history::checkpoints::ENTRY_OVERHEAD;
-use crate::history::note::{CheckpointPart, Note};
+use crate::history::control::{CheckpointPart, ControlMessage};
 use crate::history::{LogBounds, LogEntry};
 
 #[derive(Clone, Default)]
@@ -27,7 +27,7 @@ pub(super) struct HistoryBroker {
     /// The size of the log at which the broker is full.
     pub(super) free_bytes: Option<usize>,
     /// Whether a full broker refuses even the entries that free space, as NATS does.
-    pub(super) refuses_notes: bool,
+    pub(super) refuses_control: bool,
 }
 
 /// The broker's counts of cut connections and emptied logs at a node's last read. A read fails if they have changed.
@@ -54,7 +54,7 @@ impl HistoryBroker {
     }
 
     pub(super) fn is_full_for(&self, entry: &NewEntry) -> bool {
-        (self.refuses_notes || !entry.frees_space) && self.free_bytes.is_some_and(|bytes| self.bytes() > bytes)
+        (self.refuses_control || !entry.frees_space) && self.free_bytes.is_some_and(|bytes| self.bytes() > bytes)
     }
 
     /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the entry is new.
@@ -69,17 +69,19 @@ impl HistoryBroker {
         if is_new {
             self.entries.push(bytes.clone());
             let EntryContent { mark, messages } = EntryContent::decode(bytes).expect("a node wrote it");
-            world.reach.notices += u64::from(messages.iter().any(LogMessage::is_notice));
+            world.reach.loss_reports += u64::from(messages.iter().any(LogMessage::is_loss_report));
             let number = |message: &LogMessage| {
                 let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
-                let note = Note::payload_of(&envelope).and_then(|payload| Note::decode(payload.clone()));
+                let control =
+                    ControlMessage::payload_of(&envelope).and_then(|payload| ControlMessage::decode(payload.clone()));
                 world.reach.checkpoints +=
-                    u64::from(matches!(note, Some(Note::Part(CheckpointPart { is_last: true, .. }))));
+                    u64::from(matches!(control, Some(ControlMessage::Part(CheckpointPart { is_last: true, .. }))));
                 world.reach.checkpoint_bytes +=
-                    if matches!(note, Some(Note::Part(_))) { bytes.len() as u64 } else { 0 };
+                    if matches!(control, Some(ControlMessage::Part(_))) { bytes.len() as u64 } else { 0 };
                 envelope.event().parse::<u64>().ok()
             };
-            let numbers = Vec::from_iter(messages.iter().filter(|message| !message.is_notice()).filter_map(number));
+            let numbers =
+                Vec::from_iter(messages.iter().filter(|message| !message.is_loss_report()).filter_map(number));
             world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
             if let Some(LogLimits { max_bytes, keep_from, .. }) = limits {
                 let keep_from = keep_from.filter(|_| !world.has(HistoryFault::SparesNothing));

@@ -2,8 +2,8 @@
 //! lower limits or another share. In every second schedule, the broker goes back to a snapshot from before a trim.
 //!
 //! After each step, a node that starts from the broker alone must have every confirmed revocation, except those that
-//! the snapshot lacks, until the running nodes have had their turn. In the end, no broadcast may still wait, and only
-//! a restore may have caused a notice of loss.
+//! the snapshot lacks, until the running nodes have had time to write them back. In the end, no broadcast may still
+//! wait, and only a restore may have caused a loss report.
 
 use super::*;
 
@@ -115,9 +115,11 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     }
     world.has_faults = false;
     rest(10, &mut nodes, broker, world);
-    match (nodes.iter().map(HistoryNode::unconfirmed).sum(), world.reach.notices) {
-        (0_usize, notices) if notices == 0 || lost.is_some() => check_stored(broker, world),
-        (waiting, notices) => Err(format!("{waiting} broadcasts still wait, and the log got {notices} notices")),
+    match (nodes.iter().map(HistoryNode::unconfirmed).sum(), world.reach.loss_reports) {
+        (0_usize, loss_reports) if loss_reports == 0 || lost.is_some() => check_stored(broker, world),
+        (waiting, loss_reports) => {
+            Err(format!("{waiting} broadcasts still wait, and the log got {loss_reports} loss reports"))
+        }
     }
 }
 

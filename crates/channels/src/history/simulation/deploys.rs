@@ -2,8 +2,8 @@
 //! its answers and no data, so each new node must give clients the same messages as a node that has run all the time.
 
 use super::*;
+use crate::history::control::{CheckpointPart, ControlMessage, HeldHistory};
 use crate::history::marks::PositionCheck;
-use crate::history::note::{CheckpointPart, HeldHistory, Note};
 
 const STEPS: usize = 600;
 
@@ -139,7 +139,7 @@ fn run(seed: u64, fault: Option<HistoryFault>) -> Result<(), String> {
 fn a_new_node_answers_as_one_that_has_run_all_the_time() {
     let seeds = env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 20, |it| it..it + 1);
     seeds.for_each(|seed| run(seed, None).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
-    for fault in [HistoryFault::NoNotes, HistoryFault::TrimsTooFar] {
+    for fault in [HistoryFault::NoControlMessages, HistoryFault::TrimsTooFar] {
         assert!((0..SCHEDULES).any(|seed| run(seed, Some(fault)).is_err()), "nobody notices {fault:?}");
     }
 }
@@ -231,29 +231,29 @@ fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first
 }
 
 #[test]
-fn a_note_about_a_former_log_causes_no_checkpoints() {
+fn a_control_message_about_a_former_log_causes_no_checkpoints() {
     let world = &mut HistoryWorld::new(0, None, connection());
     world.has_faults = false;
     let mut cluster = DeployCluster::new(world);
     cluster.rest(world);
     let history = cluster.nodes[0].feed.patterns().summaries()[0].clone();
-    let note = Note::Histories(vec![HeldHistory { history, lacks: 500 }]).encode(1, world.moment().wall);
-    cluster.broker.append(1, &EntryContent { mark: 1, messages: vec![note] }.encode(), None, world);
+    let control = ControlMessage::Histories(vec![HeldHistory { history, lacks: 500 }]).encode(1, world.moment().wall);
+    cluster.broker.append(1, &EntryContent { mark: 1, messages: vec![control] }.encode(), None, world);
     let before = cluster.broker.bounds().expect("a log").last;
     cluster.rest(world);
     assert_eq!(cluster.broker.bounds().expect("a log").last, before);
 }
 
 #[test]
-fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_claim_that_has_lost() {
+fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_bid_that_has_lost() {
     let world = &mut HistoryWorld::new(0, None, connection());
     let mut node = new_node(History::new(), world);
     let of = HeldHistory { history: node.feed.patterns().summaries()[0].clone(), lacks: 0 };
-    let claim = |id, seen| Note::Claim { id, seen, of: of.clone() };
-    let part = |id| Note::Part(CheckpointPart { id, number: 0, is_last: true, bytes: bytes::Bytes::new() });
+    let bid = |id, seen| ControlMessage::Bid { id, seen, of: of.clone() };
+    let part = |id| ControlMessage::Part(CheckpointPart { id, number: 0, is_last: true, bytes: bytes::Bytes::new() });
     let mut broker = HistoryBroker::default();
-    for (mark, note) in (1..).zip([claim(1, 0), part(1), claim(2, 0), claim(3, 2), part(3)]) {
-        let messages = vec![note.encode(1, world.moment().wall)];
+    for (mark, control) in (1..).zip([bid(1, 0), part(1), bid(2, 0), bid(3, 2), part(3)]) {
+        let messages = vec![control.encode(1, world.moment().wall)];
         broker.append(mark.into(), &EntryContent { mark, messages }.encode(), None, world);
     }
     broker.trim(3);
@@ -263,7 +263,7 @@ fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_claim_that_has
 
 #[test]
 fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
-    let world = &mut HistoryWorld::new(0, Some(HistoryFault::NoNotes), connection());
+    let world = &mut HistoryWorld::new(0, Some(HistoryFault::NoControlMessages), connection());
     world.has_faults = false;
     let mut cluster = DeployCluster::new(world);
     cluster.rest(world);

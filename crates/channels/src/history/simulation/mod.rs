@@ -13,8 +13,8 @@ mod client;
 mod crashes;
 mod deploys;
 mod hiccups;
+mod loss_reports;
 mod node;
-mod notices;
 mod space;
 mod stops;
 mod truth;
@@ -70,11 +70,11 @@ enum HistoryFault {
     /// A replay is not resumed when its client has read.
     NeverDrains,
     /// A node does not tell the others of entries that the log has lost.
-    NoNotice,
+    NoLossReport,
     /// A worker does not move past the messages that it has skipped before it answers a client.
     NoCatchUp,
     /// No node appends checkpoints or lost revocations. Only [`deploys`] and [`hiccups`] forbid what follows.
-    NoNotes,
+    NoControlMessages,
     /// A node trims the log beyond its checkpoint. Only [`deploys`] forbids the resulting gaps.
     TrimsTooFar,
     /// A node forgets its revocations together with its histories. [`hiccups`] tries this fault and the next two.
@@ -94,7 +94,7 @@ enum HistoryFault {
     /// A node appends however far its reader is behind.
     WritesBlindly,
     /// A node reports a loss only if the log still has an entry that it has read. [`space`] tries this and the next.
-    NoticeNeedsOverlap,
+    ReportNeedsOverlap,
     /// The histories of stopped nodes count in a full broker, too.
     CountsStoppedNodes,
     /// A node that stops only asks for the log's bounds. [`stops`] tries this fault.
@@ -110,7 +110,7 @@ const FAULTS: [HistoryFault; 10] = [
     HistoryFault::ReadsForEver,
     HistoryFault::NoTimer,
     HistoryFault::NeverDrains,
-    HistoryFault::NoNotice,
+    HistoryFault::NoLossReport,
     HistoryFault::NoCatchUp,
 ];
 
@@ -148,7 +148,7 @@ struct HistoryCoverage {
     caught_up: u64,
     checkpoints: u64,
     checkpoint_bytes: u64,
-    notices: u64,
+    loss_reports: u64,
 }
 
 impl HistoryCoverage {
@@ -261,7 +261,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     pass_quiet_time(broker.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
     // Check confirmed messages only if the log has lost entries at most once, and has dropped no old ones. A second
-    // loss can remove the notice of the first, and a node that is behind cannot tell dropped entries from lost ones.
+    // loss can remove the report of the first, and a node that is behind cannot tell dropped entries from lost ones.
     if broker.is_some_and(|broker| !broker.has_dropped()) && world.reach.lost_ends + world.reach.flushes <= 1 {
         for number in nodes.iter().flat_map(|node| &node.confirmed) {
             clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;

@@ -189,7 +189,8 @@ impl HistoryNode {
         self.upkeep.handle_ending(&self.feed, self.reader.is_in_step(), world.now);
     }
 
-    /// Shuts down in order, within the 3 s of the standalone server. Returns the number of revocations that the node reports as lost.
+    /// Shuts down in order, within the 3 s of the standalone server. Returns the number of revocations that the node
+    /// reports as lost.
     pub(super) fn stop(mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> usize {
         self.handle_ending(world);
         let end = world.now + Duration::from_secs(3);
@@ -287,14 +288,14 @@ impl HistoryNode {
         }
         if self.reader.is_live() {
             self.feed.handle_time(world.now);
-            if self.outbox.takes_note()
-                && !world.has(HistoryFault::NoNotes)
-                && let Some(note) =
-                    self.feed.poll_note(permit, self.max_entry_bytes, batch_bytes, world.moment(), || {
+            if self.outbox.takes_control()
+                && !world.has(HistoryFault::NoControlMessages)
+                && let Some(control) =
+                    self.feed.poll_control(permit, self.max_entry_bytes, batch_bytes, world.moment(), || {
                         world.random.next_u64()
                     })
             {
-                self.outbox.push_note(note);
+                self.outbox.push_control(control);
             }
         }
         match self.outbox.poll_step(world.now, || world.random.next_u64()) {
@@ -349,15 +350,15 @@ impl HistoryNode {
         let now = world.now;
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
-            ReadStep::Fill => match self.feed.first_note(MAX_ENTRY_BYTES, world.moment(), world.random.next_u64()) {
-                Some(note) => self.outbox.push_note(note),
+            ReadStep::Fill => match self.feed.first_control(MAX_ENTRY_BYTES, world.moment(), world.random.next_u64()) {
+                Some(control) => self.outbox.push_control(control),
                 None => self.outbox.request_entry(now),
             },
-            ReadStep::Notice { .. } if world.has(HistoryFault::NoNotice) => {}
-            ReadStep::Notice { .. }
-                if world.has(HistoryFault::NoticeNeedsOverlap)
+            ReadStep::ReportLoss { .. } if world.has(HistoryFault::NoLossReport) => {}
+            ReadStep::ReportLoss { .. }
+                if world.has(HistoryFault::ReportNeedsOverlap)
                     && broker.bounds().map(|it| it.last) < self.first_read => {}
-            ReadStep::Notice { id } => self.outbox.request_notice(id),
+            ReadStep::ReportLoss { id } => self.outbox.request_loss_report(id),
             ReadStep::Bounds => match broker.bounds() {
                 Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
                 None => self.reader.handle_failure(now),

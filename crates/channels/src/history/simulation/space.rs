@@ -77,7 +77,7 @@ fn histories_get_shorter_in_a_small_broker_and_their_space_is_freed_when_they_ex
 }
 
 #[test]
-fn the_log_follows_its_live_content_and_keeps_five_minutes_for_a_slow_node() {
+fn the_log_follows_its_kept_content_and_keeps_five_minutes_for_a_slow_node() {
     let mut cluster = SmallCluster::new(2, History::new().with_max_messages(2).with_max_age(60 * MINUTE), None);
     cluster.send(200);
     cluster.rest(100);
@@ -153,7 +153,7 @@ fn a_log_that_exceeds_a_new_share_is_compacted_before_it_is_cut() {
     let mut cluster = SmallCluster::new(1, History::new().with_max_messages(2), None);
     cluster.send(400);
     cluster.broker.capacity.broker_bytes = Some(BROKER_BYTES);
-    cluster.world.fault = Some(HistoryFault::NoNotes);
+    cluster.world.fault = Some(HistoryFault::NoControlMessages);
     cluster.check_restart();
     cluster.send(1);
     cluster.world.fault = None;
@@ -237,11 +237,11 @@ fn missed_after_restore(fault: Option<HistoryFault>) -> Option<Vec<u64>> {
 
 #[test]
 fn a_snapshot_from_before_a_trim_gives_a_gap() {
-    assert_eq!([None, Some(HistoryFault::NoticeNeedsOverlap)].map(missed_after_restore), [None, Some(Vec::new())]);
+    assert_eq!([None, Some(HistoryFault::ReportNeedsOverlap)].map(missed_after_restore), [None, Some(Vec::new())]);
 }
 
 #[test]
-fn a_paused_node_that_is_behind_a_trim_appends_a_notice_only_if_the_log_has_lost_what_it_had_read() {
+fn a_paused_node_that_is_behind_a_trim_appends_a_loss_report_only_if_the_log_has_lost_what_it_had_read() {
     for is_restored in [false, true] {
         let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
         let snapshot = cluster.broker.clone();
@@ -255,7 +255,7 @@ fn a_paused_node_that_is_behind_a_trim_appends_a_notice_only_if_the_log_has_lost
         assert!(cluster.broker.bounds().expect("a log").first > paused.feed.state().last().place.offset);
         cluster.nodes.push(paused);
         cluster.rest(20);
-        assert_eq!((cluster.nodes[1].losses, cluster.world.reach.notices), (1, u64::from(is_restored)));
+        assert_eq!((cluster.nodes[1].losses, cluster.world.reach.loss_reports), (1, u64::from(is_restored)));
     }
 }
 
@@ -282,7 +282,7 @@ fn a_revocation_keeps_no_expired_entries_in_a_broker_that_refuses_every_entry() 
         let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
         cluster.world.fault = fault;
         cluster.send(200);
-        cluster.broker.refuses_notes = true;
+        cluster.broker.refuses_control = true;
         cluster.broker.free_bytes = Some(cluster.broker.bytes() * 3 / 4);
         for _ in 0..100 {
             cluster.send(1);
@@ -344,7 +344,7 @@ fn entries_that_are_allowed_but_not_sent_cause_no_copies_of_a_revocation() {
 }
 
 #[test]
-fn a_log_that_began_after_the_loss_gets_no_notice_but_a_backup_that_replaces_it_does() {
+fn a_log_that_began_after_the_loss_gets_no_loss_report_but_a_backup_that_replaces_it_does() {
     let mut cluster = SmallCluster::new(2, History::new(), None);
     let late = cluster.nodes.remove(1);
     let backup = cluster.broker.clone();
@@ -353,14 +353,14 @@ fn a_log_that_began_after_the_loss_gets_no_notice_but_a_backup_that_replaces_it_
     cluster.send(3);
     cluster.nodes.push(late);
     cluster.rest(5);
-    assert_eq!((cluster.nodes[1].losses, cluster.world.reach.notices, cluster.kept()), (1, 0, [3, 0]));
+    assert_eq!((cluster.nodes[1].losses, cluster.world.reach.loss_reports, cluster.kept()), (1, 0, [3, 0]));
     cluster.broker.restore(backup, &mut cluster.world);
     cluster.rest(5);
-    assert_eq!(cluster.world.reach.notices, 1);
+    assert_eq!(cluster.world.reach.loss_reports, 1);
 }
 
 #[test]
-fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_notice() {
+fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_loss_report() {
     let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
     cluster.send(300);
     let backup = cluster.broker.clone();
@@ -370,5 +370,5 @@ fn a_trimmed_backup_that_replaces_a_short_new_log_gets_a_notice() {
     assert!(backup.bounds().expect("a log").first > cluster.broker.bounds().expect("a log").last);
     cluster.broker.restore(backup, &mut cluster.world);
     cluster.rest(5);
-    assert_eq!(cluster.world.reach.notices, 1);
+    assert_eq!(cluster.world.reach.loss_reports, 1);
 }

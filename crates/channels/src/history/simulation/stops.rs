@@ -101,7 +101,7 @@ fn a_node_that_cannot_write_its_revocations_back_uses_all_its_time_and_reports_t
     broker.flush(world);
     broker.append(1, &EntryContent { mark: 1, messages: Vec::new() }.encode(), None, world);
     broker.free_bytes = Some(0);
-    broker.refuses_notes = true;
+    broker.refuses_control = true;
     let begun = world.now;
     assert_eq!(node.stop(broker, world), USERS);
     assert!(world.now - begun >= Duration::from_secs(3));
@@ -118,6 +118,6 @@ fn thousands_of_revocations_are_written_back_in_a_few_round_trips() {
     rest(3, &mut node, broker, world);
     broker.flush(world);
     assert_eq!(node.stop(broker, world), 0);
-    // A notice of the loss makes the node write them twice.
+    // A report of the loss makes the node write them twice.
     assert!(broker.bounds().expect("a log").last < 16, "{:?}", broker.bounds());
 }

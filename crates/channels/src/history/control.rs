@@ -1,9 +1,9 @@
-//! Notes: the messages that nodes write into the shared log for each other. Clients never get them.
+//! Control messages: the messages that nodes write into the shared log for each other. Clients never get them.
 //! This file does no IO.
 //!
-//! A note has the form of a `disconnect` of a random id, with a binary payload. Releases without notes neither keep
-//! such a message nor log a warning, and none of their clients can guess the id. No application can forge a note,
-//! because an application's `disconnect` always has a JSON payload in the log.
+//! A control message has the form of a `disconnect` of a random id, with a binary payload. Releases without control
+//! messages neither keep such a message nor log a warning, and none of their clients can guess the id. No application
+//! can forge a control message, because an application's `disconnect` always has a JSON payload in the log.
 //!
 //! The first byte of the payload says what follows:
 //!
@@ -12,7 +12,7 @@
 //! 1  checkpoint u64, number u32, 1 if it is the last part, bytes of the checkpoint
 //! ```
 //!
-//! A node ignores a note that it does not know.
+//! A node ignores a control message that it does not know.
 
 use std::time::SystemTime;
 
@@ -36,11 +36,12 @@ pub(super) const PART_OVERHEAD: usize = 128;
 /// A message that a node writes into the shared log for the other nodes; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Note {
+pub(super) enum ControlMessage {
     /// The histories of a node. The log must have space for them.
     Histories(Vec<HeldHistory>),
     /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
-    Claim { id: u64, seen: u64, of: HeldHistory },
+    #[serde(rename = "claim")]
+    Bid { id: u64, seen: u64, of: HeldHistory },
     /// Broadcasts with these topics and events have bypassed the log, so histories lack them. Any broadcast to a topic
     /// that matches one of `patterns` may have bypassed it, too.
     Strays { id: u64, broadcasts: Vec<(String, String)>, patterns: Vec<String> },
@@ -66,7 +67,7 @@ pub(super) struct CheckpointPart {
     pub(super) bytes: Bytes,
 }
 
-impl Note {
+impl ControlMessage {
     pub(super) fn encode(&self, random: u64, sent_at: SystemTime) -> LogMessage {
         let mut payload = Vec::new();
         if let Self::Part(CheckpointPart { id, number, is_last, bytes }) = self {
@@ -116,22 +117,26 @@ mod tests {
 
     #[test]
     fn the_layout() {
-        let part = Note::Part(CheckpointPart { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
-        let strays = Note::Strays { id: 2, broadcasts: vec![("a".into(), "e".into())], patterns: Vec::new() };
-        for (note, expected) in [
+        let part = ControlMessage::Part(CheckpointPart { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
+        let strays = ControlMessage::Strays { id: 2, broadcasts: vec![("a".into(), "e".into())], patterns: Vec::new() };
+        for (control, expected) in [
             (part, &b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01"[..]),
             (strays, b"\0{\"strays\":{\"id\":2,\"broadcasts\":[[\"a\",\"e\"]],\"patterns\":[]}}"),
-            (Note::Histories(Vec::new()), b"\0{\"histories\":[]}"),
+            (ControlMessage::Histories(Vec::new()), b"\0{\"histories\":[]}"),
         ] {
-            let message = note.encode(9, SystemTime::UNIX_EPOCH);
+            let message = control.encode(9, SystemTime::UNIX_EPOCH);
             let envelope = Envelope::decode(&message.envelope, usize::MAX).unwrap();
             assert_eq!((envelope.topic(), envelope.event()), ("phx_log:0000000000000009", "disconnect"));
-            let payload = Note::payload_of(&envelope).unwrap();
-            assert_eq!((&payload[..], Note::decode(payload.clone())), (expected, Some(note)));
+            let payload = ControlMessage::payload_of(&envelope).unwrap();
+            assert_eq!((&payload[..], ControlMessage::decode(payload.clone())), (expected, Some(control)));
             assert!(EntryContent { mark: 1, messages: vec![message] }.encode().len() <= PART_OVERHEAD);
         }
+        let history =
+            r#"{"pattern":"a","except":[],"without_events":[],"max_messages":1,"max_age_ms":2,"max_bytes":3}"#;
+        let bid = format!(r#"{{"claim":{{"id":4,"seen":5,"of":{{"history":{history},"lacks":6}}}}}}"#);
+        assert_eq!(serde_json::to_string(&ControlMessage::decode(format!("\0{bid}").into())).unwrap(), bid);
         assert_eq!(
-            [&b"\x02new"[..], b"\0{\"new\":1}", b"\x01\0"].map(|it| Note::decode(it.into())),
+            [&b"\x02new"[..], b"\0{\"new\":1}", b"\x01\0"].map(|it| ControlMessage::decode(it.into())),
             [None, None, None]
         );
     }

@@ -1,5 +1,6 @@
-//! Decides which [notes](Note) this node appends to the shared log, and how long the node waits for checkpoints of
-//! other nodes. Notes are messages between nodes: checkpoints, announcements of histories, and reports of gaps.
+//! Decides which [control messages](ControlMessage) this node appends to the shared log, and how long the node waits
+//! for checkpoints of other nodes. Control messages are messages between nodes: checkpoints, announcements of
+//! histories, and reports of gaps.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -9,13 +10,13 @@ use wingbeat_phoenix::Topic;
 
 use super::Feed;
 use crate::history::checkpoints::WritePermit;
+use crate::history::control::{ControlMessage, PART_OVERHEAD};
 use crate::history::entry::LogMessage;
 use crate::history::moment::Moment;
-use crate::history::note::{Note, PART_OVERHEAD};
 use crate::history::state::HistoryId;
 
-/// The largest entry with a part of a checkpoint or with revocations that are written back, in bytes. Each takes a round
-/// trip, and messages of this node wait for one such entry at a time.
+/// The largest entry with a part of a checkpoint or with revocations that are written back, in bytes. Each takes a
+/// round trip, and messages of this node wait for one such entry at a time.
 const MAX_PART_BYTES: usize = 512 << 10;
 
 /// How often a node checks whether it must append a message for other nodes. `BUSY_INTERVAL` applies while a checkpoint
@@ -31,7 +32,7 @@ impl Feed {
 
     /// Checks whether the node still waits for a checkpoint, and returns when to call again. While the node [delivers
     /// new messages](crate::history::SharedLogReader::is_live), call this after each read and at the returned time.
-    /// Then call [`poll_note`](Self::poll_note).
+    /// Then call [`poll_control`](Self::poll_control).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
         let state = self.state();
         let since = *self.live_since.get_or_init(|| now);
@@ -42,9 +43,10 @@ impl Feed {
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
-    /// The messages of the next entry for other nodes, if one is due: a note, or revocations that the log has lost.
-    /// Entries of the log may have up to `max_entry_bytes`. Checkpoints and revocations are split at `batch_bytes`.
-    pub(crate) fn poll_note(
+    /// The messages of the next entry for other nodes, if one is due: a control message, or revocations that the log
+    /// has lost. Entries of the log may have up to `max_entry_bytes`. Checkpoints and revocations are split at
+    /// `batch_bytes`.
+    pub(crate) fn poll_control(
         &self,
         permit: WritePermit,
         max_entry_bytes: usize,
@@ -67,31 +69,31 @@ impl Feed {
         let may_continue = permit >= WritePermit::Checkpoints;
         // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
         // messages, and would delay the checkpoint that it waits for.
-        let may_claim = may_continue && self.is_settled();
+        let may_bid = may_continue && self.is_settled();
 
-        // Take the first note that is due, in this order.
+        // Take the first control message that is due, in this order.
         let mut strays = self.strays.lock();
-        let mut note = strays.poll_note(now.instant, &mut random);
-        if note.is_none() {
-            note = state.checkpoints.poll_histories(now.instant);
+        let mut control = strays.poll_control(now.instant, &mut random);
+        if control.is_none() {
+            control = state.checkpoints.poll_histories(now.instant);
         }
-        if note.is_none() && may_continue {
-            note = state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at);
+        if control.is_none() && may_continue {
+            control = state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at);
         }
-        if note.is_none() && may_claim {
-            note = state.checkpoints.poll_claim(&contents, now.instant, &mut random);
+        if control.is_none() && may_bid {
+            control = state.checkpoints.poll_bid(&contents, now.instant, &mut random);
         }
-        let note = note?;
+        let control = control?;
         drop(strays);
         drop(state);
-        encode(&note, max_entry_bytes, now, random())
+        encode(&control, max_entry_bytes, now, random())
     }
 
     /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
     /// histories.
-    pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
-        let note = self.state().checkpoints.histories_note()?;
-        encode(&note, max_entry_bytes, now, random)
+    pub(crate) fn first_control(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
+        let control = self.state().checkpoints.announcement()?;
+        encode(&control, max_entry_bytes, now, random)
     }
 
     /// The node shuts down, so it writes the rest of its checkpoint without pauses.
@@ -127,12 +129,16 @@ impl Feed {
     }
 }
 
-/// Encodes a note as the only message of an entry. `None` if it is too large for the broker.
-fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
-    let message = note.encode(random, now.wall);
+/// Encodes a control message as the only message of an entry. `None` if it is too large for the broker.
+fn encode(control: &ControlMessage, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
+    let message = control.encode(random, now.wall);
     let bytes = message.len();
     if bytes > max_entry_bytes {
-        warn_throttled!(bytes, max_entry_bytes, "a note for other nodes is too large for the broker's shared log");
+        warn_throttled!(
+            bytes,
+            max_entry_bytes,
+            "a control message for other nodes is too large for the broker's shared log"
+        );
         return None;
     }
     Some(vec![message])

@@ -1,4 +1,4 @@
-//! Tests when a node that finds another log appends a notice of loss.
+//! Tests when a node that finds another log appends a loss report.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -32,33 +32,33 @@ fn log(first: u64, marks: &[u32]) -> Vec<LogEntry> {
     (first..).zip(marks).map(entry).collect()
 }
 
-/// Connects the node to `log`, and reads all of it. If the node wants to append a notice of lost entries, returns
-/// the id of that notice.
+/// Connects the node to `log`, and reads all of it. If the node wants to append a loss report, returns
+/// the id of that loss report.
 fn read((reader, feed): &mut (SharedLogReader, Feed), log: &[LogEntry]) -> Option<u64> {
     let bounds = LogBounds { first: log[0].offset, last: log[log.len() - 1].offset };
     reader.handle_failure(Instant::now());
     let now = Moment { instant: Instant::now() + Duration::from_secs(1), wall: SystemTime::UNIX_EPOCH };
-    let mut notice = None;
+    let mut loss_report = None;
     loop {
         match reader.poll_step(feed, now.instant) {
             ReadStep::Bounds => reader.handle_bounds(bounds, feed, now.instant),
             ReadStep::Entries { after } if after < bounds.last => {
                 reader.handle_entries(&log[(after + 1 - bounds.first) as usize..], feed, now, |_| {});
             }
-            ReadStep::Notice { id } => assert_eq!(notice.replace(id), None),
-            _ => return notice,
+            ReadStep::ReportLoss { id } => assert_eq!(loss_report.replace(id), None),
+            _ => return loss_report,
         }
     }
 }
 
-fn notice(former: &[LogEntry], new: &[LogEntry]) -> Option<u64> {
+fn loss_report(former: &[LogEntry], new: &[LogEntry]) -> Option<u64> {
     let node = &mut node();
     assert_eq!(read(node, former), None);
     read(node, new)
 }
 
 #[test]
-fn every_loss_but_a_trim_needs_a_notice() {
+fn every_loss_but_a_trim_needs_a_loss_report() {
     for (new, expected) in [
         (log(1, &[1, 2]), true),
         (log(2, &[2, 7, 8]), true),
@@ -68,26 +68,26 @@ fn every_loss_but_a_trim_needs_a_notice() {
         (log(4, &[4, 5]), false),
         (log(5, &[5, 6]), false),
     ] {
-        assert_eq!(notice(&log(1, &[1, 2, 3]), &new).is_some(), expected, "{new:?}");
+        assert_eq!(loss_report(&log(1, &[1, 2, 3]), &new).is_some(), expected, "{new:?}");
     }
 }
 
 #[test]
-fn nodes_share_a_notice_only_if_they_have_lost_the_same() {
-    let id = |former, new| notice(&log(1, former), &log(1, new));
+fn nodes_share_a_loss_report_only_if_they_have_lost_the_same() {
+    let id = |former, new| loss_report(&log(1, former), &log(1, new));
     assert_eq!(id(&[1, 2], &[1]), id(&[1, 2], &[1, 7]));
     assert_ne!(id(&[1, 2], &[1]), id(&[1, 2, 3], &[1]));
 }
 
 #[test]
-fn a_notice_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
+fn a_loss_report_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
     let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
     let mut outbox = Outbox::<()>::new(hour, QueueAccount::default(), start);
-    outbox.request_notice(9);
+    outbox.request_loss_report(9);
     assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { .. }));
     outbox.handle_failure(start);
     let SendStep::Append { entries: sent, .. } = outbox.poll_step(start + hour, || 7) else {
-        panic!("expected the notice again");
+        panic!("expected the report again");
     };
     assert_eq!((sent[0].id, outbox.unconfirmed()), (9, 1));
     outbox.handle_confirmed(&[true], start + hour);
@@ -100,5 +100,5 @@ fn a_notice_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
     entries.push(LogEntry { offset: 2, entry: sent[0].entry.clone() });
     read(behind, &entries);
     assert!(matches!(behind.1.take_items(0, Serial::MAX).pop_back(), Some((_, FeedItem::Gap(_)))));
-    assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
+    assert!(behind.0.take_losses().is_empty(), "a loss report is no message of another release");
 }

@@ -1,5 +1,0 @@
-//! The program in which libFuzzer runs the target `notes`.
-
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|data: &[u8]| wingbeat_fuzz::notes(data));
