@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use super::runs::MarkRuns;
+use super::shared_log::runs::MarkRuns;
 use crate::delivery::{LogPlace, Position};
 
 /// How many of the newest entries have their marks (their random identifiers) stored individually, which takes 4 MiB.

@@ -24,58 +24,43 @@
 //! to the workers, `cluster/driver` to the broker, and `multiplexer/recovery.rs` to clients.
 
 mod authors;
-mod checkpoints;
 mod clock;
-mod control;
-mod cursor;
-mod entry;
 mod feed;
-#[cfg(feature = "testing")]
-mod fuzzing;
-mod last_check;
-mod log;
 mod marks;
 mod memory;
 mod moment;
 mod options;
-mod outbox;
 mod progress;
 mod queue;
-mod reader;
 mod replay;
 mod replayed;
 mod request;
 mod revocations;
-mod runs;
+mod shared_log;
 #[cfg(test)]
 mod simulation;
 mod standings;
 mod state;
-mod strays;
 mod summary;
-mod unkept;
-mod unread;
-mod upkeep;
-mod write_plan;
 
-pub(crate) use checkpoints::{LogShare, WritePermit};
 pub(crate) use clock::now;
-pub(crate) use entry::LogMessage;
-pub use entry::log_entry;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
-#[cfg(feature = "testing")]
-pub use fuzzing::read_control_messages;
-pub use log::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub(crate) use moment::Moment;
 pub use options::History;
-pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};
 pub(crate) use queue::{Serial, WaitingItems};
-pub(crate) use reader::{Loss, ReadStep, SharedLogReader};
 pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use revocations::Revocation;
+pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
+pub(crate) use shared_log::checkpoints::{LogShare, WritePermit};
+pub(crate) use shared_log::entry::LogMessage;
+pub use shared_log::entry::log_entry;
+#[cfg(feature = "testing")]
+pub use shared_log::fuzzing::read_control_messages;
+pub(crate) use shared_log::outbox::{Outbox, SendStep};
+pub(crate) use shared_log::reader::{Loss, ReadStep, SharedLogReader};
+pub(crate) use shared_log::upkeep::{LogUpkeep, UpkeepStep};
+pub(crate) use shared_log::write_plan::{WritePlan, WriterView};
 pub(crate) use state::{HistoryId, Patterns};
 pub(crate) use summary::{HistorySummary, KeptMessages};
-pub(crate) use upkeep::{LogUpkeep, UpkeepStep};
-pub(crate) use write_plan::{WritePlan, WriterView};

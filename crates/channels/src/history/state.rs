@@ -11,8 +11,6 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
-use super::checkpoints::{CheckpointKeeper, KeptContent, LogShare, ReadContext};
-use super::control::ControlMessage;
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
@@ -20,7 +18,9 @@ use super::options::History;
 use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
 use super::revocations::{Revocation, RevocationSource, Revocations};
-use super::runs::MarkRuns;
+use super::shared_log::checkpoints::{CheckpointKeeper, KeptContent, LogShare, ReadContext};
+use super::shared_log::control::ControlMessage;
+use super::shared_log::runs::MarkRuns;
 use super::summary::{HistorySummary, KeptMessages};
 use crate::delivery::{Broadcast, BroadcastContext, LogPlace, Position};
 

@@ -9,10 +9,10 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
-use crate::history::checkpoints::WritePermit;
-use crate::history::control::{ControlMessage, PART_OVERHEAD};
-use crate::history::entry::LogMessage;
 use crate::history::moment::Moment;
+use crate::history::shared_log::checkpoints::WritePermit;
+use crate::history::shared_log::control::{ControlMessage, PART_OVERHEAD};
+use crate::history::shared_log::entry::LogMessage;
 use crate::history::state::HistoryId;
 
 /// The largest entry with a part of a checkpoint or with revocations that are written back, in bytes. Each takes a

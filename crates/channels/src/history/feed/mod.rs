@@ -27,16 +27,16 @@ use wingbeat_phoenix::{Payload, Topic};
 pub(super) use self::reading::EntryTiming;
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
-use super::checkpoints::LogShare;
-use super::entry::LogMessage;
 use super::marks::Marks;
 use super::moment::Moment;
 use super::queue::{FeedItem, FeedQueues, Serial, WaitingItems};
 use super::replayed::ReplayCache;
+use super::shared_log::checkpoints::LogShare;
+use super::shared_log::entry::LogMessage;
+use super::shared_log::strays::BypassReports;
+use super::shared_log::unkept::UnkeptFilter;
 use super::state::{HistoryId, LogState, Patterns};
-use super::strays::BypassReports;
 use super::summary::KeptMessages;
-use super::unkept::UnkeptFilter;
 use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
 /// Keeps the recent messages of all histories on this node, and queues each new message for the workers; see the
@@ -122,13 +122,13 @@ impl Feed {
         }
     }
 
-    /// Makes the feed deliver the messages that [no history keeps](super::unkept) and that were sent after `start`,
-    /// even while the node reads old entries.
+    /// Makes the feed deliver the messages that [no history keeps](super::shared_log::unkept) and that were sent after
+    /// `start`, even while the node reads old entries.
     pub(crate) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
         Self { unkept: start.map(|start| UnkeptFilter::since(start).into()), ..self }
     }
 
-    /// Whether the log has messages that [no history keeps](super::unkept), such as logouts.
+    /// Whether the log has messages that [no history keeps](super::shared_log::unkept), such as logouts.
     pub(crate) fn has_unkept(&self) -> bool {
         self.unkept.is_some()
     }

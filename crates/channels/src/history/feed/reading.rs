@@ -11,11 +11,11 @@ use wingbeat_phoenix::{Topic, events};
 use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::history::checkpoints::ReadContext;
-use crate::history::control::ControlMessage;
-use crate::history::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::moment::Moment;
 use crate::history::queue::FeedItem;
+use crate::history::shared_log::checkpoints::ReadContext;
+use crate::history::shared_log::control::ControlMessage;
+use crate::history::shared_log::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::state::LogState;
 
 /// Something in the log cannot be decoded.

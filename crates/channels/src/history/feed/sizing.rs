@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use super::Feed;
-use crate::history::entry::HEAD_BYTES;
-use crate::history::log::{LogCapacity, LogLimits};
 use crate::history::moment::Moment;
+use crate::history::shared_log::broker::{LogCapacity, LogLimits};
+use crate::history::shared_log::entry::HEAD_BYTES;
 use crate::history::state::LogState;
 use crate::history::{HistorySummary, WritePermit};
 

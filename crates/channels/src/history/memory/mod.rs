@@ -50,8 +50,8 @@ pub(crate) struct HistoryMemory {
     filled_bytes: usize,
     /// The topics that have lost all their messages.
     pub(super) dropped: Losses,
-    /// The topics with broadcasts that have [bypassed the log](super::strays), so that the history lacks them. These
-    /// topics keep their other messages.
+    /// The topics with broadcasts that have [bypassed the log](super::shared_log::strays), so that the history lacks
+    /// them. These topics keep their other messages.
     pub(super) bypassed: Losses,
 }
 

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Numbers are big-endian, and times are in nanoseconds. The expiry counts from a moment of this node, and "sent at"
-//! from 1970. A [checkpoint](crate::history::checkpoints) stores all that follows the expiry, so that part must keep
-//! its form.
+//! from 1970. A [checkpoint](crate::history::shared_log::checkpoints) stores all that follows the expiry, so that part
+//! must keep its form.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

@@ -9,10 +9,10 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic, TopicPattern};
 
 use crate::delivery::{LogPlace, Position, Stamp};
 use crate::envelope::Envelope;
-use crate::history::entry::LogMessage;
 use crate::history::marks::NO_MARK;
 use crate::history::memory::KeptRecord;
 use crate::history::options::History;
+use crate::history::shared_log::entry::LogMessage;
 use crate::refusal::to_millis;
 
 /// The size with which nodes announce the history of revocations, in bytes.

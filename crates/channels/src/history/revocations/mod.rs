@@ -22,8 +22,8 @@ use wingbeat_phoenix::Topic;
 
 use self::accepted::AcceptedTokens;
 pub(crate) use self::message::Revocation;
-use super::entry::LogMessage;
 use super::moment::Moment;
+use super::shared_log::entry::LogMessage;
 
 /// The API refuses further revocations once they take this many bytes.
 pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;

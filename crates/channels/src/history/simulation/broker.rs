@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::*;
 use crate::envelope::Envelope;
-use crate::history::checkpoints::ENTRY_OVERHEAD;
-use crate::history::control::{CheckpointPart, ControlMessage};
+use crate::history::shared_log::checkpoints::ENTRY_OVERHEAD;
+use crate::history::shared_log::control::{CheckpointPart, ControlMessage};
 use crate::history::{LogBounds, LogEntry};
 
 #[derive(Clone, Default)]

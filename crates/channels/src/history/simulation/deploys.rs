@@ -2,8 +2,8 @@
 //! its answers and no data, so each new node must give clients the same messages as a node that has run all the time.
 
 use super::*;
-use crate::history::control::{CheckpointPart, ControlMessage, HeldHistory};
 use crate::history::marks::PositionCheck;
+use crate::history::shared_log::control::{CheckpointPart, ControlMessage, HeldHistory};
 
 const STEPS: usize = 600;
 

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant, SystemTime};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::hooks::QueueAccount;
 
-use crate::history::entry::EntryContent;
 use crate::history::feed::{Feed, FeedSource};
 use crate::history::moment::Moment;
 use crate::history::options::History;
-use crate::history::outbox::{Outbox, SendStep};
 use crate::history::queue::{FeedItem, Serial};
-use crate::history::reader::{ReadStep, SharedLogReader};
+use crate::history::shared_log::entry::EntryContent;
+use crate::history::shared_log::outbox::{Outbox, SendStep};
+use crate::history::shared_log::reader::{ReadStep, SharedLogReader};
 use crate::history::state::Patterns;
 use crate::history::{LogBounds, LogEntry, LogShare};
 

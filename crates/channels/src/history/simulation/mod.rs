@@ -27,12 +27,12 @@ use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern};
 use wingbeat_transport::ConnectionId;
 
-use super::entry::EntryContent;
 use super::feed::Feed;
 use super::moment::Moment;
-use super::outbox::{Outbox, SendStep};
 use super::progress::{Excluded, MemberSink};
-use super::reader::{ReadStep, SharedLogReader};
+use super::shared_log::entry::EntryContent;
+use super::shared_log::outbox::{Outbox, SendStep};
+use super::shared_log::reader::{ReadStep, SharedLogReader};
 use super::state::Patterns;
 use super::*;
 use crate::delivery::{

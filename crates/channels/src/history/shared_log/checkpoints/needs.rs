@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::has_all_of;
 use super::share::SEGMENTS_IN_LOG;
-use crate::history::log::{LogLimits, max_quiet};
+use crate::history::shared_log::broker::{LogLimits, max_quiet};
 use crate::history::summary::HistorySummary;
 use crate::times::HISTORY_GONE_AFTER;
 

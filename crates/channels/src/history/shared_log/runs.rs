@@ -21,11 +21,11 @@ const MAX_RUNS: usize = 1 << 16;
 /// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie
 /// between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct MarkRun {
-    pub(super) last_offset: u64,
-    pub(super) first_offset: u64,
-    pub(super) first_mark: u32,
-    pub(super) length: u32,
+pub(in crate::history) struct MarkRun {
+    pub(in crate::history) last_offset: u64,
+    pub(in crate::history) first_offset: u64,
+    pub(in crate::history) first_mark: u32,
+    pub(in crate::history) length: u32,
 }
 
 /// The identifiers of a log's entries, stored as ranges ([`MarkRun`]) that are ordered by their last offsets.
@@ -34,7 +34,7 @@ pub(crate) struct MarkRuns(VecDeque<MarkRun>);
 
 impl MarkRuns {
     /// Adds the newest entry.
-    pub(super) fn push(&mut self, offset: u64, mark: u32) {
+    pub(in crate::history) fn push(&mut self, offset: u64, mark: u32) {
         let is_continued = |run: &MarkRun| run.first_mark.wrapping_add(run.length) == mark && run.length < MAX_LENGTH;
         let from_end = self.0.iter().rev().take(MAX_OPEN).position(is_continued);
         let run = match from_end.and_then(|from_end| self.0.remove(self.0.len() - 1 - from_end)) {
@@ -47,18 +47,18 @@ impl MarkRuns {
         }
     }
 
-    pub(super) fn contains(&self, offset: u64, mark: u32) -> bool {
+    pub(in crate::history) fn contains(&self, offset: u64, mark: u32) -> bool {
         let mut later = self.0.range(self.0.partition_point(|run| run.last_offset < offset)..);
         later.any(|run| run.first_offset <= offset && mark.wrapping_sub(run.first_mark) < run.length)
     }
 
     /// All ranges of entries, the newest first.
-    pub(super) fn newest(&self) -> impl ExactSizeIterator<Item = MarkRun> {
+    pub(in crate::history) fn newest(&self) -> impl ExactSizeIterator<Item = MarkRun> {
         self.0.iter().rev().copied()
     }
 
     /// Adds the ranges of older entries that a checkpoint contains.
-    pub(super) fn add_older(&mut self, older: Vec<MarkRun>) {
+    pub(in crate::history) fn add_older(&mut self, older: Vec<MarkRun>) {
         let mut runs = Vec::from_iter(older.into_iter().chain(self.0.drain(..)));
         runs.sort_unstable();
         runs.dedup();

@@ -1,10 +1,10 @@
 //! Decides what a node may append to the shared log, and what its appends may drop. The driver and the simulation of
 //! histories both follow this plan. This file does no IO.
 
+use super::broker::LogLimits;
 use super::checkpoints::WritePermit;
-use super::feed::Feed;
-use super::log::LogLimits;
-use super::moment::Moment;
+use crate::history::feed::Feed;
+use crate::history::moment::Moment;
 
 /// One batch of each node may together take the log's share divided by this number.
 const BATCHES_IN_SHARE: usize = 16;

@@ -39,24 +39,24 @@ use wingbeat_base::warn_throttled;
 
 use self::CheckpointPhase::{Bidding, Following, Idle, Missed};
 use self::attempts::CheckpointAttempts;
-pub(super) use self::compaction::KeptContent;
+pub(in crate::history) use self::compaction::KeptContent;
 pub(crate) use self::compaction::WritePermit;
 use self::extent::LogExtent;
 use self::loader::{CheckpointLoader, RevocationLoader};
 use self::needs::LogNeeds;
 pub(crate) use self::share::LogShare;
 use self::writer::CheckpointWriter;
+use super::broker::max_quiet;
 use super::control::{CheckpointPart, ControlMessage, HeldHistory};
-use super::log::max_quiet;
-use super::memory::HistoryMemory;
-use super::moment::Moment;
-use super::revocations::{Revocation, Revocations};
 use super::runs::MarkRuns;
-use super::summary::HistorySummary;
 use crate::delivery::LogPlace;
+use crate::history::memory::HistoryMemory;
+use crate::history::moment::Moment;
+use crate::history::revocations::{Revocation, Revocations};
+use crate::history::summary::HistorySummary;
 
 /// The bytes that a broker stores for an entry beside its content. NATS counts this towards the limit of the log.
-pub(super) const ENTRY_OVERHEAD: usize = 192;
+pub(in crate::history) const ENTRY_OVERHEAD: usize = 192;
 
 /// How long nodes wait for the next part of a checkpoint before another node takes over. This is enough for the slowest
 /// link to the broker that the outbox allows for.
@@ -80,11 +80,11 @@ const MAX_DOUBTFUL: usize = 64;
 
 /// Decides when this node writes a checkpoint, and loads the checkpoints of other nodes; see the [module](self).
 #[derive(Debug)]
-pub(super) struct CheckpointKeeper {
+pub(in crate::history) struct CheckpointKeeper {
     /// The checkpoint state of each history, in the order of `LogState::memories`.
     histories: Box<[CheckpointedHistory]>,
     needs: LogNeeds,
-    pub(super) share: LogShare,
+    pub(in crate::history) share: LogShare,
     extent: LogExtent,
     /// The size limit that the node has last chosen for the log.
     max_bytes: Option<usize>,
@@ -208,16 +208,16 @@ struct HistoryWriter {
 
 /// Where in the log, and when, the node reads a message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ReadContext {
-    pub(super) place: LogPlace,
+pub(in crate::history) struct ReadContext {
+    pub(in crate::history) place: LogPlace,
     /// The age of the message. It is zero unless the node is still reading the old entries of the log.
-    pub(super) age: Duration,
-    pub(super) now: Moment,
+    pub(in crate::history) age: Duration,
+    pub(in crate::history) now: Moment,
 }
 
 impl CheckpointKeeper {
     /// Creates the state for a node that reads the log from the entry after the offset `start`.
-    pub(super) fn new(histories: &[HistorySummary], start: u64, share: LogShare, now: Instant) -> Self {
+    pub(in crate::history) fn new(histories: &[HistorySummary], start: u64, share: LogShare, now: Instant) -> Self {
         let new_history = |history: &HistorySummary| CheckpointedHistory {
             own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
@@ -248,7 +248,7 @@ impl CheckpointKeeper {
     }
 
     /// Call this after the messages of each entry of the log, with its size and its age.
-    pub(super) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
+    pub(in crate::history) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
         let bytes = (bytes + ENTRY_OVERHEAD) as u64;
         self.extent.push(bytes, age, now);
         // If `last_part` is this entry, it belongs to a checkpoint, and does not count.
@@ -259,23 +259,23 @@ impl CheckpointKeeper {
     }
 
     /// The offset of the log's oldest entry, as the broker has last reported it.
-    pub(super) fn first_offset(&self) -> u64 {
+    pub(in crate::history) fn first_offset(&self) -> u64 {
         self.extent.first()
     }
 
     /// The offset at which the newest whole checkpoint of any history of this node began, or 0.
-    pub(super) fn newest_checkpoint(&self) -> u64 {
+    pub(in crate::history) fn newest_checkpoint(&self) -> u64 {
         self.histories.iter().map(|history| history.covered_at.offset).max().unwrap_or(0)
     }
 
     /// The bytes that a checkpoint of the history with this index takes beside its content.
-    pub(super) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
+    pub(in crate::history) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
         writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.segment()))
     }
 
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
     /// waits for no checkpoint of it: all messages that the log has dropped are even older, and have expired.
-    pub(super) fn handle_age(&mut self, age: Duration) {
+    pub(in crate::history) fn handle_age(&mut self, age: Duration) {
         for CheckpointedHistory { own, .. } in &mut self.histories {
             if age > own.history.max_age() {
                 own.lacks = 0;
@@ -285,7 +285,7 @@ impl CheckpointKeeper {
 
     /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node finished
     /// reading the old entries of the log.
-    pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
+    pub(in crate::history) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
         let time_left = ANSWER_TIMEOUT.saturating_sub(self.waited);
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
         let idle_from = self.busy_until().unwrap_or(self.heard_at).max(since);
@@ -298,7 +298,7 @@ impl CheckpointKeeper {
     }
 
     /// Whether any node is writing a checkpoint, or this node has asked to write one.
-    pub(super) fn is_busy(&self, now: Instant) -> bool {
+    pub(in crate::history) fn is_busy(&self, now: Instant) -> bool {
         self.busy_until().is_some_and(|until| now < until)
     }
 
@@ -310,7 +310,7 @@ impl CheckpointKeeper {
     }
 
     /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
-    pub(super) fn announcement(&self) -> Option<ControlMessage> {
+    pub(in crate::history) fn announcement(&self) -> Option<ControlMessage> {
         if self.histories.is_empty() {
             return None;
         }
@@ -319,7 +319,7 @@ impl CheckpointKeeper {
 
     /// Returns the [announcement of this node's histories](Self::announcement) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
-    pub(super) fn poll_histories(&mut self, now: Instant) -> Option<ControlMessage> {
+    pub(in crate::history) fn poll_histories(&mut self, now: Instant) -> Option<ControlMessage> {
         // The announcement also asks the other nodes for lacking messages, but only the first call may ask.
         let mut asks = false;
         if self.asked_at.is_none() {
@@ -340,7 +340,7 @@ impl CheckpointKeeper {
 
     /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if the rate limit allows it at `now`.
     /// If `now` is `None`, there is no rate limit. `revocations` comes with the index of their history.
-    pub(super) fn poll_part(
+    pub(in crate::history) fn poll_part(
         &mut self,
         memories: &[HistoryMemory],
         revocations: Option<(usize, &Revocations)>,
@@ -373,7 +373,11 @@ impl CheckpointKeeper {
         part.map(ControlMessage::Part)
     }
 
-    pub(super) fn handle_histories(&mut self, holdings: &[HeldHistory], ReadContext { place, age, now }: ReadContext) {
+    pub(in crate::history) fn handle_histories(
+        &mut self,
+        holdings: &[HeldHistory],
+        ReadContext { place, age, now }: ReadContext,
+    ) {
         self.first_control.get_or_insert(place.offset);
         for HeldHistory { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
@@ -393,7 +397,7 @@ impl CheckpointKeeper {
     }
 
     /// Decides whether a bid has won. `seen` is the last offset that the bidding node had read.
-    pub(super) fn handle_bid(
+    pub(in crate::history) fn handle_bid(
         &mut self,
         id: u64,
         seen: u64,
@@ -460,7 +464,7 @@ impl CheckpointKeeper {
     }
 
     /// Handles a part of any node's checkpoint, and moves to the next phase.
-    pub(super) fn handle_part(
+    pub(in crate::history) fn handle_part(
         &mut self,
         part: &CheckpointPart,
         memories: &mut [HistoryMemory],

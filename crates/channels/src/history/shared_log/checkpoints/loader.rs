@@ -13,7 +13,7 @@ use crate::delivery::LogPlace;
 use crate::history::memory::{HistoryMemory, KeptRecord};
 use crate::history::moment::Moment;
 use crate::history::revocations::{Revocation, RevocationSource, Revocations};
-use crate::history::runs::{MarkRun, MarkRuns};
+use crate::history::shared_log::runs::{MarkRun, MarkRuns};
 use crate::history::summary::HistorySummary;
 
 /// Collects the old messages of one history from the parts of a checkpoint; see the [module](self).

@@ -32,11 +32,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use wingbeat_transport::{SendError, hooks::QueueAccount};
 
+use super::broker::{NewEntry, max_quiet};
 use super::checkpoints::{ENTRY_OVERHEAD, WritePermit};
 use super::entry::{EntryContent, HEAD_BYTES, LogMessage};
-use super::log::{NewEntry, max_quiet};
-use super::marks::to_mark;
 use super::unread::UnreadEntries;
+use crate::history::marks::to_mark;
 
 /// The memory of waiting messages beyond which a broadcast is refused, unless the server is short of memory sooner.
 const MAX_BYTES: usize = 32 << 20;
@@ -98,7 +98,7 @@ pub(crate) struct Outbox<C> {
     /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
     /// The entries that this node has appended and not read back yet. Shared with the
-    /// [`SharedLogReader`](super::SharedLogReader).
+    /// [`SharedLogReader`](crate::history::SharedLogReader).
     pub(super) unread: Arc<Mutex<UnreadEntries>>,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,

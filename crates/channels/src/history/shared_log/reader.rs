@@ -40,14 +40,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
+use super::broker::{LogBounds, LogEntry};
 use super::cursor::{EntryMatch, LogCursor};
 use super::entry::{EntryContent, EntryError};
-use super::feed::{EntryTiming, Feed, Unreadable};
-use super::log::{LogBounds, LogEntry};
-use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
 use super::unread::UnreadEntries;
 use crate::delivery::{Broadcast, Position};
+use crate::history::feed::{EntryTiming, Feed, Unreadable};
+use crate::history::moment::Moment;
 use crate::times::MAX_OUTAGE;
 
 /// How often the reader checks whether a worker with a full queue has caught up.
@@ -129,8 +129,8 @@ pub(crate) enum ReadStep {
     /// The log is empty. Make the outbox append an entry: the [announcement of the node's
     /// histories](Feed::first_control), or an entry without messages.
     Fill,
-    /// The log has lost entries. Call [`Outbox::request_loss_report`](super::Outbox::request_loss_report), which
-    /// reports that to all nodes.
+    /// The log has lost entries. Call [`Outbox::request_loss_report`](crate::history::Outbox::request_loss_report),
+    /// which reports that to all nodes.
     ReportLoss { id: u64 },
     /// Wait until this time.
     Wait(Instant),
@@ -457,9 +457,9 @@ mod tests {
 
     use super::super::checkpoints::LogShare;
     use super::super::control::ControlMessage;
-    use super::super::feed::FeedSource;
-    use super::super::state::Patterns;
     use super::*;
+    use crate::history::feed::FeedSource;
+    use crate::history::state::Patterns;
 
     /// An answer of the broker: the log's bounds, or entries that were read. Each has a first and a last offset.
     #[derive(Clone, Copy, Debug)]

@@ -4,8 +4,8 @@
 
 use std::cmp::Ordering;
 
+use super::broker::{LogBounds, LogEntry};
 use super::entry::{EntryContent, EntryError};
-use super::log::{LogBounds, LogEntry};
 
 /// The position up to which a node has read the log.
 ///

@@ -11,10 +11,10 @@ use bytes::BytesMut;
 
 use super::format::{CheckpointItem, RUN_BYTES};
 use crate::delivery::LogPlace;
-use crate::history::control::CheckpointPart;
 use crate::history::memory::HistoryMemory;
 use crate::history::revocations::{Revocation, Revocations};
-use crate::history::runs::MarkRuns;
+use crate::history::shared_log::control::CheckpointPart;
+use crate::history::shared_log::runs::MarkRuns;
 
 /// The [`MarkRuns`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
 /// number.

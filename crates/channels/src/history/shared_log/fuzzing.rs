@@ -7,8 +7,8 @@ use wingbeat_phoenix::{Topic, TopicPattern};
 
 use super::control::ControlMessage;
 use super::entry::EntryContent;
-use super::feed::EntryTiming;
-use super::{Feed, FeedSource, History, LogShare, Patterns, Revocation, now};
+use crate::history::feed::EntryTiming;
+use crate::history::{Feed, FeedSource, History, LogShare, Patterns, Revocation, now};
 
 /// Gives these payloads, as messages between nodes in the shared log, to a node that has revocations and the
 /// history `log:*`.

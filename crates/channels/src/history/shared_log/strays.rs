@@ -28,7 +28,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The topics whose broadcasts have bypassed the shared log, until this node has reported them in the log and has read
 /// that report back; see the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct BypassReports {
+pub(in crate::history) struct BypassReports {
     /// The broadcasts for the next report.
     waiting: BypassReport,
     /// The id and the content of the report of bypassed broadcasts that the node has appended and not read back yet.
@@ -52,7 +52,7 @@ struct BypassReport {
 impl BypassReports {
     /// Adds the topic and the event of a broadcast that has bypassed the log. `pattern` is the pattern of its history.
     /// `None` stands for any broadcast of that history.
-    pub(super) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
+    pub(in crate::history) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
         let BypassReport { events, bytes, patterns, .. } = &mut self.waiting;
         match broadcast {
             Some((topic, event)) if events.get(topic).is_some_and(|events| events.contains(event)) => {}
@@ -70,23 +70,27 @@ impl BypassReports {
 
     /// As [`add`](Self::add) with `None`, if this node may not have received the broadcasts, so that its connected
     /// clients have missed them.
-    pub(super) fn add_missed(&mut self, pattern: &str) {
+    pub(in crate::history) fn add_missed(&mut self, pattern: &str) {
         self.add(None, pattern);
         self.waiting.is_missed = true;
     }
 
-    pub(super) fn contains(&self, topic: &str, pattern: &str) -> bool {
+    pub(in crate::history) fn contains(&self, topic: &str, pattern: &str) -> bool {
         self.waiting.contains(topic, pattern)
             || self.sent.as_ref().is_some_and(|(_, report)| report.contains(topic, pattern))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::history) fn is_empty(&self) -> bool {
         self.sent.is_none() && self.waiting.is_empty()
     }
 
     /// Returns the report that the node must append now, if any. A new report begins only after the previous one has
     /// been read back. Until then, the previous one is repeated with the same id.
-    pub(super) fn poll_control(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<ControlMessage> {
+    pub(in crate::history) fn poll_control(
+        &mut self,
+        now: Instant,
+        random: impl FnOnce() -> u64,
+    ) -> Option<ControlMessage> {
         let pause = if self.sent.is_some() { RETRY_AFTER } else { INTERVAL };
         if self.is_empty() || self.sent_at.is_some_and(|at| now < at + pause) {
             return None;
@@ -101,7 +105,7 @@ impl BypassReports {
 
     /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns `true` only
     /// for a report of this node itself, and only if its connected clients may have missed these broadcasts.
-    pub(super) fn handle_read(&mut self, id: u64) -> bool {
+    pub(in crate::history) fn handle_read(&mut self, id: u64) -> bool {
         self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, report)| report.is_missed)
     }
 }

@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use super::share::SEGMENTS_IN_LOG;
 use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
-use crate::history::control::ControlMessage;
-use crate::history::log::LogLimits;
 use crate::history::revocations::{MAX_REVOCATION_BYTES, Revocations};
+use crate::history::shared_log::broker::LogLimits;
+use crate::history::shared_log::control::ControlMessage;
 use crate::history::summary::HistorySummary;
 use crate::times::MAX_OUTAGE;
 

@@ -17,14 +17,14 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::PayloadRef;
 
-use super::marks::{NO_MARK, to_mark};
 use crate::delivery::Author;
 use crate::envelope::Envelope;
+use crate::history::marks::{NO_MARK, to_mark};
 
 /// The version of the format. Entries of other versions cannot be read.
 const VERSION: u8 = 1;
 
-pub(super) const HEAD_BYTES: usize = 5;
+pub(in crate::history) const HEAD_BYTES: usize = 5;
 
 /// A broadcast as the log stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +57,11 @@ pub(crate) struct EntryContent {
 impl LogMessage {
     /// A loss report: a message which records that the log has lost messages before it. Its envelope is empty, so nodes
     /// of all releases fail to decode it, and report a gap to their clients.
-    pub(super) fn loss_report() -> Self {
+    pub(in crate::history) fn loss_report() -> Self {
         Self { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() }
     }
 
-    pub(super) fn is_loss_report(&self) -> bool {
+    pub(in crate::history) fn is_loss_report(&self) -> bool {
         self.envelope.is_empty()
     }
 

@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use wingbeat_phoenix::{Payload, PayloadRef, events};
 
 use super::entry::LogMessage;
-use super::summary::HistorySummary;
 use crate::envelope::Envelope;
+use crate::history::summary::HistorySummary;
 
 const TOPIC_PREFIX: &str = "phx_log:";
 
@@ -31,12 +31,12 @@ const JSON: u8 = 0;
 const PART: u8 = 1;
 
 /// The most bytes that a log entry with a [`CheckpointPart`] takes in addition to the part's content.
-pub(super) const PART_OVERHEAD: usize = 128;
+pub(in crate::history) const PART_OVERHEAD: usize = 128;
 
 /// A message that a node writes into the shared log for the other nodes; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum ControlMessage {
+pub(in crate::history) enum ControlMessage {
     /// The histories of a node. The log must have space for them.
     Histories(Vec<HeldHistory>),
     /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
@@ -51,24 +51,24 @@ pub(super) enum ControlMessage {
 
 /// A history, and how much of it a node has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct HeldHistory {
-    pub(super) history: HistorySummary,
+pub(in crate::history) struct HeldHistory {
+    pub(in crate::history) history: HistorySummary,
     /// The node may lack messages of the entries up to this offset. 0 if it lacks none.
-    pub(super) lacks: u64,
+    pub(in crate::history) lacks: u64,
 }
 
 /// A piece of the checkpoint with this `id`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct CheckpointPart {
-    pub(super) id: u64,
+pub(in crate::history) struct CheckpointPart {
+    pub(in crate::history) id: u64,
     /// The number of this part within its checkpoint, counted from 0.
-    pub(super) number: u32,
-    pub(super) is_last: bool,
-    pub(super) bytes: Bytes,
+    pub(in crate::history) number: u32,
+    pub(in crate::history) is_last: bool,
+    pub(in crate::history) bytes: Bytes,
 }
 
 impl ControlMessage {
-    pub(super) fn encode(&self, random: u64, sent_at: SystemTime) -> LogMessage {
+    pub(in crate::history) fn encode(&self, random: u64, sent_at: SystemTime) -> LogMessage {
         let mut payload = Vec::new();
         if let Self::Part(CheckpointPart { id, number, is_last, bytes }) = self {
             payload.put_u8(PART);
@@ -83,20 +83,20 @@ impl ControlMessage {
         Self::to_message(&payload, random, sent_at)
     }
 
-    pub(super) fn to_message(payload: &[u8], random: u64, sent_at: SystemTime) -> LogMessage {
+    pub(in crate::history) fn to_message(payload: &[u8], random: u64, sent_at: SystemTime) -> LogMessage {
         let topic = format!("{TOPIC_PREFIX}{random:016x}");
         let envelope = Envelope::encode("", &topic, events::DISCONNECT, PayloadRef::Binary(payload), usize::MAX);
         LogMessage { author: None, sent_at, envelope: envelope.expect("its names are short") }
     }
 
     /// The payload of `envelope`, if the envelope holds a message between nodes instead of a broadcast.
-    pub(super) fn payload_of(envelope: &Envelope) -> Option<&Bytes> {
+    pub(in crate::history) fn payload_of(envelope: &Envelope) -> Option<&Bytes> {
         let Payload::Binary(payload) = envelope.payload() else { return None };
         (envelope.event() == events::DISCONNECT && envelope.topic().starts_with(TOPIC_PREFIX)).then_some(payload)
     }
 
     /// Decodes a message between nodes. `None` if it is malformed, or of a kind that only a newer release knows.
-    pub(super) fn decode(mut payload: Bytes) -> Option<Self> {
+    pub(in crate::history) fn decode(mut payload: Bytes) -> Option<Self> {
         match payload.try_get_u8().ok()? {
             JSON => serde_json::from_slice(&payload).ok(),
             PART => {

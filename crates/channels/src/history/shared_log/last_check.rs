@@ -2,8 +2,8 @@
 //! may be the last node that has their content. This file does no IO.
 //!
 //! Every node asks for the log's bounds once more. But bounds cannot tell the log from another one of the same length.
-//! So a node with revocations also appends an empty entry, and waits until it has read any entry: a read never continues
-//! one log with the entries of another.
+//! So a node with revocations also appends an empty entry, and waits until it has read any entry: a read never
+//! continues one log with the entries of another.
 
 use std::time::{Duration, Instant};
 

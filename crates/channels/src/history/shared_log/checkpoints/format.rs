@@ -17,7 +17,7 @@
 use bytes::{Buf as _, BufMut as _, BytesMut};
 
 use crate::delivery::LogPlace;
-use crate::history::runs::MarkRun;
+use crate::history::shared_log::runs::MarkRun;
 
 const TOPIC: u8 = 1;
 const MESSAGE: u8 = 2;

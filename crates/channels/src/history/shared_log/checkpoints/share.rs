@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::history::log::{LogCapacity, LogLimits};
+use crate::history::shared_log::broker::{LogCapacity, LogLimits};
 
 pub(super) const SEGMENTS_IN_LOG: u64 = 4;
 

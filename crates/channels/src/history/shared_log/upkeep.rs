@@ -7,11 +7,11 @@
 
 use std::time::{Duration, Instant};
 
-use super::feed::Feed;
+use super::broker::{LogBounds, LogCapacity};
 use super::last_check::LastCheck;
-use super::log::{LogBounds, LogCapacity};
-use super::moment::Moment;
-use super::summary::HistorySummary;
+use crate::history::feed::Feed;
+use crate::history::moment::Moment;
+use crate::history::summary::HistorySummary;
 
 /// How often the node looks for entries to trim.
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
@@ -77,8 +77,8 @@ impl LogUpkeep {
         }
     }
 
-    /// Returns the task's next step. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
-    /// offsets may belong to another log, so the task waits. `running` has the histories of the other nodes.
+    /// Returns the task's next step. Unless the reader [is in step](crate::history::SharedLogReader::is_in_step), the
+    /// node's offsets may belong to another log, so the task waits. `running` has the histories of the other nodes.
     pub(crate) fn poll_step(
         &mut self,
         feed: &Feed,
@@ -194,7 +194,7 @@ impl LogUpkeep {
         }
     }
 
-    /// Whether to call [`Outbox::request_empty_entry`](super::Outbox::request_empty_entry) now.
+    /// Whether to call [`Outbox::request_empty_entry`](crate::history::Outbox::request_empty_entry) now.
     pub(crate) fn take_entry_request(&mut self) -> bool {
         self.last_check.take_entry_request()
     }
