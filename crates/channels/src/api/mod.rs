@@ -39,6 +39,7 @@ use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBo
 
 use crate::cluster::{AppendError, BatchMessage};
 use crate::handle::EndpointHandle;
+use crate::history::Priority;
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{BatchAttempt, BatchError};
 use crate::telemetry::{self, PeerIp};
@@ -213,7 +214,7 @@ impl Api {
                 let sent = messages.len();
                 self.log_broadcasts(&messages);
                 if sent > 0 {
-                    self.send(messages, keyed).await?;
+                    self.send(messages, keyed, Priority::Broadcast).await?;
                 }
                 Ok(if sent == 1 { r#"{"sent":1}"#.into() } else { format!(r#"{{"sent":{sent}}}"#).into() })
             }
@@ -261,8 +262,13 @@ impl Api {
 
     /// Broadcasts the messages. If one of their topics has a history, waits until the broker has confirmed that the
     /// shared log has them.
-    async fn send(&self, messages: Vec<BatchMessage>, keyed: Option<KeyedCall>) -> Result<(), ApiFailure> {
-        let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt);
+    async fn send(
+        &self,
+        messages: Vec<BatchMessage>,
+        keyed: Option<KeyedCall>,
+        priority: Priority,
+    ) -> Result<(), ApiFailure> {
+        let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt, priority);
         let confirmed = match keyed {
             // Send while holding the lock, so that a retry on another thread cannot send the messages a second time.
             Some(call) => self.recent.lock().begin(call, Instant::now(), send)?,

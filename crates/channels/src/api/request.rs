@@ -1,7 +1,7 @@
 //! Parses the bodies of requests. A payload stays JSON text. An error names its field, such as `messages[2].event`.
 //!
-//! A broadcast or batch is scanned in one pass, which also checks its payloads. If the scan or a check fails, serde reads
-//! the body again field by field, which accepts the rarer forms, or finds the field at fault.
+//! A broadcast or batch is scanned in one pass, which also checks its payloads. If the scan or a check fails, serde
+//! reads the body again field by field, which accepts the rarer forms, or finds the field at fault.
 //!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
@@ -134,8 +134,8 @@ pub(crate) fn parse_batch(text: &str) -> Result<Vec<ApiMessage>, InvalidField> {
     messages.null_as("[]").list(|item| message(fields(item.json, item.name, MESSAGE_FIELDS)?))
 }
 
-/// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake of
-/// the caller must not log the users out.
+/// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake
+/// of the caller must not log the users out.
 pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
     let text = text(body)?;
     let [id, ids, topic] = fields(&text, "", ["id", "ids", "topic"])?;
@@ -171,7 +171,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-pub(crate) fn empty_object() -> Box<RawValue> {
+fn empty_object() -> Box<RawValue> {
     RawValue::from_string("{}".into()).expect("valid JSON")
 }
 
@@ -345,8 +345,8 @@ fn fields<'a, const N: usize>(
     Ok(fields)
 }
 
-/// Finds the fields of the object at the start of `json`, as [`fields`] does, and also returns the text after it. `None`
-/// if the object is invalid, or has an escape in the name of a field.
+/// Finds the fields of the object at the start of `json`, as [`fields`] does, and also returns the text after it.
+/// `None` if the object is invalid, or has an escape in the name of a field.
 fn scan_fields<'a, const N: usize>(json: &'a str, names: [&'a str; N]) -> Option<([RequestField<'a>; N], &'a str)> {
     let mut fields = names.map(|name| RequestField::missing("", name));
     let rest = scan_object(json, |name, rest| {

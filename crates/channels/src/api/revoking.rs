@@ -3,31 +3,33 @@
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
-use wingbeat_phoenix::events;
 
 use super::Api;
 use super::failure::ApiFailure;
-use super::request::{InvalidField, RevokeRequest, empty_object};
+use super::request::{InvalidField, RevokeRequest};
 use crate::cluster::BatchMessage;
-use crate::history::{self, Revocation};
+use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
 
 impl Api {
     /// Returns only when the broker has the revocations, and late enough that a token which the caller signs afterwards
     /// is valid. All ids share one entry of the shared log, and one wait.
     pub(super) async fn revoke(&self, RevokeRequest { ids, topic }: &RevokeRequest) -> Result<(), ApiFailure> {
         let topic = topic.as_deref();
+        let keys = Vec::from_iter(ids.iter().map(|id| RevocationKey::new(id, topic)));
         if topic.is_some() {
             self.check_enforcement().await?;
-        } else if ids.iter().any(|id| Revocation::split_key(id).1.is_some()) {
+        } else if !keys.iter().all(RevocationKey::is_storable) {
             return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
         }
         let feed = self.handle.pubsub().histories().expect("the route comes with the history of revocations").feed();
-        let keys = Vec::from_iter(ids.iter().map(|id| Revocation::key(id, topic)));
         let now = history::now();
-        let space = feed.check_revocation_space(&keys, topic.is_some(), now);
+        let space = feed.check_revocation_space(&keys, now);
         space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
         let revocation = Revocation::at(now.wall);
-        self.send(messages(&keys, topic.is_some(), revocation), None).await?;
+        let to_message =
+            |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
+        let messages = revocation.to_broadcasts(&keys).into_iter().map(to_message).collect();
+        self.send(messages, None, Priority::Revocation).await?;
         // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
         if self.handle.pubsub().cluster().is_some() {
             wait_for_own_turn().await;
@@ -67,27 +69,12 @@ impl Api {
     }
 }
 
-/// Lets the worker serve its clients before each of its calls goes on. The broker confirms many calls together, and each
-/// may then take milliseconds.
+/// Lets the worker serve its clients before each of its calls goes on. The broker confirms many calls together, and
+/// each may then take milliseconds.
 async fn wait_for_own_turn() {
     thread_local! {
         static CALLS: Arc<Mutex<()>> = Arc::default();
     }
     let _first_in_line = CALLS.with(Arc::clone).lock_owned().await;
     tokio::task::yield_now().await;
-}
-
-/// The messages for the shared log. A logout follows each revocation of a whole user, so that nodes of all releases close
-/// the connections that they have accepted before they read it.
-fn messages(keys: &[String], has_topic: bool, revocation: Revocation) -> Vec<BatchMessage> {
-    let mut messages = Vec::new();
-    for key in keys {
-        let payload = revocation.payload();
-        messages.push(BatchMessage { topic: Revocation::topic(key), event: Revocation::EVENT.into(), payload });
-        if !has_topic {
-            let event = events::DISCONNECT.into();
-            messages.push(BatchMessage { topic: key.as_str().into(), event, payload: empty_object() });
-        }
-    }
-    messages
 }

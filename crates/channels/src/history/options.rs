@@ -20,9 +20,16 @@ pub struct History {
     pub(crate) max_bytes: usize,
     pub(super) has_default_size: bool,
     pub(super) without_events: &'static [&'static str],
-    /// Whether the messages are [revocations](super::revocations), which the node keeps in a map instead. A logout
-    /// follows each new one in the shared log. No history keeps these logouts, and no node may miss one.
-    pub(crate) has_revocations: bool,
+    pub(crate) kind: HistoryKind,
+}
+
+/// Says which kind of [content](super::kept::Kept) a history has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HistoryKind {
+    Messages,
+    /// The [revocations](super::revocations). A logout follows each new one in the shared log. No history keeps these
+    /// logouts, and no node may miss one.
+    Revocations,
 }
 
 impl History {
@@ -35,7 +42,7 @@ impl History {
             max_bytes: 64 << 20,
             has_default_size: true,
             without_events: &[],
-            has_revocations: false,
+            kind: HistoryKind::Messages,
         }
     }
 

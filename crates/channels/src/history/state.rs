@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
+use super::kept::Kept;
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
-use super::options::History;
+use super::options::{History, HistoryKind};
 use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
 use super::revocations::{Revocation, RevocationSource, Revocations};
@@ -57,9 +58,9 @@ impl Patterns {
         self.histories.iter().map(|(_, history)| history.max_age).max().unwrap_or_default()
     }
 
-    /// The history that stands for the revocations, if the node has them.
-    pub(super) fn revocations(&self) -> Option<HistoryId> {
-        self.histories.iter().position(|(_, history)| history.has_revocations).map(HistoryId)
+    /// Whether the node keeps revocations.
+    pub(crate) fn keep_revocations(&self) -> bool {
+        self.histories.iter().any(|(_, history)| history.kind == HistoryKind::Revocations)
     }
 
     /// The pattern of a history, as text.
@@ -85,15 +86,12 @@ impl Patterns {
 #[derive(Debug)]
 pub(crate) struct LogState {
     pub(super) marks: Marks,
-    /// The kept messages of each history, by [`HistoryId`].
-    memories: Box<[HistoryMemory]>,
+    /// The content of each history, by [`HistoryId`].
+    kept: Box<[Kept]>,
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
     last: LogPlace,
     pub(super) replayed: ReplayCache,
     pub(super) checkpoints: CheckpointKeeper,
-    pub(super) revocations: Revocations,
-    /// The index of the history whose messages go to `revocations`. Its memory stays empty.
-    pub(super) of_revocations: Option<usize>,
 }
 
 impl LogState {
@@ -106,21 +104,12 @@ impl LogState {
         epoch: Instant,
     ) -> Self {
         let last = LogPlace::end_of(marks.last());
-        let memory = |(_, limits): &(TopicPattern, History)| {
-            // Revocations are kept in `Self::revocations`, so the memory of their history gets no space.
-            let limits = if limits.has_revocations { limits.with_max_messages(0).with_max_bytes(0) } else { *limits };
-            HistoryMemory::new(limits, last, epoch)
-        };
-        let of_revocations = patterns.revocations().map(|HistoryId(index)| index);
-        let lasting = of_revocations.map_or(Duration::ZERO, |index| patterns.summaries[index].max_age());
         Self {
             marks,
-            memories: patterns.histories.iter().map(memory).collect(),
+            kept: patterns.histories.iter().map(|(_, history)| Kept::new(*history, last, epoch)).collect(),
             last,
             replayed: ReplayCache::new(context),
             checkpoints: CheckpointKeeper::new(&patterns.summaries, last.offset, share, epoch),
-            revocations: Revocations::new(lasting),
-            of_revocations,
         }
     }
 
@@ -146,16 +135,47 @@ impl LogState {
         now: Moment,
     ) {
         self.last = place;
-        match history {
-            Some(HistoryId(index)) if Some(index) == self.of_revocations => {
-                let id = &broadcast.topic()[Revocation::TOPIC_PREFIX.len()..];
+        let Some(HistoryId(index)) = history else { return };
+        match &mut self.kept[index] {
+            Kept::Messages(memory) => memory.add(broadcast, age, now.instant),
+            Kept::Revocations(revocations) => {
                 let sent_at = broadcast.stamp().map_or(now.wall, |stamp| stamp.sent_at);
-                let revocation = Revocation::read(broadcast.payload(), sent_at);
-                self.revocations.merge(id, revocation, RevocationSource::Message(place.offset), now);
+                if let Some((key, revocation)) = Revocation::read(broadcast.topic(), broadcast.payload(), sent_at) {
+                    revocations.merge(&key, revocation, RevocationSource::Message(place.offset), now);
+                }
             }
-            Some(HistoryId(index)) => self.memories[index].add(broadcast, age, now.instant),
-            None => {}
         }
+    }
+
+    /// The revocations, if the node keeps them.
+    pub(super) fn revocations(&mut self) -> Option<&mut Revocations> {
+        self.kept.iter_mut().find_map(Kept::revocations)
+    }
+
+    fn memories(&mut self) -> impl Iterator<Item = &mut HistoryMemory> {
+        self.kept.iter_mut().filter_map(Kept::messages)
+    }
+
+    /// Takes over the revocations and the broker's capacity from the state of the log that the node has read before.
+    pub(super) fn inherit(&mut self, former: Self) {
+        self.checkpoints.share = former.checkpoints.share;
+        for (kept, former) in self.kept.iter_mut().zip(former.kept) {
+            if let Kept::Revocations(mut revocations) = former {
+                revocations.handle_restart();
+                *kept = Kept::Revocations(revocations);
+            }
+        }
+    }
+
+    /// Schedules new copies of the revocations that need them. Returns whether other entries must wait for these; see
+    /// [`CheckpointKeeper::renew`].
+    pub(super) fn renew_revocations(&mut self, nodes: usize, batch_bytes: usize, now: Instant) -> bool {
+        for (index, kept) in self.kept.iter_mut().enumerate() {
+            if let Kept::Revocations(revocations) = kept {
+                return self.checkpoints.renew(index, revocations, nodes as u64, batch_bytes as u64, now);
+            }
+        }
+        false
     }
 
     /// Call this instead of [`add`](Self::add) for a message between nodes. `control message` is `None` if this release
@@ -167,17 +187,17 @@ impl LogState {
         reading: ReadContext,
     ) {
         self.last = reading.place;
-        let Self { marks, memories, checkpoints, revocations, of_revocations, .. } = self;
+        let Self { marks, kept, checkpoints, .. } = self;
         let Some(control) = control else { return };
         // The log of a single node has no `MarkRuns`, but it has no control messages either.
         let Some(runs) = marks.runs() else { return };
-        let revocations = if of_revocations.is_some() { Some(revocations) } else { None };
         match control {
             ControlMessage::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
-            ControlMessage::Bid { id, seen, of } => checkpoints.handle_bid(id, seen, of, memories, reading),
-            ControlMessage::Part(part) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
+            ControlMessage::Bid { id, seen, of } => checkpoints.handle_bid(id, seen, of, kept, reading),
+            ControlMessage::Part(part) => checkpoints.handle_part(&part, kept, runs, reading),
             ControlMessage::Strays { broadcasts, patterns: bypassed_patterns, .. } => {
-                for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
+                for (kept, history) in kept.iter_mut().zip(patterns.summaries()) {
+                    let Kept::Messages(memory) = kept else { continue };
                     if bypassed_patterns.iter().any(|pattern| history.overlaps(pattern)) {
                         memory.bypassed.raise_floor(reading.place);
                     }
@@ -192,43 +212,51 @@ impl LogState {
 
     /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
     pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<ControlMessage> {
-        let revocations = self.of_revocations.map(|index| (index, &self.revocations));
-        self.checkpoints.poll_part(&self.memories, revocations, self.marks.runs()?, max_bytes, now)
+        self.checkpoints.poll_part(&self.kept, self.marks.runs()?, max_bytes, now)
     }
 
     /// Drops what has expired, and describes the rest of each history.
     pub(super) fn contents(&mut self, now: Moment) -> Vec<KeptContent> {
-        self.revocations.expire(now);
         let no_runs = MarkRuns::default();
         let runs = self.marks.runs().map_or(&no_runs, |runs| runs);
-        let describe = |(index, memory): (usize, &mut HistoryMemory)| {
-            memory.expire(now.instant);
-            let has_revocations = Some(index) == self.of_revocations;
-            // A checkpoint of revocations has no `MarkRuns`, because no client has a position in them.
-            let (bytes, oldest, runs) = if has_revocations {
-                (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs)
-            } else {
-                (memory.bytes(), memory.oldest_offset(), runs)
-            };
-            let bytes = bytes as u64 + self.checkpoints.overhead_bytes(index, runs);
-            KeptContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
+        let describe = |(index, kept): (usize, &mut Kept)| match kept {
+            Kept::Messages(memory) => {
+                memory.expire(now.instant);
+                KeptContent {
+                    kind: HistoryKind::Messages,
+                    bytes: memory.bytes() as u64 + self.checkpoints.overhead_bytes(index, runs),
+                    expired_bytes: memory.expired_bytes() as u64,
+                    oldest: memory.oldest_offset(),
+                }
+            }
+            Kept::Revocations(revocations) => {
+                revocations.expire(now);
+                KeptContent {
+                    kind: HistoryKind::Revocations,
+                    // Their checkpoint has no `MarkRuns`, because no client has a position in them.
+                    bytes: revocations.bytes() as u64 + self.checkpoints.overhead_bytes(index, &no_runs),
+                    expired_bytes: 0,
+                    oldest: revocations.oldest_offset(),
+                }
+            }
         };
-        self.memories.iter_mut().enumerate().map(describe).collect()
+        self.kept.iter_mut().enumerate().map(describe).collect()
     }
 
     /// Drops the oldest messages of the largest history until all checkpoints fit into the log's share of the broker.
     /// Returns whether that was necessary.
     pub(super) fn shorten(&mut self) -> bool {
         let segment = self.checkpoints.small_segment().unwrap_or(usize::MAX);
-        let max_bytes = segment - self.revocations.bytes().min(self.checkpoints.max_revocation_bytes());
-        let count = self.memories.len();
-        for memory in &mut self.memories {
+        let revocation_bytes = self.revocations().map_or(0, |revocations| revocations.bytes());
+        let max_bytes = segment - revocation_bytes.min(self.checkpoints.max_revocation_bytes());
+        let count = self.kept.len();
+        for memory in self.memories() {
             memory.limit_losses(max_bytes / count);
         }
 
         let mut has_shortened = false;
-        while self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() > max_bytes {
-            let Some(largest) = self.memories.iter_mut().max_by_key(|memory| memory.bytes()) else { break };
+        while self.bytes() - revocation_bytes > max_bytes {
+            let Some(largest) = self.memories().max_by_key(|memory| memory.bytes()) else { break };
             if !largest.shorten() {
                 break;
             }
@@ -241,14 +269,14 @@ impl LogState {
     /// so every client that was away has a gap. The revocations stay.
     pub(crate) fn skip(&mut self, place: LogPlace) {
         self.last = place;
-        for memory in &mut self.memories {
+        for memory in self.memories() {
             memory.clear(place);
         }
     }
 
     /// The approximate size of all kept messages and revocations, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() + self.revocations.bytes()
+        self.kept.iter().map(Kept::bytes).sum()
     }
 
     /// Whether `delivered`, the position of a worker's newest message, belongs to this log. If not, the node has
@@ -269,8 +297,10 @@ impl LogState {
         hears: impl Fn(&KeptRecord) -> bool,
         now: Instant,
     ) -> Option<Recovery> {
-        self.memories[index].expire(now);
-        self.knows(delivered).then(|| request.answer(&self.memories[index], &self.marks, topic, delivered, hears))
+        let is_known = self.knows(delivered);
+        let memory = self.kept[index].messages()?;
+        memory.expire(now);
+        is_known.then(|| request.answer(memory, &self.marks, topic, delivered, hears))
     }
 
     /// The first few messages of `topic` after the place `after` and up to `delivered` for which `hears` returns
@@ -286,10 +316,10 @@ impl LogState {
         if after >= delivered.place {
             return Some(Vec::new());
         }
-        let records = self.memories[index].between(topic, after, delivered.place)?;
         if !self.knows(delivered) {
             return None;
         }
+        let records = self.kept[index].messages()?.between(topic, after, delivered.place)?;
 
         let mut bytes = 0;
         // The message that crosses the limit is still taken, so a step is never empty because of one large message.
@@ -304,7 +334,7 @@ impl LogState {
 
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&mut self, HistoryId(index): HistoryId, topic: &Topic, now: Instant) -> Vec<Broadcast> {
-        let memory = &mut self.memories[index];
+        let Some(memory) = self.kept[index].messages() else { return Vec::new() };
         memory.expire(now);
         memory.all(topic, self.last).map(|record| self.replayed.broadcast(topic, record)).collect()
     }
@@ -317,8 +347,9 @@ impl LogState {
         topic: &str,
         now: Instant,
     ) -> KeptMessages {
-        let memory = &mut self.memories[index];
+        let summary = &patterns.summaries[index];
+        let Some(memory) = self.kept[index].messages() else { return summary.describe(&mut std::iter::empty()) };
         memory.expire(now);
-        patterns.summaries[index].describe(&mut memory.all(topic, self.last))
+        summary.describe(&mut memory.all(topic, self.last))
     }
 }

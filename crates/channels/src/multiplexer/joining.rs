@@ -91,7 +91,8 @@ impl OpenSocket<'_> {
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
 
-        // A join that replaces another needs no more memory, and one that has waited for the broker is admitted already.
+        // A join that replaces another needs no more memory, and one that has waited for the broker is admitted
+        // already.
         let is_new = attempt.replaces.is_none() && attempt.confirmed.is_none();
         if is_new && !self.pubsub().memory().has_space_for(Newcomer::Join) {
             self.client.note_limit("memory", Some(name));
@@ -223,7 +224,7 @@ impl OpenSocket<'_> {
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
         let routes = &self.client.mounted.routes;
         if let Some(name) = message.topic.as_str()
-            && !name.starts_with(Revocation::TOPIC_PREFIX)
+            && !Revocation::reserves(name)
             && let Some(route) = routes.find(name)
         {
             return Ok((name, route.entry));

@@ -17,7 +17,7 @@ use super::{Histories, PubSub};
 use crate::cluster::{
     AdapterError, BatchMessage, Cluster, ConfirmReceiver, Health as _, SharedLogDriver, TooLarge, bundle,
 };
-use crate::history::{KeptBroadcast, LogMessage, Revocation};
+use crate::history::{KeptBroadcast, LogMessage, Priority};
 use crate::worker::post;
 
 /// A batch was not sent, or the node does not know whether it was.
@@ -60,6 +60,7 @@ impl PubSub {
         &self,
         messages: Vec<BatchMessage>,
         attempt: BatchAttempt,
+        priority: Priority,
     ) -> Result<Option<ConfirmReceiver>, BatchError> {
         let keeping = messages.iter().find_map(|message| self.history_keeping(&message.topic, &message.event));
         let histories = keeping.map(|(histories, _)| histories);
@@ -67,7 +68,7 @@ impl PubSub {
             && let Some(histories) = histories
             && let Some(driver) = histories.driver()
         {
-            return self.push_entry(messages, attempt, cluster, driver).map(Some);
+            return self.push_entry(messages, attempt, priority, cluster, driver).map(Some);
         }
         self.check_queues(&messages, histories)?;
         if let Some(first) = messages.first() {
@@ -117,6 +118,7 @@ impl PubSub {
         &self,
         messages: Vec<BatchMessage>,
         attempt: BatchAttempt,
+        priority: Priority,
         cluster: &Cluster,
         driver: &SharedLogDriver,
     ) -> Result<ConfirmReceiver, BatchError> {
@@ -126,8 +128,7 @@ impl PubSub {
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;
         TooLarge::check("a batch", entry.iter().map(LogMessage::len).sum(), driver.max_entry_bytes())?;
         check_log(cluster, driver)?;
-        let is_revocation = messages.iter().any(|message| message.topic.starts_with(Revocation::TOPIC_PREFIX));
-        let confirmed = driver.push_together(entry, attempt.id, is_revocation)?;
+        let confirmed = driver.push_together(entry, attempt.id, priority)?;
         if attempt.is_retry {
             return Ok(confirmed);
         }

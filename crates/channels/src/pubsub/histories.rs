@@ -13,7 +13,7 @@ use wingbeat_transport::{SendError, Workers};
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogShare, Patterns, now};
+use crate::history::{Feed, FeedSource, History, HistoryKind, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
 use crate::worker::{LocalDelivery, Missed, Removal, post};
 
@@ -139,7 +139,7 @@ impl Unkept {
         let Some(cluster) = cluster else { return Self::Nothing };
         if cluster.adapter().has_messages_in_log() {
             Self::BrokerMessages
-        } else if histories.iter().any(|(_, history)| history.has_revocations) {
+        } else if histories.iter().any(|(_, history)| history.kind == HistoryKind::Revocations) {
             Self::Logouts
         } else {
             Self::Nothing
@@ -181,7 +181,10 @@ fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMem
             history.limit_default_size(memory.history_bytes());
         }
     }
-    let sizes = histories.iter().filter(|(_, history)| !history.has_revocations).map(|(_, history)| history.max_bytes);
+    let sizes = histories
+        .iter()
+        .filter(|(_, history)| history.kind == HistoryKind::Messages)
+        .map(|(_, history)| history.max_bytes);
     // This is a quarter of a stated limit. Without a limit, it follows the memory of the machine.
     let max_bytes = memory.max_client_bytes(Newcomer::Connection) / 2;
     ServerMemory::warn_unless_fits("histories", sizes.fold(0, usize::saturating_add), max_bytes);

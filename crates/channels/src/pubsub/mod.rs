@@ -132,7 +132,7 @@ impl PubSub {
     /// Whether this node keeps revocations, and its channels check those of their topics.
     pub(crate) fn enforces_topic_revocations(&self) -> bool {
         self.enforces_topic_revocations.load(Ordering::Relaxed)
-            && self.histories().is_some_and(|histories| histories.feed().has_revocations())
+            && self.histories().is_some_and(|histories| histories.feed().patterns().keep_revocations())
     }
 
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint

@@ -17,7 +17,6 @@ use wingbeat_base::bucket::nanos;
 use wingbeat_phoenix::{Payload, Topic, events};
 
 use crate::delivery::shrink;
-use crate::history::Revocation;
 use crate::reason::Reason;
 
 /// How long a removal is remembered. It must outlast a `connect` that is running, which may take 10 s by default.
@@ -50,12 +49,6 @@ impl Removal {
             events::KICK => Self::kick(id, payload),
             _ => None,
         }
-    }
-
-    /// The removal that follows the revocation with this key.
-    pub(crate) fn of_revocation(key: &str) -> Self {
-        let (id, topic) = Revocation::split_key(key);
-        Self { id: id.into(), topic: topic.map(Topic::from) }
     }
 
     #[cold]

@@ -31,7 +31,9 @@ use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, WritePlan, WriterView, now};
+use crate::history::{
+    Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, Priority, SendStep, WritePlan, WriterView, now,
+};
 use crate::telemetry::Telemetry;
 use crate::worker::Removal;
 
@@ -44,10 +46,6 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// The time between two warnings that the broker is full, or does not let the node maintain the log.
 const WARN_OF_SPACE_EVERY: Duration = Duration::from_secs(3_600);
-
-/// How full the outbox may be for a broadcast through the HTTP API. Its caller can try again, unlike a loop that never
-/// yields, and a longer queue would delay each revocation.
-const MAX_BYTES_BEFORE_CALL: usize = 10 << 20;
 
 /// Tells the sender of a message whether the broker has appended it to the shared log.
 type ConfirmSender = oneshot::Sender<Result<(), AppendError>>;
@@ -196,16 +194,14 @@ impl SharedLogDriver {
         &self,
         messages: Vec<LogMessage>,
         id: Option<u64>,
-        is_revocation: bool,
+        priority: Priority,
     ) -> Result<ConfirmReceiver, AdapterError> {
         // All messages have the same result, so one receiver is enough.
         let (confirm, confirmed) = oneshot::channel();
         let confirms = std::iter::once(confirm).chain(std::iter::repeat_with(|| oneshot::channel().0));
         let messages: Vec<_> = messages.into_iter().zip(confirms).collect();
-        let is_pushed = self.with_outbox(|outbox, now| {
-            let has_space = is_revocation || outbox.account.bytes() <= MAX_BYTES_BEFORE_CALL;
-            has_space && outbox.push_together(messages, id, now).is_ok()
-        });
+        let is_pushed =
+            self.with_outbox(|outbox, now| outbox.admits(priority) && outbox.push_together(messages, id, now).is_ok());
         if !is_pushed.ok_or(AdapterError::Closed)? {
             return Err(AdapterError::Full);
         }

@@ -92,7 +92,7 @@ impl SharedLogDriver {
         reader.handle_entries(entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
         // The workers are woken after this, so a removed member gets no message from behind its revocation.
         for key in feed.take_removals() {
-            destination.remove(Removal::of_revocation(&key));
+            destination.remove(Removal { id: key.user, topic: key.topic });
         }
         let bytes = entries.iter().map(|read| read.entry.len()).sum();
         if self.upkeep.lock().handle_read(bytes, feed, Instant::now()) {

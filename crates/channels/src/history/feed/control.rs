@@ -57,9 +57,11 @@ impl Feed {
         let mut state = self.state();
         let contents = state.contents(now);
         let part_bytes = batch_bytes.min(MAX_PART_BYTES);
-        let lost = state.revocations.take_due(part_bytes, now, &mut random);
-        if !lost.is_empty() {
-            return Some(lost);
+        if let Some(revocations) = state.revocations() {
+            let lost = revocations.take_due(part_bytes, now, &mut random);
+            if !lost.is_empty() {
+                return Some(lost);
+            }
         }
 
         // The checkpoint is urgent if broadcasts are held back, or if the node shuts down.
@@ -106,7 +108,8 @@ impl Feed {
     pub(in crate::history) fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.state();
         let contents = state.contents(now);
-        let is_writing = state.checkpoints.is_writing(&contents, now.instant) || state.revocations.is_writing();
+        let is_writing = state.checkpoints.is_writing(&contents, now.instant)
+            || state.revocations().is_some_and(|it| it.is_writing());
         (is_writing && self.is_settled()) || !self.strays.lock().is_empty()
     }
 

@@ -199,7 +199,9 @@ impl Feed {
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
         state.add(Some(history), &broadcast, Duration::ZERO, position.place, now);
         // Discard the logouts and kicks that a revocation asks for. On a single node, the API sends them itself next.
-        state.revocations.take_removals();
+        if let Some(revocations) = state.revocations() {
+            revocations.take_removals();
+        }
         self.note_bytes(&state);
         publish(&broadcast);
         self.queue_for_workers(&FeedItem::Message(broadcast));

@@ -58,9 +58,7 @@ impl Feed {
         let mut state = self.state();
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
         let former = std::mem::replace(&mut *state, empty);
-        state.checkpoints.share = former.checkpoints.share;
-        state.revocations = former.revocations;
-        state.revocations.handle_restart();
+        state.inherit(former);
         self.note_bytes(&state);
         if let Some(unkept) = &self.unkept {
             unkept.lock().handle_restart();
@@ -134,7 +132,9 @@ impl Feed {
             // A loss report is undecodable on purpose: it says that the log has lost messages.
             Err(_) if message.is_loss_report() => {
                 self.skip_with_gap(state, position, timing);
-                state.revocations.handle_loss_report(now.instant);
+                if let Some(revocations) = state.revocations() {
+                    revocations.handle_loss_report(now.instant);
+                }
                 return Ok(());
             }
             Err(error) => {
@@ -151,8 +151,10 @@ impl Feed {
             let item = if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) };
             self.queue_if_live(&item, timing);
         } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
-            if broadcast.event() == events::DISCONNECT {
-                state.revocations.handle_logout(broadcast.topic());
+            if broadcast.event() == events::DISCONNECT
+                && let Some(revocations) = state.revocations()
+            {
+                revocations.handle_logout(broadcast.topic());
             }
             publish(&broadcast);
             self.queue_for_workers(&FeedItem::Message(broadcast));

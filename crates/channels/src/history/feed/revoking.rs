@@ -2,11 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
-use wingbeat_phoenix::Topic;
+use parking_lot::{MappedMutexGuard, MutexGuard};
 
 use super::{Feed, FeedSource};
 use crate::history::moment::Moment;
-use crate::history::revocations::{Revocation, RevocationSource};
+use crate::history::revocations::{Revocation, RevocationKey, RevocationSource, Revocations};
+use crate::history::state::LogState;
 
 /// The revocations of a call do not fit until earlier ones expire. Each variant has the limit in bytes.
 #[derive(Debug, thiserror::Error)]
@@ -24,25 +25,33 @@ pub(crate) enum TooManyRevocations {
 }
 
 impl Feed {
-    /// Returns `false` if this token of `id` is revoked.
-    pub(crate) fn accept_token(&self, id: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        !self.has_revocations() || self.state().revocations.accept(id, issued_at, now)
+    /// Returns `false` if this token of `user` is revoked.
+    pub(crate) fn accept_token(&self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
+        self.revocations().is_none_or(|mut revocations| revocations.accept(user, issued_at, now))
     }
 
-    /// Whether this token of `id` gives no right in `topic`.
-    pub(crate) fn is_revoked_in(&self, id: &str, topic: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        let revocations = &self.state().revocations;
-        revocations.bytes() > 0 && revocations.is_revoked(&Revocation::key(id, Some(topic)), issued_at, now)
+    /// Whether this token of `user` gives no right in `topic`.
+    pub(crate) fn is_revoked_in(
+        &self,
+        user: &str,
+        topic: &str,
+        issued_at: Option<SystemTime>,
+        now: SystemTime,
+    ) -> bool {
+        self.revocations().is_some_and(|revocations| revocations.is_revoked(user, Some(topic), issued_at, now))
     }
 
-    /// If a refused token may have been signed just after the revocation of `id`, returns when to try a new one.
-    pub(crate) fn retry_token_after(&self, id: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
-        self.state().revocations.retry_after(id, issued_at, now)
+    /// If a refused token may have been signed just after the revocation of `user`, returns when to try a new one.
+    pub(crate) fn retry_token_after(&self, user: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
+        self.revocations()?.retry_after(user, issued_at, now)
     }
 
-    /// Whether the node keeps revocations.
-    pub(crate) fn has_revocations(&self) -> bool {
-        self.patterns.revocations().is_some()
+    /// Locks the revocations. A node that keeps none takes no lock.
+    pub(in crate::history) fn revocations(&self) -> Option<MappedMutexGuard<'_, Revocations>> {
+        if !self.patterns.keep_revocations() {
+            return None;
+        }
+        MutexGuard::try_map(self.state(), LogState::revocations).ok()
     }
 
     /// The number of revocations that the node could write back: none before it has first read the shared log.
@@ -50,31 +59,28 @@ impl Feed {
         if self.live_since.get().is_none() {
             return 0;
         }
-        self.state().revocations.count()
+        self.revocations().map_or(0, |revocations| revocations.count())
     }
 
     /// How many of these have no copy in the log, as far as the node has read it.
     pub(in crate::history) fn lost_revocation_count(&self) -> usize {
-        let state = self.state();
+        let first = self.state().checkpoints.first_offset();
         if self.live_since.get().is_none() {
             return 0;
         }
-        state.revocations.count_before(state.checkpoints.first_offset())
+        self.revocations().map_or(0, |revocations| revocations.count_before(first))
     }
 
     /// Checks that the node and the shared log have space for revocations with these keys. Those with a topic leave a
     /// quarter free, so that changes of teams cannot prevent the revocation of a stolen token.
-    pub(crate) fn check_revocation_space(
-        &self,
-        keys: &[String],
-        has_topic: bool,
-        now: Moment,
-    ) -> Result<(), TooManyRevocations> {
+    pub(crate) fn check_revocation_space(&self, keys: &[RevocationKey], now: Moment) -> Result<(), TooManyRevocations> {
+        let has_topic = keys.iter().any(|key| key.topic.is_some());
         let mut state = self.state();
         let all_bytes = state.checkpoints.max_revocation_bytes();
         let max_bytes = if has_topic { all_bytes / 4 * 3 } else { all_bytes };
-        state.revocations.expire(now);
-        if state.revocations.has_space(keys, max_bytes) {
+        let Some(revocations) = state.revocations() else { return Ok(()) };
+        revocations.expire(now);
+        if revocations.has_space(keys, max_bytes) {
             Ok(())
         } else if has_topic {
             Err(TooManyRevocations::InTopics(max_bytes))
@@ -84,15 +90,17 @@ impl Feed {
     }
 
     /// The broker has confirmed a revocation of this node. From now on, it holds even if the broker loses it.
-    pub(crate) fn handle_confirmed_revocation(&self, id: &str, revocation: Revocation, now: Moment) {
-        if let FeedSource::Shared(_) = self.source {
-            self.state().revocations.merge(id, revocation, RevocationSource::Confirmation, now);
+    pub(crate) fn handle_confirmed_revocation(&self, key: &RevocationKey, revocation: Revocation, now: Moment) {
+        if let FeedSource::Shared(_) = self.source
+            && let Some(mut revocations) = self.revocations()
+        {
+            revocations.merge(key, revocation, RevocationSource::Confirmation, now);
         }
     }
 
-    /// The [keys](Revocation::key) of the new revocations whose clients this node must remove.
-    pub(crate) fn take_removals(&self) -> Vec<Topic> {
-        self.state().revocations.take_removals()
+    /// The keys of the new revocations whose clients this node must remove.
+    pub(crate) fn take_removals(&self) -> Vec<RevocationKey> {
+        self.revocations().map(|mut revocations| revocations.take_removals()).unwrap_or_default()
     }
 }
 

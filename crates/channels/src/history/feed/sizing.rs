@@ -38,13 +38,12 @@ impl Feed {
     /// `batch_bytes`, and has yet to read back `unread_bytes` of its own entries. If there are revocations, the unread
     /// entries of all nodes together may take an eighth of the log's share.
     pub(crate) fn poll_permit(&self, nodes: usize, batch_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
-        let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
-        let renew = |index| checkpoints.renew(index, revocations, nodes as u64, batch_bytes as u64, now);
-        if of_revocations.is_some() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
+        let mut state = self.state();
+        if self.patterns.keep_revocations() && unread_bytes > (state.checkpoints.share_bytes() / 8 / nodes) as u64 {
             WritePermit::Nothing
-        } else if of_revocations.is_some_and(renew) {
+        } else if state.renew_revocations(nodes, batch_bytes, now) {
             WritePermit::Revocations
-        } else if checkpoints.is_overdue(now) {
+        } else if state.checkpoints.is_overdue(now) {
             WritePermit::Checkpoints
         } else {
             WritePermit::Broadcasts

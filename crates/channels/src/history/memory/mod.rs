@@ -272,10 +272,6 @@ impl HistoryMemory {
 
 /// Methods for the writer and the loader of a checkpoint.
 impl HistoryMemory {
-    pub(super) fn start(&self) -> LogPlace {
-        self.start
-    }
-
     /// The first topic whose index is `slot` or higher, with that index. A topic keeps its index while it has messages.
     pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &TopicHistory)> {
         (slot..self.topics.capacity()).find_map(|slot| Some((slot, self.topics.get(slot)?)))

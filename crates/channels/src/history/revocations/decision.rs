@@ -1,18 +1,9 @@
 //! Decides which tokens a revocation covers, and where.
-//!
-//! A revocation is stored under a key. For a whole user, the key is the id. For one topic, it names the id and the topic.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::Revocations;
-use super::message::{Revocation, since_1970};
-
-/// The first character of a key with a topic.
-const TOPIC_MARK: char = '\0';
-
-/// Spaces fill a key with a topic to this many characters. Nodes up to 0.1.0 read each key as an id, and carry
-/// it forward in their checkpoints. It matches none of their users, because a token's id has at most 255 bytes.
-const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
+use super::revocation::{Revocation, RevocationKey, since_1970};
 
 /// How long after a revocation a token that was signed in the same second may still be on its way to the server.
 const IN_TRANSIT_FOR: Duration = Duration::from_secs(3);
@@ -20,54 +11,33 @@ const IN_TRANSIT_FOR: Duration = Duration::from_secs(3);
 /// The shortest delay that a client is asked to wait, so that one with a cached token does not retry in a tight loop.
 const MIN_RETRY_AFTER: Duration = Duration::from_millis(250);
 
-impl Revocation {
-    /// The key for the tokens of `id`: in `topic`, or everywhere.
-    pub(crate) fn key(id: &str, topic: Option<&str>) -> String {
-        let Some(topic) = topic else { return id.into() };
-        let names = serde_json::to_string(&[id, topic]).expect("strings are valid JSON");
-        let key = format!("{TOPIC_MARK}{names}");
-        // Each join needs a key, and a width in `format!` would write the spaces one by one.
-        let padding = " ".repeat(MIN_TOPIC_KEY_CHARACTERS.saturating_sub(key.chars().count()));
-        key + &padding
-    }
-
-    /// The id and the topic of a [key](Self::key).
-    pub(crate) fn split_key(key: &str) -> (String, Option<String>) {
-        match key.strip_prefix(TOPIC_MARK).map(serde_json::from_str::<(String, String)>) {
-            Some(Ok((id, topic))) if Self::key(&id, Some(&topic)) == key => (id, Some(topic)),
-            _ => (key.into(), None),
-        }
-    }
-
-    fn covers(self, issued_at: SystemTime) -> bool {
-        since_1970(issued_at) < self.time()
-    }
-
-    fn age(self, now: SystemTime) -> Duration {
-        since_1970(now).saturating_sub(self.time())
-    }
-}
-
 impl Revocations {
-    /// Whether a token of `id` is valid. If so, a revocation that arrives later removes the user's clients.
-    pub(crate) fn accept(&mut self, id: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        if self.is_revoked(id, issued_at, now) {
+    /// Whether a token of `user` is valid. If so, a revocation that arrives later removes the user's clients.
+    pub(crate) fn accept(&mut self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
+        if self.is_revoked(user, None, issued_at, now) {
             return false;
         }
-        self.accepted.add(id, issued_at.unwrap_or(UNIX_EPOCH));
+        self.accepted.add(user, issued_at.unwrap_or(UNIX_EPOCH));
         true
     }
 
-    /// Whether the revocation with this key covers a token. A token without a time of issue counts as older than any.
-    pub(crate) fn is_revoked(&self, key: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        let known = self.by_id.get(key).map(|known| known.revocation);
+    /// Whether a token of `user` is revoked in `topic`, or everywhere if that is `None`. A token without a time of
+    /// issue counts as older than any.
+    pub(crate) fn is_revoked(
+        &self,
+        user: &str,
+        topic: Option<&str>,
+        issued_at: Option<SystemTime>,
+        now: SystemTime,
+    ) -> bool {
+        let known = self.find(user, topic);
         known.is_some_and(|known| known.covers(issued_at.unwrap_or(UNIX_EPOCH)) && self.is_in_force(known, now))
     }
 
     /// If a refused token may have been signed just after the revocation, returns when to try a new one. Most tokens
     /// give their time of issue in whole seconds, which hides the order within the second of the revocation.
-    pub(crate) fn retry_after(&self, id: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
-        let known = self.by_id.get(id)?.revocation;
+    pub(crate) fn retry_after(&self, user: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
+        let known = self.find(user, None)?;
         let is_same_second = since_1970(issued_at) == Duration::from_secs(known.time().as_secs());
         let is_in_doubt = is_same_second && known.age(now) <= IN_TRANSIT_FOR;
         is_in_doubt.then(|| known.time_until_next_second(now).max(MIN_RETRY_AFTER))
@@ -78,18 +48,22 @@ impl Revocations {
     }
 
     /// Whether this node may have accepted a token that `revocation` covers.
-    pub(super) fn has_accepted(&self, key: &str, revocation: Revocation) -> bool {
-        let (id, _) = Revocation::split_key(key);
-        self.accepted.oldest(&id).is_some_and(|issued_at| revocation.covers(issued_at))
+    pub(super) fn has_accepted(&self, key: &RevocationKey, revocation: Revocation) -> bool {
+        self.accepted.oldest(&key.user).is_some_and(|issued_at| revocation.covers(issued_at))
+    }
+
+    fn find(&self, user: &str, topic: Option<&str>) -> Option<Revocation> {
+        // Each login and each join asks, and a key needs an allocation.
+        if self.by_key.is_empty() {
+            return None;
+        }
+        Some(self.by_key.get(&RevocationKey::new(user, topic))?.revocation)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Instant;
-
-    use wingbeat_base::SeededRandom;
-    use wingbeat_phoenix::Topic;
 
     use super::*;
     use crate::history::moment::Moment;
@@ -106,7 +80,7 @@ mod tests {
     /// Revokes at 30.4 s after 1970.
     fn revoke(map: &mut Revocations, id: &str, topic: Option<&str>) {
         let now = Moment { instant: Instant::now(), wall: time(30_400) };
-        map.merge(&Revocation::key(id, topic), Revocation::at(now.wall), RevocationSource::Message(1), now);
+        map.merge(&RevocationKey::new(id, topic), Revocation::at(now.wall), RevocationSource::Message(1), now);
     }
 
     #[test]
@@ -127,11 +101,7 @@ mod tests {
             ("bob", Some("team:1"), None, 31_000, false),
             ("ada", None, None, 31_000, false),
         ] {
-            assert_eq!(
-                map.is_revoked(&Revocation::key(id, topic), issued_at.map(time), time(now)),
-                expected,
-                "{row:?}"
-            );
+            assert_eq!(map.is_revoked(id, topic, issued_at.map(time), time(now)), expected, "{row:?}");
         }
     }
 
@@ -145,7 +115,7 @@ mod tests {
             revoke(&mut map, id, Some("team:1"));
             map.handle_logout(&id.into());
         }
-        assert_eq!(map.take_removals(), ["both", "none"].map(|id| Topic::from(Revocation::key(id, Some("team:1")))));
+        assert_eq!(map.take_removals(), ["both", "none"].map(|id| RevocationKey::new(id, Some("team:1"))));
     }
 
     #[test]
@@ -161,23 +131,6 @@ mod tests {
         ] {
             assert!(!map.accept("ada", Some(time(issued_at)), time(now)));
             assert_eq!(map.retry_after("ada", time(issued_at), time(now)), expected.map(Duration::from_millis));
-        }
-    }
-
-    #[test]
-    fn a_key_with_a_topic_keeps_its_layout_and_is_longer_than_any_id() {
-        let short = "\0[\"7\",\"team:1\"]";
-        assert_eq!(Revocation::key("7", Some("team:1")), [short, &" ".repeat(241)].concat());
-        assert_eq!(Revocation::split_key(short), (short.into(), None));
-        for seed in 0..500 {
-            let mut random = SeededRandom::new(seed);
-            let letters = ['\0', '"', '\\', ',', '[', ']', ' ', 'a', 'é'];
-            let [id, topic] =
-                [(); 2].map(|()| String::from_iter((0..random.index(120)).map(|_| letters[random.index(9)])));
-            let key = Revocation::key(&id, Some(&topic));
-            assert!(key.len() > 255, "seed {seed}");
-            assert_eq!(Revocation::split_key(&key), (id.clone(), Some(topic)), "seed {seed}");
-            assert_eq!(Revocation::split_key(&Revocation::key(&id, None)), (id, None), "seed {seed}");
         }
     }
 }

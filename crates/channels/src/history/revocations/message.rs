@@ -1,65 +1,129 @@
-//! How the shared log and its checkpoints store a revocation: as the only message of a topic for its key. Nodes
-//! of different releases read the topic's name, the payload and the history's limits, so these must not change.
+//! How the shared log and its checkpoints store a revocation: as the only broadcast of a topic that is named after its
+//! key. No other file knows this format. Nodes of different releases read the topic's name, the payload and the limits
+//! of the topic's history, so these must not change.
 
+use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
-use wingbeat_phoenix::{Payload, PayloadRef, Topic, TopicPattern};
+use wingbeat_phoenix::{Payload, PayloadRef, Topic, TopicPattern, events};
 
+use super::revocation::{Revocation, RevocationKey};
 use crate::delivery::{LogPlace, Position, Stamp};
 use crate::envelope::Envelope;
 use crate::history::marks::NO_MARK;
 use crate::history::memory::KeptRecord;
-use crate::history::options::History;
+use crate::history::options::{History, HistoryKind};
 use crate::history::shared_log::entry::LogMessage;
-use crate::refusal::to_millis;
+use crate::history::summary::HistorySummary;
+
+const TOPIC_PREFIX: &str = "phx_revoked:";
+const EVENT: &str = "revoked";
+
+/// The first character of a stored key with a topic. The stored key for a whole user is just the user's id.
+const TOPIC_KEY_START: char = '\0';
+
+/// Spaces fill a stored key with a topic to this many characters. Nodes up to 0.1.0 read each key as a user's id, and
+/// carry it forward in their checkpoints. It matches none of their users, because a token's id has at most 255 bytes.
+const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
 
 /// The size with which nodes announce the history of revocations, in bytes.
 const ANNOUNCED_BYTES: usize = 32 << 20;
 
-/// Revokes all tokens of one [key](Self::key) that were issued before `at_ms`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
-pub(crate) struct Revocation {
-    /// Milliseconds since 1970.
+/// One of the broadcasts that carry a new revocation to all nodes.
+pub(crate) struct RevocationBroadcast {
+    pub(crate) topic: Topic,
+    pub(crate) event: &'static str,
+    pub(crate) payload: Box<RawValue>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct StoredRevocation {
     at_ms: u64,
 }
 
-impl Revocation {
-    /// The prefix of the topics that hold revocations. No client may join these topics.
-    pub(crate) const TOPIC_PREFIX: &str = "phx_revoked:";
-
-    pub(crate) const EVENT: &str = "revoked";
-
-    pub(crate) fn at(time: SystemTime) -> Self {
-        Self { at_ms: to_millis(since_1970(time)) }
+impl RevocationKey {
+    /// Returns `false` if the user's id looks like a stored key with a topic, so that nodes would read another key.
+    pub(crate) fn is_storable(&self) -> bool {
+        self.topic.is_some() || Self::from_stored(&self.user).topic.is_none()
     }
 
+    /// The topic whose broadcast is the revocation with this key.
+    pub(in crate::history) fn stored_topic(&self) -> Topic {
+        [TOPIC_PREFIX, &self.to_stored()].concat().into()
+    }
+
+    pub(super) fn stored_bytes(&self) -> usize {
+        self.to_stored().len()
+    }
+
+    fn to_stored(&self) -> Cow<'_, str> {
+        let user = self.user.as_str();
+        let Some(topic) = &self.topic else { return user.into() };
+        let names = serde_json::to_string(&[user, topic.as_str()]).expect("strings are valid JSON");
+        let stored = format!("{TOPIC_KEY_START}{names}");
+        // A width in `format!` would write the spaces one by one.
+        let padding = " ".repeat(MIN_TOPIC_KEY_CHARACTERS.saturating_sub(stored.chars().count()));
+        (stored + &padding).into()
+    }
+
+    fn from_stored(stored: &str) -> Self {
+        if let Some(names) = stored.strip_prefix(TOPIC_KEY_START)
+            && let Ok((user, topic)) = serde_json::from_str::<(String, String)>(names)
+        {
+            let key = Self::new(&user, Some(&topic));
+            if key.to_stored() == stored {
+                return key;
+            }
+        }
+        Self::new(stored, None)
+    }
+}
+
+impl Revocation {
     /// The history that makes the shared log carry revocations for the time `lasting`.
     pub(crate) fn history(lasting: Duration) -> (TopicPattern, History) {
-        let pattern = TopicPattern::parse(&Self::topic("*")).expect("the star is at the end");
+        let pattern = TopicPattern::parse(&format!("{TOPIC_PREFIX}*")).expect("the star is at the end");
         let history = History::new().with_max_messages(1).with_max_age(lasting).with_max_bytes(ANNOUNCED_BYTES);
-        (pattern, History { has_revocations: true, ..history })
+        (pattern, History { kind: HistoryKind::Revocations, ..history })
     }
 
-    pub(crate) fn topic(id: &str) -> Topic {
-        [Self::TOPIC_PREFIX, id].concat().into()
+    /// Whether `topic` is reserved for revocations, so that no client may join it.
+    pub(crate) fn reserves(topic: &str) -> bool {
+        topic.starts_with(TOPIC_PREFIX)
     }
 
-    pub(crate) fn payload(self) -> Box<RawValue> {
-        to_raw_value(&self).expect("a number")
+    /// Whether a checkpoint of `history`, which may be that of another node, can contain revocations.
+    pub(in crate::history) fn may_be_in(history: &HistorySummary) -> bool {
+        history.has_topic(TOPIC_PREFIX)
     }
 
-    /// The time until the first whole second after the revocation. Most tokens give their time of issue in whole
-    /// seconds, so a new token that is issued before then would look revoked.
-    pub(crate) fn time_until_next_second(self, now: SystemTime) -> Duration {
-        let next = Duration::from_secs(self.at_ms.div_ceil(1_000));
-        next.saturating_sub(since_1970(now)).min(Duration::from_secs(1))
+    /// The broadcasts for a new revocation of `keys`. A logout follows each revocation of a whole user, so that nodes
+    /// of all releases close the connections that they have accepted before they read it.
+    pub(crate) fn to_broadcasts(self, keys: &[RevocationKey]) -> Vec<RevocationBroadcast> {
+        let mut broadcasts = Vec::new();
+        for key in keys {
+            broadcasts.push(RevocationBroadcast { topic: key.stored_topic(), event: EVENT, payload: self.payload() });
+            if key.topic.is_none() {
+                let payload = RawValue::from_string("{}".into()).expect("an empty object is valid JSON");
+                broadcasts.push(RevocationBroadcast { topic: key.user.clone(), event: events::DISCONNECT, payload });
+            }
+        }
+        broadcasts
     }
 
-    /// Reads a message. If its payload is malformed, it revokes the tokens from before the message.
-    pub(in crate::history) fn read(payload: &Payload, sent_at: SystemTime) -> Self {
-        payload.parse().unwrap_or_else(|_| Self::at(sent_at))
+    /// Reads a broadcast; `None` if it is no revocation. If its payload is malformed, it revokes the tokens from before
+    /// `sent_at`.
+    pub(in crate::history) fn read(
+        topic: &str,
+        payload: &Payload,
+        sent_at: SystemTime,
+    ) -> Option<(RevocationKey, Self)> {
+        let key = RevocationKey::from_stored(topic.strip_prefix(TOPIC_PREFIX)?);
+        let revocation =
+            payload.parse().map_or_else(|_| Self::at(sent_at), |StoredRevocation { at_ms }| Self { at_ms });
+        Some((key, revocation))
     }
 
     /// The record for a checkpoint. Nodes up to 0.1.0 load only records from before the log's oldest entry, and expire
@@ -68,21 +132,59 @@ impl Revocation {
         let place = LogPlace { offset: 0, index: u32::try_from(self.at_ms / 1_000).unwrap_or(u32::MAX).max(1) };
         let sent_at = UNIX_EPOCH.checked_add(self.time()).unwrap_or(UNIX_EPOCH);
         let stamp = Stamp { position: Position { mark: NO_MARK, place }, author: None, sent_at };
-        KeptRecord::from_parts(Self::EVENT, PayloadRef::Json(&self.payload()), None, stamp)
+        KeptRecord::from_parts(EVENT, PayloadRef::Json(&self.payload()), None, stamp)
     }
 
-    /// The message for the log; `None` if no topic can hold an id of this length.
-    pub(in crate::history) fn to_message(self, id: &str, sent_at: SystemTime) -> Option<LogMessage> {
+    /// The message that writes the revocation back to the log; `None` if no topic can hold a key of this length.
+    pub(in crate::history) fn to_message(self, key: &RevocationKey, sent_at: SystemTime) -> Option<LogMessage> {
         let payload = self.payload();
-        let envelope = Envelope::encode("", &Self::topic(id), Self::EVENT, PayloadRef::Json(&payload), usize::MAX);
+        let envelope = Envelope::encode("", &key.stored_topic(), EVENT, PayloadRef::Json(&payload), usize::MAX);
         Some(LogMessage { author: None, sent_at, envelope: envelope.ok()? })
     }
 
-    pub(super) fn time(self) -> Duration {
-        Duration::from_millis(self.at_ms)
+    fn payload(self) -> Box<RawValue> {
+        to_raw_value(&StoredRevocation { at_ms: self.at_ms }).expect("a number is valid JSON")
     }
 }
 
-pub(super) fn since_1970(time: SystemTime) -> Duration {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default()
+#[cfg(test)]
+mod tests {
+    use wingbeat_base::SeededRandom;
+
+    use super::*;
+
+    #[test]
+    fn the_layout() {
+        let revocation = Revocation { at_ms: 2_000 };
+        let expected = b"\0\0\0\0\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0\x77\x35\x94\0\0\0\0\0\x07revoked{\"at_ms\":2000}";
+        assert_eq!(revocation.to_record().stored(), expected);
+
+        let broadcasts = revocation.to_broadcasts(&[None, Some("team:1")].map(|topic| RevocationKey::new("7", topic)));
+        let in_topic = ["phx_revoked:\0[\"7\",\"team:1\"]", &" ".repeat(241)].concat();
+        assert_eq!(
+            Vec::from_iter(broadcasts.iter().map(|it| [it.topic.as_str(), it.event, it.payload.get()])),
+            [
+                ["phx_revoked:7", "revoked", r#"{"at_ms":2000}"#],
+                ["7", "disconnect", "{}"],
+                [&in_topic, "revoked", r#"{"at_ms":2000}"#],
+            ]
+        );
+    }
+
+    #[test]
+    fn a_stored_key_with_a_topic_is_longer_than_any_id_and_each_key_is_read_back() {
+        assert!(RevocationKey::new("\0[\"7\",\"team:1\"]", None).is_storable());
+        for seed in 0..500 {
+            let mut random = SeededRandom::new(seed);
+            let letters = ['\0', '"', '\\', ',', '[', ']', ' ', 'a', 'é'];
+            let [user, topic] =
+                [(); 2].map(|()| String::from_iter((0..random.index(120)).map(|_| letters[random.index(9)])));
+            let in_topic = RevocationKey::new(&user, Some(&topic));
+            assert!(in_topic.stored_bytes() > 255, "seed {seed}");
+            assert!(!RevocationKey::new(&in_topic.to_stored(), None).is_storable(), "seed {seed}");
+            for key in [in_topic, RevocationKey::new(&user, None)] {
+                assert_eq!(RevocationKey::from_stored(&key.to_stored()), key, "seed {seed}");
+            }
+        }
+    }
 }

@@ -5,13 +5,13 @@
 //!
 //! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
 //! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
-//! a new token. Instead, a node logs the id out itself if the revocation is new to it and covers a token that it has
-//! accepted. A revocation for one topic takes the same way, with a [key](Revocation::key) in place of the id, and a
-//! kick in place of the logout. This folder does no IO.
+//! a new token. Instead, a node logs the user out itself if the revocation is new to it and covers a token that it has
+//! accepted. A revocation for one topic takes the same way, with a kick in place of the logout. This folder does no IO.
 
 mod accepted;
 mod decision;
 mod message;
+mod revocation;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -21,17 +21,18 @@ use wingbeat_base::error_throttled;
 use wingbeat_phoenix::Topic;
 
 use self::accepted::AcceptedTokens;
-pub(crate) use self::message::Revocation;
+pub(crate) use self::message::RevocationBroadcast;
+pub(crate) use self::revocation::{Revocation, RevocationKey};
 use super::moment::Moment;
 use super::shared_log::entry::LogMessage;
 
 /// The API refuses further revocations once they take this many bytes.
 pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 
-/// The map ignores further ids at this size. Only a writer that bypasses the API's limit can reach it.
+/// The map ignores further keys at this size. Only a writer that bypasses the API's limit can reach it.
 const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
 
-/// The size of a revocation without its id, in bytes. It is enough for the map, for a checkpoint, and for the history
+/// The size of a revocation without its key, in bytes. It is enough for the map, for a checkpoint, and for the history
 /// in which nodes up to 0.1.0 keep it.
 const ITEM_BYTES: usize = 176;
 
@@ -45,26 +46,26 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// would otherwise carry nothing else.
 const BYTES_PER_SECOND: usize = 64 << 10;
 
-/// The latest revocation of each id; see the [module](self).
+/// The latest revocation of each key; see the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Revocations {
     /// How long a revocation stays in force.
     lasting: Duration,
-    /// Ordered, so that a checkpoint can continue after an id while the map changes.
-    by_id: BTreeMap<Box<str>, KnownRevocation>,
+    /// Ordered, so that a checkpoint can continue after a key while the map changes.
+    by_key: BTreeMap<RevocationKey, KnownRevocation>,
     bytes: usize,
     accepted: AcceptedTokens,
     /// The keys for which this node must make a logout or a kick.
-    removals: Vec<Topic>,
+    removals: Vec<RevocationKey>,
     /// No revocation has its newest copy in the log before this offset.
     oldest_offset: Option<u64>,
     /// The `oldest_offset` for which a renewal was requested, unless the map may have changed since.
     renewing: Option<u64>,
     /// No revocation is due to be written back before this time.
     next_due: Option<Instant>,
-    /// The ids that were due at the last pass over the map, and are not taken yet. A long write-back needs only one
+    /// The keys that were due at the last pass over the map, and are not taken yet. A long write-back needs only one
     /// pass.
-    backlog: VecDeque<Box<str>>,
+    backlog: VecDeque<RevocationKey>,
     /// When `expire` next passes over the map; `None` means at its next call.
     expire_at: Option<Instant>,
     /// When `check_log` next passes over the map; `None` means at its next call.
@@ -101,17 +102,17 @@ impl Revocations {
     }
 
     pub(super) fn count(&self) -> usize {
-        self.by_id.len()
+        self.by_key.len()
     }
 
     /// The number of revocations of which the node has read no copy at the offset `first` or later.
     pub(super) fn count_before(&self, first: u64) -> usize {
-        self.by_id.values().filter(|known| known.offset < first).count()
+        self.by_key.values().filter(|known| known.offset < first).count()
     }
 
     /// Whether revocations with these keys need no further space, or fit into `max_bytes`.
-    pub(super) fn has_space(&self, keys: &[impl AsRef<str>], max_bytes: usize) -> bool {
-        let new_keys = keys.iter().map(AsRef::as_ref).filter(|key| !self.by_id.contains_key(*key));
+    pub(super) fn has_space(&self, keys: &[RevocationKey], max_bytes: usize) -> bool {
+        let new_keys = keys.iter().filter(|key| !self.by_key.contains_key(key));
         new_keys.map(size).sum::<usize>() <= max_bytes.saturating_sub(self.bytes)
     }
 
@@ -122,28 +123,34 @@ impl Revocations {
 
     /// Whether a revocation may still have to be written back, or read back.
     pub(super) fn is_writing(&self) -> bool {
-        let awaits_check = self.check_at.is_none() && !self.by_id.is_empty();
-        awaits_check || self.by_id.values().any(|known| known.due_at.is_some())
+        let awaits_check = self.check_at.is_none() && !self.by_key.is_empty();
+        awaits_check || self.by_key.values().any(|known| known.due_at.is_some())
     }
 
-    /// The revocations in the order of their ids, beginning after `id` if that is given.
-    pub(super) fn after(&self, id: Option<&str>) -> impl Iterator<Item = (&str, Revocation)> + use<'_> {
-        let range = (id.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        self.by_id.range::<str, _>(range).map(|(id, known)| (&**id, known.revocation))
+    /// The revocations in the order of their keys, beginning after `key` if that is given.
+    pub(super) fn after(
+        &self,
+        key: Option<&RevocationKey>,
+    ) -> impl Iterator<Item = (&RevocationKey, Revocation)> + use<'_> {
+        let range = (key.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        self.by_key.range(range).map(|(key, known)| (key, known.revocation))
     }
 
-    /// Adds a revocation. Of two revocations of one id, the later one counts.
-    pub(super) fn merge(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Moment) {
+    /// Adds a revocation. Of two revocations of one key, the later one counts.
+    pub(super) fn merge(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Moment) {
         if !self.is_in_force(revocation, now.wall) {
             return;
         }
-        if !self.has_space(&[id], MAX_MAP_BYTES) {
-            return error_throttled!(id, "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them");
+        if !self.has_space(std::slice::from_ref(key), MAX_MAP_BYTES) {
+            return error_throttled!(
+                id = key.user.as_str(),
+                "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them"
+            );
         }
-        if self.by_id.get(id).is_none_or(|known| known.revocation < revocation) {
-            self.replace(id, revocation, source, now.instant);
+        if self.by_key.get(key).is_none_or(|known| known.revocation < revocation) {
+            self.replace(key, revocation, source, now.instant);
         }
-        let Some(known) = self.by_id.get_mut(id) else { return };
+        let Some(known) = self.by_key.get_mut(key) else { return };
         self.renewing = None;
         let is_latest = known.revocation == revocation;
         if let RevocationSource::Message(_) = source {
@@ -159,31 +166,31 @@ impl Revocations {
 
     /// Stores a revocation that is new to this node. Schedules the user's logout or kick if that is needed. The node's
     /// own revocation is sent again unless the node reads it back in time.
-    fn replace(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Instant) {
+    fn replace(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
         let is_own = matches!(source, RevocationSource::Confirmation);
         let known = KnownRevocation { revocation, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
-        if self.by_id.insert(id.into(), known).is_none() {
-            self.bytes += size(id);
+        if self.by_key.insert(key.clone(), known).is_none() {
+            self.bytes += size(key);
         }
         // The API sends a logout or a kick after each confirmation.
-        if !is_own && self.has_accepted(id, revocation) {
-            self.removals.push(id.into());
+        if !is_own && self.has_accepted(key, revocation) {
+            self.removals.push(key.clone());
         }
     }
 
-    /// The node delivers a logout from the log. If that follows a revocation of `id`, no second logout is needed.
-    pub(super) fn handle_logout(&mut self, id: &Topic) {
-        self.removals.pop_if(|last| last == id);
+    /// The node delivers a logout from the log. If that follows a revocation of `user`, no second logout is needed.
+    pub(super) fn handle_logout(&mut self, user: &Topic) {
+        self.removals.pop_if(|last| last.user == *user && last.topic.is_none());
     }
 
     /// The keys whose clients this node must remove, because it has learnt of their revocations without a logout.
-    pub(super) fn take_removals(&mut self) -> Vec<Topic> {
+    pub(super) fn take_removals(&mut self) -> Vec<RevocationKey> {
         std::mem::take(&mut self.removals)
     }
 
     /// The node reads the log from the start, and so finds out again which revocations the log has.
     pub(super) fn handle_restart(&mut self) {
-        for known in self.by_id.values_mut() {
+        for known in self.by_key.values_mut() {
             known.offset = 0;
             known.due_at = None;
         }
@@ -193,7 +200,7 @@ impl Revocations {
 
     /// The log has a loss report. Nodes up to 0.1.0 forget all revocations there, and need them again.
     pub(super) fn handle_loss_report(&mut self, now: Instant) {
-        for known in self.by_id.values_mut() {
+        for known in self.by_key.values_mut() {
             known.due_at = Some(now);
         }
         self.next_due = Some(now);
@@ -219,10 +226,10 @@ impl Revocations {
             self.renewing = None;
             // Logins wait for this pass, so it only compares integers.
             let oldest = Revocation::at(now.wall.checked_sub(self.lasting).unwrap_or(SystemTime::UNIX_EPOCH));
-            self.by_id.retain(|id, known| {
+            self.by_key.retain(|key, known| {
                 let is_expired = known.revocation < oldest;
                 if is_expired {
-                    self.bytes -= size(id);
+                    self.bytes -= size(key);
                 }
                 !is_expired
             });
@@ -237,14 +244,14 @@ impl Revocations {
         }
         let mut lost_bytes = 0;
         self.oldest_offset = None;
-        for (id, known) in &mut self.by_id {
+        for (key, known) in &mut self.by_key {
             if known.offset >= first {
                 self.oldest_offset = least(self.oldest_offset, Some(known.offset));
             }
             if known.offset < first.max(covered) && known.due_at.is_none() {
                 known.due_at = Some(now);
                 self.next_due = Some(now);
-                lost_bytes += size(id);
+                lost_bytes += size(key);
             }
         }
         // The more the node has to write back, the later it checks again. That enforces `BYTES_PER_SECOND`.
@@ -252,7 +259,7 @@ impl Revocations {
     }
 
     /// The next revocations to write back, with up to `max_bytes` unless there is only one. All nodes notice a loss at
-    /// the same time. Each begins at a random id and skips what it reads meanwhile, so they share the work.
+    /// the same time. Each begins at a random key and skips what it reads meanwhile, so they share the work.
     pub(super) fn take_due(&mut self, max_bytes: usize, now: Moment, random: impl FnOnce() -> u64) -> Vec<LogMessage> {
         let mut messages = Vec::new();
         if self.next_due.is_none_or(|at| now.instant < at) {
@@ -262,34 +269,34 @@ impl Revocations {
         self.backlog.rotate_left(random() as usize % self.backlog.len().max(1));
 
         let mut bytes = 0;
-        while self.backlog.front().is_some_and(|id| messages.is_empty() || bytes + size(id) <= max_bytes)
-            && let Some(id) = self.backlog.pop_front()
+        while self.backlog.front().is_some_and(|key| messages.is_empty() || bytes + size(key) <= max_bytes)
+            && let Some(key) = self.backlog.pop_front()
         {
-            if let Some(known) = self.by_id.get_mut(&id).filter(|known| known.is_due(now.instant)) {
-                bytes += size(&id);
+            if let Some(known) = self.by_key.get_mut(&key).filter(|known| known.is_due(now.instant)) {
+                bytes += size(&key);
                 known.due_at = Some(now.instant + RETRY_AFTER);
-                if let Some(message) = known.revocation.to_message(&id, now.wall) {
+                if let Some(message) = known.revocation.to_message(&key, now.wall) {
                     messages.push(message);
                 }
             }
         }
         if self.backlog.is_empty() {
             self.backlog.shrink_to_fit();
-            self.next_due = self.by_id.values().filter_map(|known| known.due_at).min();
+            self.next_due = self.by_key.values().filter_map(|known| known.due_at).min();
         }
         messages
     }
 
-    /// Makes the backlog begin with an id that is due. If it has none, fills it with all ids that are due.
+    /// Makes the backlog begin with a key that is due. If it has none, fills it with all keys that are due.
     fn refresh_backlog(&mut self, now: Instant) {
-        while let Some(id) = self.backlog.front() {
-            if self.by_id.get(id).is_some_and(|known| known.is_due(now)) {
+        while let Some(key) = self.backlog.front() {
+            if self.by_key.get(key).is_some_and(|known| known.is_due(now)) {
                 return;
             }
-            // The id is no longer due, for example because another node has written it back.
+            // The key is no longer due, for example because another node has written it back.
             self.backlog.pop_front();
         }
-        self.backlog = self.by_id.iter().filter(|(_, known)| known.is_due(now)).map(|(id, _)| id.clone()).collect();
+        self.backlog = self.by_key.iter().filter(|(_, known)| known.is_due(now)).map(|(key, _)| key.clone()).collect();
     }
 }
 
@@ -300,8 +307,8 @@ impl KnownRevocation {
     }
 }
 
-fn size(id: &str) -> usize {
-    ITEM_BYTES + id.len()
+fn size(key: &RevocationKey) -> usize {
+    ITEM_BYTES + key.stored_bytes()
 }
 
 /// The smaller of two optional values. Unlike `Option::min`, this prefers any value to `None`.
@@ -318,6 +325,10 @@ mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
     }
 
+    fn key(user: &str) -> RevocationKey {
+        RevocationKey::new(user, None)
+    }
+
     fn at(seconds: u64) -> Revocation {
         Revocation::at(time(seconds))
     }
@@ -331,15 +342,15 @@ mod tests {
     fn the_later_revocation_counts_and_lasts_from_its_own_time() {
         let (mut map, now) = map();
         for (offset, seconds) in [(1, 10), (2, 30), (3, 20)] {
-            map.merge("ada", at(seconds), Message(offset), now);
+            map.merge(&key("ada"), at(seconds), Message(offset), now);
         }
         assert_eq!(
             [None, Some(29), Some(30)].map(|iat| map.accept("ada", iat.map(time), now.wall)),
             [false, false, true]
         );
         assert_eq!([130, 131].map(|seconds| map.accept("ada", None, time(seconds))), [false, true]);
-        assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message("ada", now.wall).unwrap()]);
-        assert_eq!(["ada", "bob"].map(|id| map.has_space(&[id], map.bytes())), [true, false]);
+        assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message(&key("ada"), now.wall).unwrap()]);
+        assert_eq!(["ada", "bob"].map(|id| map.has_space(&[key(id)], map.bytes())), [true, false]);
         map.expire(Moment { wall: time(131), ..now });
         assert_eq!(map.bytes(), 0);
     }
@@ -347,11 +358,14 @@ mod tests {
     #[test]
     fn a_revocation_stays_to_the_end_of_its_time_and_several_keys_need_space_together() {
         let (mut map, now) = map();
-        map.merge("ada", at(30), Message(1), now);
+        map.merge(&key("ada"), at(30), Message(1), now);
         map.expire(Moment { wall: time(130), ..now });
         assert_eq!(map.bytes(), 179);
         assert!(!map.accept("ada", None, time(130)));
-        assert_eq!([536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"], max_bytes)), [false, true]);
+        assert_eq!(
+            [536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"].map(key), max_bytes)),
+            [false, true]
+        );
     }
 
     #[test]
@@ -361,10 +375,10 @@ mod tests {
             assert!(map.accept(id, Some(time(issued_at)), now.wall));
         }
         for id in ["thief", "thief", "returned", "away", "logged out"] {
-            map.merge(id, at(30), Message(1), now);
+            map.merge(&key(id), at(30), Message(1), now);
         }
         map.handle_logout(&"logged out".into());
-        assert_eq!(map.take_removals(), [Topic::from("thief")]);
+        assert_eq!(map.take_removals(), [key("thief")]);
     }
 
     #[test]
@@ -373,14 +387,14 @@ mod tests {
         for (id, source) in
             [("dropped", Message(1)), ("left out", Message(5)), ("kept", Checkpoint(7)), ("own", Confirmation)]
         {
-            map.merge(id, at(30), source, now);
+            map.merge(&key(id), at(30), source, now);
         }
-        let messages = |ids: [&str; 2]| ids.map(|id| at(30).to_message(id, now.wall).unwrap());
+        let messages = |ids: [&str; 2]| ids.map(|id| at(30).to_message(&key(id), now.wall).unwrap());
         map.check_log(3, 7, now.instant);
         assert_eq!(map.oldest_offset(), Some(5));
         assert_eq!(map.take_due(1_000, now, || 0), messages(["dropped", "left out"]));
         assert_eq!(map.take_due(1_000, now, || 0), []);
-        map.merge("dropped", at(30), Message(9), now);
+        map.merge(&key("dropped"), at(30), Message(9), now);
         let later = Moment { instant: now.instant + RETRY_AFTER, ..now };
         assert_eq!(map.take_due(1_000, later, || 0), messages(["left out", "own"]));
         map.handle_loss_report(later.instant);
@@ -390,9 +404,9 @@ mod tests {
     #[test]
     fn a_checkpoint_and_a_new_log_get_all_revocations_also_beyond_the_limit_of_the_api() {
         let (mut map, now) = map();
-        let ids = Vec::from_iter((10..58).map(|n| format!("{n}{}", "x".repeat(1 << 20))));
-        ids.iter().for_each(|id| map.merge(id, at(30), Message(5), now));
-        assert!(map.after(Some(&ids[0])).eq(ids[1..].iter().map(|id| (id.as_str(), at(30)))));
+        let keys = Vec::from_iter((10..58).map(|n| key(&format!("{n}{}", "x".repeat(1 << 20)))));
+        keys.iter().for_each(|key| map.merge(key, at(30), Message(5), now));
+        assert!(map.after(Some(&keys[0])).eq(keys[1..].iter().map(|key| (key, at(30)))));
         map.check_log(5, 5, now.instant);
         assert!(!map.is_writing());
         map.handle_restart();
@@ -404,21 +418,21 @@ mod tests {
     fn a_long_write_back_passes_over_the_map_once_and_skips_what_other_nodes_have_written() {
         let (mut map, now) = map();
         for id in 100..200 {
-            map.merge(&id.to_string(), at(30), Message(1), now);
+            map.merge(&key(&id.to_string()), at(30), Message(1), now);
         }
         map.check_log(2, 0, now.instant);
         let mut taken = map.take_due(1_790, now, || 0);
         // Only another pass could find this one, which comes first in the map.
-        map.merge("0", at(30), Message(5), now);
-        map.merge("0", at(20), Message(6), now);
+        map.merge(&key("0"), at(30), Message(5), now);
+        map.merge(&key("0"), at(20), Message(6), now);
         for id in 150..160 {
-            map.merge(&id.to_string(), at(30), Message(7), now);
+            map.merge(&key(&id.to_string()), at(30), Message(7), now);
         }
         for _ in 0..10 {
             taken.extend(map.take_due(1_790, now, || 0));
         }
         let ids = (100..150).chain(160..200).chain([0]);
-        assert_eq!(taken, Vec::from_iter(ids.map(|id| at(30).to_message(&id.to_string(), now.wall).unwrap())));
+        assert_eq!(taken, Vec::from_iter(ids.map(|id| at(30).to_message(&key(&id.to_string()), now.wall).unwrap())));
         assert_eq!(map.backlog.capacity(), 0);
     }
 
@@ -426,7 +440,7 @@ mod tests {
     fn the_log_is_checked_again_after_a_second_or_on_request() {
         for (millis, is_requested, expected) in [(999, false, 0), (0, true, 1), (1_000, false, 1), (9_000, false, 1)] {
             let (mut map, now) = map();
-            map.merge("ada", at(30), Message(5), now);
+            map.merge(&key("ada"), at(30), Message(5), now);
             map.check_log(1, 0, now.instant);
             if is_requested {
                 map.request_check();
@@ -435,9 +449,9 @@ mod tests {
             map.check_log(6, 0, later.instant);
             let much_later = Moment { instant: later.instant + RETRY_AFTER, ..now };
             assert_eq!(map.take_due(1, much_later, || 7).len(), expected, "{millis}");
-            map.merge("bob", at(30), Message(7), much_later);
+            map.merge(&key("bob"), at(30), Message(7), much_later);
             map.check_log(8, 0, much_later.instant);
-            assert!(map.take_due(1_000, much_later, || 0).contains(&at(30).to_message("bob", now.wall).unwrap()));
+            assert!(map.take_due(1_000, much_later, || 0).contains(&at(30).to_message(&key("bob"), now.wall).unwrap()));
         }
     }
 
@@ -445,19 +459,12 @@ mod tests {
     fn a_renewal_passes_over_the_map_again_only_after_a_change() {
         let (mut map, now) = map();
         let passes = [Some("ada"), None, None, Some("bob"), None].map(|id| {
-            id.into_iter().for_each(|id| map.merge(id, at(30), Message(5), now));
+            id.into_iter().for_each(|id| map.merge(&key(id), at(30), Message(5), now));
             map.request_renewal();
             let is_due = map.check_at.is_none();
             map.check_log(1, 6, now.instant);
             is_due
         });
         assert_eq!(passes, [true, false, false, true, false]);
-    }
-
-    #[test]
-    fn the_layout() {
-        let expected = b"\0\0\0\0\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0\x77\x35\x94\0\0\0\0\0\x07revoked{\"at_ms\":2000}";
-        assert_eq!(at(2).to_record().stored(), expected);
-        assert_eq!(Revocation::topic("7").as_str(), "phx_revoked:7");
     }
 }

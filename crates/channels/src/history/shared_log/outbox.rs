@@ -41,7 +41,11 @@ use crate::history::marks::to_mark;
 /// The memory of waiting messages beyond which a broadcast is refused, unless the server is short of memory sooner.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The memory of a waiting message beside its bytes: its place in the queue, and the channel for its result.
+/// How full the outbox may be for a broadcast through the HTTP API. Its caller can try again, unlike a loop that never
+/// yields, and a longer queue would delay each revocation.
+const MAX_BYTES_FOR_API: usize = 10 << 20;
+
+/// The memory of a waiting message, excluding its bytes: its place in the queue, and the channel for its result.
 const MESSAGE_OVERHEAD: usize = 200;
 
 /// How many entries may wait whose id the sender has chosen. Some adapters need a round trip for each, and all later
@@ -78,7 +82,7 @@ pub(crate) struct Outbox<C> {
     /// The messages that are not part of a call yet, the oldest first.
     waiting: VecDeque<OutboxMessage<C>>,
     /// The memory of `waiting`.
-    pub(crate) account: QueueAccount,
+    account: QueueAccount,
     /// How many messages were ever added.
     added: u64,
     /// The number of groups in `waiting` that have an id.
@@ -110,6 +114,13 @@ pub(crate) struct Outbox<C> {
     batch_bytes: usize,
     /// Which kinds of entries the node may append at present.
     permit: WritePermit,
+}
+
+/// Decides how full the outbox may be for a batch of the HTTP API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Broadcast,
+    Revocation,
 }
 
 /// The next step of the task that appends to the log.
@@ -199,6 +210,11 @@ impl<C> Outbox<C> {
     pub(crate) fn unconfirmed_numbers(&self) -> std::ops::Range<u64> {
         let messages = self.unconfirmed() - usize::from(self.loss_report.is_some());
         self.added - messages as u64..self.added
+    }
+
+    /// Whether the HTTP API may add a batch with this priority.
+    pub(crate) fn admits(&self, priority: Priority) -> bool {
+        priority == Priority::Revocation || self.account.bytes() <= MAX_BYTES_FOR_API
     }
 
     /// Adds all of `messages` or none. They share one entry, so they are also appended or given up together. With an

@@ -159,8 +159,8 @@ impl LogUpkeep {
             let mut state = feed.state();
             let contents = state.contents(now);
             state.checkpoints.handle_first(bounds.first, is_last_check, &contents);
-            if is_last_check {
-                state.revocations.request_check();
+            if is_last_check && let Some(revocations) = state.revocations() {
+                revocations.request_check();
             }
         }
     }

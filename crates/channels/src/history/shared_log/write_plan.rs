@@ -45,14 +45,14 @@ impl WritePlan {
         let batch_bytes = of_share.max(MIN_BATCH_BYTES).min(view.max_entry_bytes);
         if !view.knows_log {
             // The node knows neither the needs of the other nodes, nor where the log has the revocations.
-            return if feed.has_revocations() {
+            return if feed.patterns().keep_revocations() {
                 Self { permit: WritePermit::Revocations, limits: None, batch_bytes }
             } else {
                 Self { permit: WritePermit::Broadcasts, limits, batch_bytes }
             };
         }
         let permit = feed.poll_permit(view.nodes, batch_bytes, view.unread_bytes, now.instant);
-        let may_drop = permit > WritePermit::Revocations && (view.is_current || !feed.has_revocations());
+        let may_drop = permit > WritePermit::Revocations && (view.is_current || !feed.patterns().keep_revocations());
         Self { permit, limits: may_drop.then(|| feed.log_limits(view.others_share_bytes, now)), batch_bytes }
     }
 }

@@ -43,7 +43,7 @@ fn late_node(broker: &HistoryBroker, world: &HistoryWorld) -> HistoryNode {
 }
 
 fn enforces(node: &HistoryNode, (id, revocation): &(Topic, Revocation)) -> bool {
-    node.feed.state().revocations.after(None).any(|(other, known)| other == id.as_str() && known >= *revocation)
+    node.feed.revocations().unwrap().after(None).any(|(other, known)| other.user == *id && known >= *revocation)
 }
 
 /// Checks that a node which starts now gets all confirmed revocations. None expires within a schedule.

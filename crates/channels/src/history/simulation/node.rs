@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use wingbeat_phoenix::events;
+use wingbeat_phoenix::{PayloadRef, events};
 use wingbeat_transport::hooks::QueueAccount;
 
 use super::*;
@@ -25,7 +25,7 @@ const REVOKE_FOR: Duration = Duration::from_secs(86_400);
 #[derive(Debug)]
 enum SentMessage {
     Number(u64),
-    Revocation(Topic, Revocation),
+    Revocation(RevocationKey, Revocation),
     Unchecked,
 }
 
@@ -170,10 +170,14 @@ impl HistoryNode {
     /// Revokes the tokens of `id`, and logs it out.
     pub(super) fn revoke(&mut self, id: &str, world: &HistoryWorld) {
         let revocation = Revocation::at(world.moment().wall);
-        let message = revocation.to_message(id, world.moment().wall).expect("the id is short");
-        let logout = self.message(id, events::DISCONNECT, None, world);
-        let messages =
-            vec![(message, SentMessage::Revocation(id.into(), revocation)), (logout, SentMessage::Unchecked)];
+        let key = RevocationKey::new(id, None);
+        let to_message = |RevocationBroadcast { topic, event, payload }| {
+            let envelope = Envelope::encode("", &topic, event, PayloadRef::Json(&payload), usize::MAX);
+            (self.feed.prepare(envelope.expect("it is small"), None, world.moment()), SentMessage::Unchecked)
+        };
+        let mut messages =
+            Vec::from_iter(revocation.to_broadcasts(std::slice::from_ref(&key)).into_iter().map(to_message));
+        messages[0].1 = SentMessage::Revocation(key, revocation);
         self.outbox.push_together(messages, None, world.now).expect("there is space");
     }
 
@@ -320,10 +324,10 @@ impl HistoryNode {
         for sent in self.outbox.handle_confirmed(&are_new, world.now) {
             match sent {
                 SentMessage::Number(number) => self.confirmed.extend(self.reader.is_live().then_some(number)),
-                SentMessage::Revocation(id, revocation) => {
-                    self.feed.handle_confirmed_revocation(&id, revocation, world.moment());
-                    world.revoked.push((id.clone(), revocation));
-                    self.logouts.get_mut().push(id);
+                SentMessage::Revocation(key, revocation) => {
+                    self.feed.handle_confirmed_revocation(&key, revocation, world.moment());
+                    world.revoked.push((key.user.clone(), revocation));
+                    self.logouts.get_mut().push(key.user);
                 }
                 SentMessage::Unchecked => {}
             }
@@ -389,12 +393,12 @@ impl HistoryNode {
             },
         }
         if !world.has(HistoryFault::NoLateLogout) {
-            self.logouts.get_mut().extend(self.feed.take_removals());
+            self.logouts.get_mut().extend(self.feed.take_removals().into_iter().map(|key| key.user));
         }
         for _ in self.reader.take_losses() {
             self.losses += 1;
             if world.has(HistoryFault::ForgetsRevocations) {
-                self.feed.state().revocations = Revocations::new(REVOKE_FOR);
+                *self.feed.revocations().unwrap() = Revocations::new(REVOKE_FOR);
             }
         }
         self.reads_since = None;

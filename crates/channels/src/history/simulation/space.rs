@@ -207,7 +207,11 @@ fn broadcasts_wait_rather_than_push_out_the_last_whole_checkpoint() {
 fn revocations_that_would_not_fit_are_refused() {
     let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
     let mut count = 0;
-    while cluster.nodes[0].feed.check_revocation_space(&[count.to_string()], false, cluster.world.moment()).is_ok() {
+    while cluster.nodes[0]
+        .feed
+        .check_revocation_space(&[RevocationKey::new(&count.to_string(), None)], cluster.world.moment())
+        .is_ok()
+    {
         cluster.nodes[0].revoke(&count.to_string(), &cluster.world);
         cluster.send(5);
         count += 1;

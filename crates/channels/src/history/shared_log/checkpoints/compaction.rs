@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use super::share::SEGMENTS_IN_LOG;
 use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
+use crate::history::options::HistoryKind;
 use crate::history::revocations::{MAX_REVOCATION_BYTES, Revocations};
 use crate::history::shared_log::broker::LogLimits;
 use crate::history::shared_log::control::ControlMessage;
@@ -54,11 +55,9 @@ pub(in crate::history) struct KeptContent {
     pub(in crate::history) bytes: u64,
     /// How much has expired since its newest message came, if other messages have yet to expire.
     pub(in crate::history) expired_bytes: u64,
-    /// The offset of its oldest message.
+    /// The offset of its oldest message. For revocations, this already allows for checkpoints.
     pub(in crate::history) oldest: Option<u64>,
-    /// Whether these are the revocations. For them, `oldest` already allows for checkpoints, and the node repairs a
-    /// loss by writing them back.
-    pub(in crate::history) has_revocations: bool,
+    pub(in crate::history) kind: HistoryKind,
 }
 
 impl CheckpointKeeper {
@@ -253,7 +252,11 @@ impl CheckpointKeeper {
         self.extent.set_first(first);
         let has_dropped_control = self.first_control.is_some_and(|offset| offset < first);
         for (history, content) in self.histories.iter_mut().zip(contents) {
-            history.is_lost = has_dropped_control && !content.has_revocations && history.needed_from(content) < first;
+            history.is_lost = match content.kind {
+                HistoryKind::Messages => has_dropped_control && history.needed_from(content) < first,
+                // The node writes lost revocations back as messages, so they need no checkpoint.
+                HistoryKind::Revocations => false,
+            };
             if is_last_check {
                 history.attempts.skip_delay();
             }
@@ -273,13 +276,11 @@ impl CheckpointKeeper {
         // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
         // gives that up, and drops expired entries without a checkpoint.
         for (history, content) in self.histories.iter().zip(contents) {
-            let expired = if !is_full {
-                0
-            } else if content.has_revocations {
+            let expired = match content.kind {
+                _ if !is_full => 0,
+                HistoryKind::Messages => self.extent.before_newest(history.own.history.max_age(), u64::MAX, now),
                 // No client has a position in the revocations.
-                u64::MAX
-            } else {
-                self.extent.before_newest(history.own.history.max_age(), u64::MAX, now)
+                HistoryKind::Revocations => u64::MAX,
             };
             offset = offset.min(history.covered_at.offset.max(expired));
         }
@@ -346,10 +347,13 @@ impl CheckpointedHistory {
     /// The offset from which a new node must read to get all that this node keeps of this history.
     fn needed_from(&self, content: &KeptContent) -> u64 {
         let oldest = content.oldest.unwrap_or(u64::MAX);
-        if content.has_revocations { oldest } else { oldest.max(self.covered_at.offset) }
+        match content.kind {
+            HistoryKind::Messages => oldest.max(self.covered_at.offset),
+            HistoryKind::Revocations => oldest,
+        }
     }
 }
 
 fn revocations_content(contents: &[KeptContent]) -> Option<&KeptContent> {
-    contents.iter().find(|content| content.has_revocations)
+    contents.iter().find(|content| content.kind == HistoryKind::Revocations)
 }

@@ -10,6 +10,7 @@ use bytes::BytesMut;
 
 use super::format::CheckpointItem;
 use crate::delivery::LogPlace;
+use crate::history::kept::Kept;
 use crate::history::memory::{HistoryMemory, KeptRecord};
 use crate::history::moment::Moment;
 use crate::history::revocations::{Revocation, RevocationSource, Revocations};
@@ -21,8 +22,9 @@ use crate::history::summary::HistorySummary;
 pub(super) struct CheckpointLoader {
     /// The node has read the messages after this place from the log itself.
     start: LogPlace,
-    /// The messages up to `start` that were loaded so far.
-    older: HistoryMemory,
+    /// The messages up to `start` that were loaded so far. `None` for revocations: a [`RevocationLoader`] reads them,
+    /// and this loader finds out whether their checkpoint is whole.
+    older: Option<HistoryMemory>,
     runs: Vec<MarkRun>,
     /// The start of an item that continues in the next part.
     input: BytesMut,
@@ -36,9 +38,11 @@ pub(super) struct CheckpointLoader {
 pub(super) struct MalformedCheckpoint;
 
 impl CheckpointLoader {
-    pub(super) fn new(memory: &HistoryMemory) -> Self {
-        let start = memory.start();
-        let older = memory.for_older_messages();
+    pub(super) fn new(kept: &Kept, start: LogPlace) -> Self {
+        let older = match kept {
+            Kept::Messages(memory) => Some(memory.for_older_messages()),
+            Kept::Revocations(_) => None,
+        };
         Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
     }
 
@@ -52,22 +56,20 @@ impl CheckpointLoader {
         self.input.extend_from_slice(part);
         while let Some(item) = CheckpointItem::split_off(&mut self.input) {
             self.handle_item(CheckpointItem::decode(&item).ok_or(MalformedCheckpoint)?, history, now)?;
-            self.older.shrink();
         }
         Ok(())
     }
 
-    /// Adds the content of the checkpoint to `memory` and `runs`. Call this after the last part.
-    pub(super) fn finish(
-        self,
-        memory: &mut HistoryMemory,
-        runs: &mut MarkRuns,
-        now: Instant,
-    ) -> Result<(), MalformedCheckpoint> {
+    /// Adds the content of the checkpoint to `kept` and `runs`. Call this after the last part.
+    pub(super) fn finish(self, kept: &mut Kept, runs: &mut MarkRuns, now: Instant) -> Result<(), MalformedCheckpoint> {
         if !self.has_ended {
             return Err(MalformedCheckpoint);
         }
-        memory.continue_from(self.older, now);
+        if let Kept::Messages(memory) = kept
+            && let Some(older) = self.older
+        {
+            memory.continue_from(older, now);
+        }
         runs.add_older(self.runs);
         Ok(())
     }
@@ -82,29 +84,37 @@ impl CheckpointLoader {
         now: Moment,
     ) -> Result<(), MalformedCheckpoint> {
         match item {
+            CheckpointItem::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
+            CheckpointItem::End { .. } => self.has_ended = true,
+            CheckpointItem::Message(stored) if self.older.is_none() => {
+                KeptRecord::decode(stored).ok_or(MalformedCheckpoint)?;
+            }
+            _ => {}
+        }
+        let Some(older) = &mut self.older else { return Ok(()) };
+        match item {
             CheckpointItem::Topic { name, dropped } => {
                 name.clone_into(&mut self.topic);
                 if dropped > LogPlace::default() && history.has_topic(name) {
-                    self.older.drop_upto(name, dropped.min(self.start));
+                    older.drop_upto(name, dropped.min(self.start));
                 }
             }
             CheckpointItem::Message(stored) => {
                 let record = KeptRecord::decode(stored).ok_or(MalformedCheckpoint)?;
                 if record.place() <= self.start && history.keeps(&self.topic, record.event()) {
                     let age = now.wall.duration_since(record.sent_at()).unwrap_or_default();
-                    self.older.add_older(&self.topic, record, age, now.instant);
+                    older.add_older(&self.topic, record, age, now.instant);
                 }
             }
-            CheckpointItem::Dropped { key, place } => self.older.dropped.add(key, place.min(self.start)),
-            CheckpointItem::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
-            CheckpointItem::Bypassed { key, place } => self.older.bypassed.add(key, place.min(self.start)),
+            CheckpointItem::Dropped { key, place } => older.dropped.add(key, place.min(self.start)),
+            CheckpointItem::Bypassed { key, place } => older.bypassed.add(key, place.min(self.start)),
             CheckpointItem::End { dropped, bypassed } => {
-                self.older.dropped.raise_floor(dropped.min(self.start));
-                self.older.bypassed.raise_floor(bypassed.min(self.start));
-                self.has_ended = true;
+                older.dropped.raise_floor(dropped.min(self.start));
+                older.bypassed.raise_floor(bypassed.min(self.start));
             }
             CheckpointItem::Run(_) | CheckpointItem::Unknown => {}
         }
+        older.shrink();
         Ok(())
     }
 }
@@ -125,12 +135,12 @@ impl RevocationLoader {
             match CheckpointItem::decode(&item) {
                 Some(CheckpointItem::Topic { name, .. }) => name.clone_into(&mut self.topic),
                 Some(CheckpointItem::Message(stored)) => {
-                    if let Some(id) = self.topic.strip_prefix(Revocation::TOPIC_PREFIX)
+                    if Revocation::reserves(&self.topic)
                         && let Some(record) = KeptRecord::decode(stored)
                         && let Some(payload) = record.payload()
+                        && let Some((key, revocation)) = Revocation::read(&self.topic, &payload, record.sent_at())
                     {
-                        let revocation = Revocation::read(&payload, record.sent_at());
-                        revocations.merge(id, revocation, RevocationSource::Checkpoint(bid_offset), now);
+                        revocations.merge(&key, revocation, RevocationSource::Checkpoint(bid_offset), now);
                     }
                 }
                 Some(_) => {}
@@ -189,15 +199,15 @@ mod tests {
             let parts = Vec::from_iter(std::iter::from_fn(|| writer.take_part(&early, &MarkRuns::default(), part_bytes)));
             prop_assert_eq!(parts.iter().position(|part| part.is_last), Some(parts.len() - 1));
             let load = |parts: &mut dyn Iterator<Item = &[u8]>| {
-                let mut late = read_after(start, |topic| topic < 2);
-                let mut loader = CheckpointLoader::new(&late);
+                let mut late = Kept::Messages(read_after(start, |topic| topic < 2));
+                let mut loader = CheckpointLoader::new(&late, LogPlace::end_of(start));
                 for part in parts {
                     loader.handle_part(part, summary, now)?;
                 }
                 loader.finish(&mut late, &mut MarkRuns::default(), now.instant).map(|()| late)
             };
 
-            let late = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap();
+            let Kept::Messages(late) = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap() else { panic!() };
             for (topic, after) in TOPICS[..2].iter().flat_map(|topic| (0..30).map(move |after| (topic, after))) {
                 prop_assert_eq!(missed(&late, topic, after), missed(&early, topic, after));
             }

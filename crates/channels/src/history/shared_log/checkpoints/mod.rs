@@ -50,9 +50,9 @@ use super::broker::max_quiet;
 use super::control::{CheckpointPart, ControlMessage, HeldHistory};
 use super::runs::MarkRuns;
 use crate::delivery::LogPlace;
-use crate::history::memory::HistoryMemory;
+use crate::history::kept::Kept;
 use crate::history::moment::Moment;
-use crate::history::revocations::{Revocation, Revocations};
+use crate::history::revocations::Revocation;
 use crate::history::summary::HistorySummary;
 
 /// The bytes that a broker stores for an entry beside its content. NATS counts this towards the limit of the log.
@@ -81,8 +81,10 @@ const MAX_DOUBTFUL: usize = 64;
 /// Decides when this node writes a checkpoint, and loads the checkpoints of other nodes; see the [module](self).
 #[derive(Debug)]
 pub(in crate::history) struct CheckpointKeeper {
-    /// The checkpoint state of each history, in the order of `LogState::memories`.
+    /// The checkpoint state of each history, in the order of `LogState::kept`.
     histories: Box<[CheckpointedHistory]>,
+    /// The node has read the log itself only after this offset.
+    start: u64,
     needs: LogNeeds,
     pub(in crate::history) share: LogShare,
     extent: LogExtent,
@@ -229,6 +231,7 @@ impl CheckpointKeeper {
         };
         Self {
             histories: histories.iter().map(new_history).collect(),
+            start,
             needs: LogNeeds::new(histories, share.min_segment),
             share,
             extent: LogExtent::new(start, share.min_segment / 64, now),
@@ -339,11 +342,10 @@ impl CheckpointKeeper {
     }
 
     /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if the rate limit allows it at `now`.
-    /// If `now` is `None`, there is no rate limit. `revocations` comes with the index of their history.
+    /// If `now` is `None`, there is no rate limit.
     pub(in crate::history) fn poll_part(
         &mut self,
-        memories: &[HistoryMemory],
-        revocations: Option<(usize, &Revocations)>,
+        kept: &[Kept],
         runs: &MarkRuns,
         max_bytes: usize,
         now: Option<Instant>,
@@ -364,11 +366,9 @@ impl CheckpointKeeper {
             return None;
         }
 
-        let part = match revocations {
-            Some((revocations_index, revocations)) if revocations_index == *index => {
-                writer.take_revocations(revocations, max_bytes)
-            }
-            _ => writer.take_part(&memories[*index], runs, max_bytes),
+        let part = match &kept[*index] {
+            Kept::Messages(memory) => writer.take_part(memory, runs, max_bytes),
+            Kept::Revocations(revocations) => writer.take_revocations(revocations, max_bytes),
         };
         part.map(ControlMessage::Part)
     }
@@ -402,7 +402,7 @@ impl CheckpointKeeper {
         id: u64,
         seen: u64,
         of: HeldHistory,
-        memories: &[HistoryMemory],
+        kept: &[Kept],
         reading: ReadContext,
     ) {
         self.first_control.get_or_insert(reading.place.offset);
@@ -413,7 +413,7 @@ impl CheckpointKeeper {
         // The bid wins if its node had read the newest part or winning bid.
         let has_won = (self.last_part..reading.place.offset).contains(&seen);
         if has_won {
-            self.begin(bid, memories, reading);
+            self.begin(bid, kept, reading);
         } else if matches!(self.phase, Bidding { id: own, .. } if own == id) {
             self.phase = Idle;
         } else if self.doubtful.len() < MAX_DOUBTFUL {
@@ -422,7 +422,7 @@ impl CheckpointKeeper {
     }
 
     /// Begins the checkpoint of a bid that has won. Any other bid of this node that is still on its way has lost.
-    fn begin(&mut self, bid: CheckpointBid, memories: &[HistoryMemory], reading: ReadContext) {
+    fn begin(&mut self, bid: CheckpointBid, kept: &[Kept], reading: ReadContext) {
         let of = &bid.of;
         let now = reading.now.instant;
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
@@ -437,8 +437,8 @@ impl CheckpointKeeper {
             _ => None,
         };
         // A node does not load its own checkpoint.
-        let loaders = if writer.is_some() { Vec::new() } else { self.loaders_for(of, memories) };
-        let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
+        let loaders = if writer.is_some() { Vec::new() } else { self.loaders_for(of, kept) };
+        let revocations = Revocation::may_be_in(&of.history).then(RevocationLoader::default);
         let checkpoint = Box::new(Checkpoint { bid, revocations, began_at: now, parts: 0, loaders, writer });
 
         let stalls_at = self.handle_progress(reading);
@@ -450,14 +450,15 @@ impl CheckpointKeeper {
 
     /// Creates a loader for each history that a checkpoint of `of` would improve. That includes a checkpoint whose
     /// messages have expired, because it validates positions from before the log's start.
-    fn loaders_for(&self, of: &HeldHistory, memories: &[HistoryMemory]) -> Vec<HistoryLoader> {
+    fn loaders_for(&self, of: &HeldHistory, kept: &[Kept]) -> Vec<HistoryLoader> {
         let mut loaders = Vec::new();
-        for (index, memory) in memories.iter().enumerate() {
+        for (index, kept) in kept.iter().enumerate() {
             let CheckpointedHistory { own, loaded, .. } = &self.histories[index];
             let is_better = loaded.is_none_or(|loaded| rank(of, &own.history) > loaded);
-            let has_older_messages = of.history.includes(&own.history) && of.lacks < memory.start().offset;
+            let has_older_messages = of.history.includes(&own.history) && of.lacks < self.start;
             if is_better && has_older_messages {
-                loaders.push(HistoryLoader { index, loader: CheckpointLoader::new(memory) });
+                loaders
+                    .push(HistoryLoader { index, loader: CheckpointLoader::new(kept, LogPlace::end_of(self.start)) });
             }
         }
         loaders
@@ -467,8 +468,7 @@ impl CheckpointKeeper {
     pub(in crate::history) fn handle_part(
         &mut self,
         part: &CheckpointPart,
-        memories: &mut [HistoryMemory],
-        revocations: Option<&mut Revocations>,
+        kept: &mut [Kept],
         runs: &mut MarkRuns,
         reading: ReadContext,
     ) {
@@ -476,7 +476,7 @@ impl CheckpointKeeper {
         // A node writes parts only if its bid has won, so this part shows that a doubtful bid has won after all.
         if let Some(index) = self.doubtful.iter().position(|bid| bid.id == part.id) {
             let bid = self.doubtful.swap_remove(index);
-            self.begin(bid, memories, reading);
+            self.begin(bid, kept, reading);
         }
 
         self.phase = match std::mem::replace(&mut self.phase, Idle) {
@@ -489,9 +489,9 @@ impl CheckpointKeeper {
             }
             Following { mut checkpoint, .. } => {
                 self.doubtful.clear();
-                self.load_part(&mut checkpoint, part, revocations, reading.now);
+                self.load_part(&mut checkpoint, part, kept, reading.now);
                 if part.is_last {
-                    self.complete(*checkpoint, memories, runs, reading.now.instant);
+                    self.complete(*checkpoint, kept, runs, reading.now.instant);
                     Idle
                 } else {
                     Following { checkpoint, stalls_at }
@@ -504,16 +504,10 @@ impl CheckpointKeeper {
     }
 
     /// Passes the next part to the loaders of `checkpoint`. Drops each loader of a history that finds it malformed.
-    fn load_part(
-        &self,
-        checkpoint: &mut Checkpoint,
-        part: &CheckpointPart,
-        revocations: Option<&mut Revocations>,
-        now: Moment,
-    ) {
+    fn load_part(&self, checkpoint: &mut Checkpoint, part: &CheckpointPart, kept: &mut [Kept], now: Moment) {
         checkpoint.parts += 1;
         if let Some(loader) = &mut checkpoint.revocations
-            && let Some(revocations) = revocations
+            && let Some(revocations) = kept.iter_mut().find_map(Kept::revocations)
         {
             loader.handle_part(&part.bytes, checkpoint.bid.at.offset, revocations, now);
         }
@@ -540,11 +534,11 @@ impl CheckpointKeeper {
 
     /// Call this after the last part. Adds the loaded messages to the histories, and records which histories the
     /// checkpoint covers.
-    fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
+    fn complete(&mut self, checkpoint: Checkpoint, kept: &mut [Kept], runs: &mut MarkRuns, now: Instant) {
         let Checkpoint { bid: CheckpointBid { of, at, .. }, loaders, .. } = checkpoint;
         for HistoryLoader { index, loader } in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
-            match loader.finish(&mut memories[index], runs, now) {
+            match loader.finish(&mut kept[index], runs, now) {
                 Ok(()) => {
                     *loaded = Some(rank(&of, &own.history));
                     // This node counts as lacking fewer old messages only if the checkpoint has all that this history

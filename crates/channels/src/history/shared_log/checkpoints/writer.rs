@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use super::format::{CheckpointItem, RUN_BYTES};
 use crate::delivery::LogPlace;
 use crate::history::memory::HistoryMemory;
-use crate::history::revocations::{Revocation, Revocations};
+use crate::history::revocations::{RevocationKey, Revocations};
 use crate::history::shared_log::control::CheckpointPart;
 use crate::history::shared_log::runs::MarkRuns;
 
@@ -46,8 +46,8 @@ pub(super) struct CheckpointWriter {
     /// Where to continue: the index of the next topic in the `HistoryMemory`, and the place in the log of that topic's
     /// last written message. `None` once the whole checkpoint is encoded.
     next: Option<(usize, LogPlace)>,
-    /// In a checkpoint of revocations, the last id that was written.
-    last_id: Option<String>,
+    /// In a checkpoint of revocations, the last key that was written.
+    last_key: Option<RevocationKey>,
     output: BytesMut,
     parts: u32,
     /// The size of all parts so far.
@@ -83,12 +83,12 @@ impl CheckpointWriter {
     /// after its bid, because the map has forgotten what they replaced.
     pub(super) fn take_revocations(&mut self, revocations: &Revocations, max_bytes: usize) -> Option<CheckpointPart> {
         let nothing = LogPlace::default();
-        let mut unwritten = revocations.after(self.last_id.as_deref());
+        let mut unwritten = revocations.after(self.last_key.as_ref());
         while self.next.is_some() && self.output.len() < max_bytes {
-            if let Some((id, revocation)) = unwritten.next() {
-                CheckpointItem::Topic { name: &Revocation::topic(id), dropped: nothing }.encode(&mut self.output);
+            if let Some((key, revocation)) = unwritten.next() {
+                CheckpointItem::Topic { name: &key.stored_topic(), dropped: nothing }.encode(&mut self.output);
                 CheckpointItem::Message(revocation.to_record().stored()).encode(&mut self.output);
-                id.clone_into(self.last_id.get_or_insert_default());
+                self.last_key = Some(key.clone());
             } else {
                 CheckpointItem::End { dropped: nothing, bypassed: nothing }.encode(&mut self.output);
                 self.next = None;
