@@ -21,7 +21,7 @@ pub(super) async fn describe(pubsub: &PubSub, topic: &Topic) -> Result<String, A
     let MemberCount { members, unanswered } =
         pubsub.members_everywhere(topic).await.ok_or_else(ApiFailure::unknown_nodes)?;
     let histories = pubsub.histories();
-    let is_reading = histories.and_then(|histories| histories.driver()).is_some_and(|driver| !driver.is_live());
+    let is_reading = histories.and_then(|histories| histories.driver()).is_some_and(|driver| !driver.is_ready());
     let history = histories.and_then(|histories| histories.feed().describe(topic, now().instant));
     if is_reading && history.is_some() {
         return Err(ApiFailure::unavailable("this node has not yet read the histories from the broker".into()));

@@ -14,8 +14,8 @@ const READY_WITHIN: Duration = Duration::from_secs(3);
 
 impl EndpointHandle {
     /// Checks that a token of the user `id` is not [revoked](crate::ApiOptions::with_revocations). Call it in
-    /// [`Socket::connect`](crate::Socket::connect), with the [id](crate::Socket::id) that the socket will have. It waits
-    /// only while the node reads the old entries of the shared log.
+    /// [`Socket::connect`](crate::Socket::connect), with the [id](crate::Socket::id) that the socket will have. It
+    /// waits only while the node reads the old entries of the shared log.
     ///
     /// # Errors
     /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`. If the
@@ -25,7 +25,7 @@ impl EndpointHandle {
     /// If the node has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
         let Some(histories) = self.pubsub().histories() else { return Ok(()) };
-        if let Some(driver) = histories.driver().filter(|driver| !driver.is_live()) {
+        if let Some(driver) = histories.driver().filter(|driver| !driver.is_ready()) {
             let not_ready = |_| {
                 log_throttled!(info, id, "refused a token: this node has not yet read the revocations from the broker");
                 Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1))

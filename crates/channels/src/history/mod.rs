@@ -15,9 +15,8 @@
 //! sends it no new messages of the history until the replay has sent it all that the worker has delivered. So no
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
-//! The broker drops old entries of the log, whatever their topic. The module `checkpoints` appends checkpoints of the
-//! histories, so that a node that starts later gets the same messages as the running nodes have. [`LogUpkeep`] then
-//! trims the log. The log also carries the [`revocations`] of tokens, which a node keeps apart from its histories.
+//! Only a cluster needs the folder [`shared_log`], in which a [`LogNode`] appends, reads and trims the log. The log
+//! also carries the [`revocations`] of tokens.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
@@ -55,14 +54,16 @@ pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use revocations::{Revocation, RevocationBroadcast, RevocationKey};
 pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
-pub(crate) use shared_log::checkpoints::{LogShare, WritePermit};
+pub(crate) use shared_log::checkpoints::LogShare;
 pub(crate) use shared_log::entry::LogMessage;
 pub use shared_log::entry::log_entry;
 #[cfg(feature = "testing")]
 pub use shared_log::fuzzing::read_control_messages;
-pub(crate) use shared_log::outbox::{Outbox, Priority, SendStep};
-pub(crate) use shared_log::reader::{Loss, ReadStep, SharedLogReader};
-pub(crate) use shared_log::upkeep::{LogUpkeep, UpkeepStep};
-pub(crate) use shared_log::write_plan::{WritePlan, WriterView};
+pub(crate) use shared_log::node::{
+    AppendAnswer, ClusterView, LogNode, ReadAnswer, Readiness, StopWarning, UpkeepAnswer,
+};
+pub(crate) use shared_log::outbox::{AppendStep, FLUSH_PATIENCE, FlushStep, Outbox, Priority};
+pub(crate) use shared_log::reader::{Loss, ReadStep};
+pub(crate) use shared_log::upkeep::UpkeepStep;
 pub(crate) use state::{HistoryId, Patterns};
 pub(crate) use summary::{HistorySummary, KeptMessages};

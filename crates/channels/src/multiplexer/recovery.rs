@@ -15,6 +15,7 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
+use crate::cluster::Health;
 use crate::delivery::{Broadcast, Interest, Member, MemberId, MemberIndex, Position};
 use crate::history::{Feed, HistoryAnswer, HistoryId, HistoryRequest, RecoveryState, ReplayClient, gap, not_kept};
 use crate::serializers::SerializerId;
@@ -87,8 +88,10 @@ impl OpenSocket<'_> {
     /// Whether clients can recover messages now. In a cluster, the node must first have read the old entries of the
     /// shared log, and the checkpoints that replace the entries which the log has dropped.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
-        let Some(feed) = self.feed() else { return true };
-        feed.is_settled() && Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
+        let Some(histories) = self.pubsub().histories() else { return true };
+        let feed = histories.feed();
+        let has_been_ready = histories.driver().is_none_or(Health::has_been_ready);
+        has_been_ready && Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
     }
 
     /// Continues to send missed messages, because the client has read the earlier ones.

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{SharedLogDriver, within};
 use crate::cluster::health::Health as _;
-use crate::history::LogBounds;
+use crate::history::{ClusterView as _, LogBounds};
 
 /// A node is behind if it has not read an entry this long after the broker has named it.
 const MAX_LAG: Duration = Duration::from_secs(5);

@@ -1,8 +1,5 @@
 //! The task that reads the shared log, and passes its messages to this node's tasks and workers.
 
-use std::sync::atomic::Ordering;
-use std::time::Instant;
-
 use tokio::time::sleep_until;
 use wingbeat_base::{LogThrottle, random_u64};
 
@@ -10,59 +7,72 @@ use super::{Destination, SharedLogDriver, WARN_EVERY};
 use crate::cluster::LogEntry;
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
-use crate::history::{Loss, Outbox, ReadStep, SharedLogReader, now};
+use crate::history::{Loss, ReadAnswer, ReadStep, now};
 use crate::worker::Removal;
 
 impl SharedLogDriver {
     /// Reads the log into the feed, until the adapter is closed.
     pub(super) async fn read(&self, destination: &impl Destination) {
-        let Some(mut reader) = self.with_outbox(|outbox, now| SharedLogReader::new(outbox, now)) else { return };
-        let feed = &*self.feed;
         let behind_warnings = LogThrottle::new(WARN_EVERY);
         loop {
-            let step = reader.poll_step(feed, Instant::now());
-            self.report_losses(&mut reader, destination, &behind_warnings);
+            let step = self.node.lock().poll_read(self, now(), random_u64);
+            self.report_losses(destination, &behind_warnings);
             let result = match step {
                 ReadStep::Wait(until) => {
                     sleep_until(until.into()).await;
                     continue;
                 }
-                ReadStep::Fill => {
-                    self.request_filling_entry();
-                    continue;
-                }
-                ReadStep::ReportLoss { id } => {
-                    self.with_outbox(|outbox, _| outbox.request_loss_report(id));
+                ReadStep::Fill | ReadStep::ReportLoss { .. } => {
                     self.filled.notify_one();
                     continue;
                 }
-                ReadStep::Bounds => {
-                    self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
-                }
-                ReadStep::Entries { after } => self.read_unless_interrupted(after).await.map(|entries| {
-                    self.deliver_entries(&entries, &mut reader, destination);
-                }),
+                ReadStep::Bounds => self.log.bounds().await.map(ReadAnswer::Bounds),
+                ReadStep::Entries { after } => self.read_entries(after).await.map(ReadAnswer::Entries),
             };
-            match result {
-                Ok(()) => destination.wake_workers(),
+            let answer = match result {
+                Ok(answer) => answer,
                 Err(AdapterError::Closed) => return,
                 Err(error) => {
                     self.note_failure(SharedLogCall::Read, &error);
-                    reader.handle_failure(Instant::now());
+                    ReadAnswer::Failed
                 }
-            }
-            self.note_progress(&reader);
+            };
+            self.deliver(&answer, destination);
         }
     }
 
-    /// Counts and logs the losses that the reader has noticed.
-    fn report_losses(
-        &self,
-        reader: &mut SharedLogReader,
-        destination: &impl Destination,
-        behind_warnings: &LogThrottle,
-    ) {
-        for loss in reader.take_losses() {
+    /// Reads from the log, unless the last check of a shutdown finds that this read may wait for a log that is gone.
+    async fn read_entries(&self, after: u64) -> Result<Vec<LogEntry>, AdapterError> {
+        tokio::select! {
+            biased;
+            entries = self.log.read(after) => entries.inspect(|_| self.note_success(SharedLogCall::Read)),
+            () = self.interrupted.notified() => Err(AdapterError::Engine("the log may have been replaced".into())),
+        }
+    }
+
+    /// Passes the broker's answer to the node, and its new messages and revocations to `destination`.
+    fn deliver(&self, answer: &ReadAnswer, destination: &impl Destination) {
+        let mut node = self.node.lock();
+        let outcome = node.handle_read(answer, self, now(), |broadcast| destination.deliver_to_tasks(broadcast));
+        let readiness = node.readiness();
+        drop(node);
+
+        // The workers are woken after this, so a removed member gets no message from behind its revocation.
+        for key in outcome.removals {
+            destination.remove(Removal { id: key.user, topic: key.topic });
+        }
+        destination.wake_workers();
+        self.publish(readiness);
+        if outcome.is_upkeep_due {
+            self.upkeep_due.notify_one();
+        }
+        self.filled.notify_one();
+    }
+
+    /// Counts and logs the losses that the node has noticed.
+    fn report_losses(&self, destination: &impl Destination, behind_warnings: &LogThrottle) {
+        let losses = self.node.lock().take_losses();
+        for loss in losses {
             self.telemetry.shared_tally().shared_log_losses.increment();
             let is_behind = matches!(loss, Loss::Behind);
             // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
@@ -74,44 +84,5 @@ impl SharedLogDriver {
                 destination.handle_fallen_behind();
             }
         }
-    }
-
-    /// Has the task that appends add an entry to the log: a control message if there is one, or else an empty entry.
-    fn request_filling_entry(&self) {
-        match self.feed.first_control(self.max_entry_bytes(), now(), random_u64()) {
-            Some(control) => self.with_outbox(|outbox, _| outbox.push_control(control)),
-            None => self.with_outbox(Outbox::request_entry),
-        };
-        self.filled.notify_one();
-    }
-
-    /// Passes entries that were read to the feed and to this node's tasks, and carries out the revocations in them.
-    fn deliver_entries(&self, entries: &[LogEntry], reader: &mut SharedLogReader, destination: &impl Destination) {
-        let feed = &*self.feed;
-        self.note_success(SharedLogCall::Read);
-        reader.handle_entries(entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
-        // The workers are woken after this, so a removed member gets no message from behind its revocation.
-        for key in feed.take_removals() {
-            destination.remove(Removal { id: key.user, topic: key.topic });
-        }
-        let bytes = entries.iter().map(|read| read.entry.len()).sum();
-        if self.upkeep.lock().handle_read(bytes, feed, Instant::now()) {
-            self.upkeep_due.notify_one();
-        }
-    }
-
-    /// Tells the other tasks how far the reader has come.
-    fn note_progress(&self, reader: &SharedLogReader) {
-        self.has_read.store(reader.is_live(), Ordering::Relaxed);
-        if self.is_in_step.swap(reader.is_in_step(), Ordering::Relaxed) != reader.is_in_step() {
-            self.upkeep_due.notify_one();
-        }
-        if self.may_settle() && !self.feed.is_settled() {
-            // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be waiting
-            // for a broker that refuses its entries.
-            self.feed.handle_time(Instant::now());
-        }
-        self.note_liveness();
-        self.filled.notify_one();
     }
 }

@@ -1,18 +1,17 @@
 //! The task that asks the broker for the log's capacity and bounds, and trims the log.
 //!
-//! `LogUpkeep` chooses each step, and this task does its IO. The *capacity* is the space that the broker has, and the
+//! `LogNode` chooses each step, and this task does its IO. The *capacity* is the space that the broker has, and the
 //! *share* is the part of it that the log may take. The *bounds* are the log's first and last offset. To *trim* is to
 //! drop the oldest entries.
 
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::time::timeout_at;
 use wingbeat_base::LogThrottle;
 
 use super::{SharedLogDriver, WARN_OF_SPACE_EVERY, within};
 use crate::cluster::adapter::AdapterError;
-use crate::history::{UpkeepStep, now};
+use crate::history::{UpkeepAnswer, UpkeepStep, now};
 
 /// How long the broker may take to name the log's bounds. A shutdown waits for this answer.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,7 +24,6 @@ const MIB: f64 = 1024.0 * 1024.0;
 impl SharedLogDriver {
     /// Keeps the log within its share of the broker. Never returns.
     pub(super) async fn maintain(&self) {
-        let feed = &*self.feed;
         let mut capacity_failures = UpkeepFailures::new(
             "cannot ask the broker for its size, so the shared log may fill it: check this user's rights in the \
              broker, or set WINGBEAT_SHARED_LOG_SIZE",
@@ -37,8 +35,7 @@ impl SharedLogDriver {
         let mut logged_share_bytes = None;
         loop {
             self.log_share_if_changed(&mut logged_share_bytes);
-            let running = self.nodes.histories();
-            let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), &running, now());
+            let step = self.node.lock().poll_upkeep(self, now());
             // Wake the task that appends, and a shutdown that waits. The last step, or the time alone, may have made a
             // message for other nodes due, or may allow the shutdown to continue.
             self.filled.notify_one();
@@ -57,29 +54,28 @@ impl SharedLogDriver {
                     capacity_failures.handle_result(capacity.as_ref().err());
                     let granted_bytes = capacity.as_ref().ok().and_then(|capacity| capacity.log_bytes);
                     warn_if_refused(self.chosen_bytes, granted_bytes, &size_warnings);
-                    capacity.map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now()))
+                    capacity.map(UpkeepAnswer::Capacity)
                 }
-                UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds())
-                    .await
-                    .map(|bounds| self.upkeep.lock().handle_bounds(bounds, feed, now())),
+                UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds()).await.map(UpkeepAnswer::Bounds),
                 UpkeepStep::Trim { first } => {
                     let trimmed = within(UPKEEP_TIMEOUT, self.log.trim(first)).await;
                     trim_failures.handle_result(trimmed.as_ref().err());
-                    trimmed.map(|()| feed.handle_trimmed(first))
+                    trimmed.map(|()| UpkeepAnswer::Trimmed { first })
                 }
             };
-            if let Err(error) = result {
+            let answer = result.unwrap_or_else(|error| {
                 // The other tasks warn of an outage.
                 tracing::debug!(%error, ?step, "a call to the shared log failed; trying again later");
-                self.upkeep.lock().handle_failure();
-            }
+                UpkeepAnswer::Failed
+            });
+            self.node.lock().handle_upkeep(answer, now());
         }
     }
 
     /// Logs the size of the share, because an operator cannot easily compute it: it depends on the settings, on the
     /// limits of the broker, and on the histories of all nodes.
     fn log_share_if_changed(&self, logged_bytes: &mut Option<usize>) {
-        if !self.upkeep.lock().has_asked_capacity {
+        if !self.node.lock().has_asked_capacity() {
             return;
         }
         let share_bytes = self.feed.share_bytes();

@@ -4,16 +4,16 @@
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
 //!
-//! The other files add methods to the feed. `reading` adds the entries of the shared log, `control` chooses the
-//! messages for other nodes, `sizing` keeps the log within its size, and `revoking` checks tokens.
+//! The other files add methods to the feed. `reading` adds the entries of the shared log, `strays` records the
+//! broadcasts that bypass it, `sizing` keeps the log within its size, and `revoking` checks tokens.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
 //! *share* is the number of bytes that it may take in the broker.
 
-mod control;
 mod reading;
 mod revoking;
 mod sizing;
+mod strays;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -56,12 +56,6 @@ pub(crate) struct Feed {
     unkept: Option<Mutex<UnkeptFilter>>,
     /// The *strays*: broadcasts that a history should keep, but that have bypassed the log.
     strays: Mutex<BypassReports>,
-    /// When the node first finished reading the old entries of the shared log.
-    live_since: OnceLock<Instant>,
-    /// Set once the node waits for no checkpoint any more.
-    is_settled: AtomicBool,
-    /// Set once the node shuts down. The node then writes the rest of its checkpoint without a rate limit.
-    is_ending: AtomicBool,
     /// Set once the node has warned that the shared log is too small for the histories.
     has_shortened: AtomicBool,
     /// The largest entry that the log's share allows. It is a copy, so that senders need not lock `state`.
@@ -73,7 +67,7 @@ pub(crate) struct Feed {
 pub(crate) enum FeedSource {
     /// The entries come from this node alone. `mark` is a random number that identifies this log in positions.
     Own { mark: u32 },
-    /// The entries come from the shared log, through a [`SharedLogReader`](super::SharedLogReader).
+    /// The entries come from the shared log, through a [`LogNode`](super::LogNode).
     Shared(LogShare),
 }
 
@@ -114,11 +108,8 @@ impl Feed {
             senders: Mutex::default(),
             unkept: None,
             strays: Mutex::default(),
-            live_since: OnceLock::new(),
-            is_ending: false.into(),
             has_shortened: false.into(),
             max_entry_bytes: usize::MAX.into(),
-            is_settled: matches!(source, FeedSource::Own { .. }).into(),
         }
     }
 

@@ -54,23 +54,6 @@ impl Feed {
         MutexGuard::try_map(self.state(), LogState::revocations).ok()
     }
 
-    /// The number of revocations that the node could write back: none before it has first read the shared log.
-    pub(crate) fn revocation_count(&self) -> usize {
-        if self.live_since.get().is_none() {
-            return 0;
-        }
-        self.revocations().map_or(0, |revocations| revocations.count())
-    }
-
-    /// How many of these have no copy in the log, as far as the node has read it.
-    pub(in crate::history) fn lost_revocation_count(&self) -> usize {
-        let first = self.state().checkpoints.first_offset();
-        if self.live_since.get().is_none() {
-            return 0;
-        }
-        self.revocations().map_or(0, |revocations| revocations.count_before(first))
-    }
-
     /// Checks that the node and the shared log have space for revocations with these keys. Those with a topic leave a
     /// quarter free, so that changes of teams cannot prevent the revocation of a stolen token.
     pub(crate) fn check_revocation_space(&self, keys: &[RevocationKey], now: Moment) -> Result<(), TooManyRevocations> {
@@ -99,7 +82,7 @@ impl Feed {
     }
 
     /// The keys of the new revocations whose clients this node must remove.
-    pub(crate) fn take_removals(&self) -> Vec<RevocationKey> {
+    pub(in crate::history) fn take_removals(&self) -> Vec<RevocationKey> {
         self.revocations().map(|mut revocations| revocations.take_removals()).unwrap_or_default()
     }
 }

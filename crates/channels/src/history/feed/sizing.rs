@@ -1,14 +1,13 @@
 //! Keeps the shared log within its share of the broker, and the histories small enough for a checkpoint to fit.
 
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use super::Feed;
 use crate::history::moment::Moment;
 use crate::history::shared_log::broker::{LogCapacity, LogLimits};
 use crate::history::shared_log::entry::HEAD_BYTES;
 use crate::history::state::LogState;
-use crate::history::{HistorySummary, WritePermit};
+use crate::history::summary::HistorySummary;
 
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
@@ -34,34 +33,12 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// Decides which kinds of entries this node may append. It is one of `nodes` that write batches of up to
-    /// `batch_bytes`, and has yet to read back `unread_bytes` of its own entries. If there are revocations, the unread
-    /// entries of all nodes together may take an eighth of the log's share.
-    pub(crate) fn poll_permit(&self, nodes: usize, batch_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
-        let mut state = self.state();
-        if self.patterns.keep_revocations() && unread_bytes > (state.checkpoints.share_bytes() / 8 / nodes) as u64 {
-            WritePermit::Nothing
-        } else if state.renew_revocations(nodes, batch_bytes, now) {
-            WritePermit::Revocations
-        } else if state.checkpoints.is_overdue(now) {
-            WritePermit::Checkpoints
-        } else {
-            WritePermit::Broadcasts
-        }
-    }
-
-    /// The broker has answered the call to drop the entries before the offset `first`.
-    pub(crate) fn handle_trimmed(&self, first: u64) {
-        self.state().checkpoints.handle_trimmed(first);
-    }
-
     /// The offset before which the broker should drop all entries now.
     pub(in crate::history) fn trim_offset(&self, running: &[HistorySummary], now: Moment) -> Option<u64> {
         let mut state = self.state();
         let contents = state.contents(now);
         self.note_bytes(&state);
-        let offset = state.checkpoints.trim_offset(&contents, running, now.instant)?;
-        if self.is_settled() { Some(offset) } else { None }
+        state.checkpoints.trim_offset(&contents, running, now.instant)
     }
 
     pub(in crate::history) fn handle_capacity(&self, capacity: LogCapacity) {

@@ -18,6 +18,7 @@ use std::time::SystemTime;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, PayloadRef, events};
 
 use super::entry::LogMessage;
@@ -68,6 +69,21 @@ pub(in crate::history) struct CheckpointPart {
 }
 
 impl ControlMessage {
+    /// Encodes this as the only message of an entry. `None` if it is too large for the broker.
+    pub(super) fn to_entry(&self, max_entry_bytes: usize, random: u64, sent_at: SystemTime) -> Option<Vec<LogMessage>> {
+        let message = self.encode(random, sent_at);
+        let bytes = message.len();
+        if bytes > max_entry_bytes {
+            warn_throttled!(
+                bytes,
+                max_entry_bytes,
+                "a message for other nodes is too large for the broker's shared log"
+            );
+            return None;
+        }
+        Some(vec![message])
+    }
+
     pub(in crate::history) fn encode(&self, random: u64, sent_at: SystemTime) -> LogMessage {
         let mut payload = Vec::new();
         if let Self::Part(CheckpointPart { id, number, is_last, bytes }) = self {

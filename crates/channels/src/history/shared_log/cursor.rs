@@ -10,7 +10,7 @@ use super::entry::{EntryContent, EntryError};
 /// The position up to which a node has read the log.
 ///
 /// Entries that were in the log before the node started only fill its histories. Once the node has read these entries,
-/// it is ready and delivers new messages.
+/// it delivers new messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogCursor {
     /// The offset of the newest entry that the node has read.
@@ -43,7 +43,7 @@ impl LogCursor {
     }
 
     /// Whether the node has read all entries that were there when it started.
-    pub(crate) fn is_ready(&self) -> bool {
+    pub(crate) fn is_past_old(&self) -> bool {
         self.has_read() && !self.verifies && self.last >= self.last_at_start
     }
 
@@ -54,7 +54,7 @@ impl LogCursor {
 
     /// Whether the node has read the old entries, and has also read the last entry within `bounds`.
     pub(crate) fn is_at_end(&self, bounds: LogBounds) -> bool {
-        self.is_ready() && self.last == bounds.last
+        self.is_past_old() && self.last == bounds.last
     }
 
     /// Call this if the log may have been replaced. Returns whether the log still has an entry at the offset that the

@@ -7,18 +7,29 @@
 
 use std::time::{Duration, Instant};
 
+use super::upkeep::UpkeepStep;
+
 /// How long after the bounds the entry may still come. A read of a log that is gone would wait much longer.
 const ENTRY_WITHIN: Duration = Duration::from_millis(500);
 
 /// The progress of a node's last check of the shared log; see the [module](self).
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastCheck {
-    /// Whether the node shuts down with revocations. It then repeats the check after a failure.
-    has_revocations: bool,
+    at_risk: AtRisk,
     bounds: BoundsCheck,
     read: ReadCheck,
     /// When to interrupt the reader, so that it looks for the log again.
-    pub(super) interrupt_at: Option<Instant>,
+    interrupt_at: Option<Instant>,
+}
+
+/// The most valuable content that could end with the node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum AtRisk {
+    /// Clients would be told of a gap, so the node gives the check up after a failure.
+    #[default]
+    Messages,
+    /// Somebody would be let in, so the node repeats the check after a failure.
+    Revocations,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,10 +50,19 @@ enum ReadCheck {
 }
 
 impl LastCheck {
-    /// Begins the part of the check that only a node with revocations makes.
-    pub(super) fn guard_revocations(&mut self) {
-        self.has_revocations = true;
-        self.read = ReadCheck::NeedsEntry;
+    /// The check of a node that has revocations.
+    pub(super) fn for_revocations() -> Self {
+        Self { at_risk: AtRisk::Revocations, read: ReadCheck::NeedsEntry, ..Self::default() }
+    }
+
+    /// Returns the next step if the check is going to interrupt the reader.
+    pub(super) fn poll_interrupt(&mut self, now: Instant) -> Option<UpkeepStep> {
+        let at = self.interrupt_at?;
+        if now < at {
+            return Some(UpkeepStep::Wait(at));
+        }
+        self.interrupt_at = None;
+        Some(UpkeepStep::Interrupt)
     }
 
     pub(super) fn request_bounds(&mut self) {
@@ -75,7 +95,7 @@ impl LastCheck {
         if !self.needs_bounds() {
             return;
         }
-        if has_position || !self.has_revocations {
+        if has_position || self.at_risk == AtRisk::Messages {
             self.bounds = BoundsCheck::NotDue;
             self.interrupt_at = self.is_pending().then(|| now + ENTRY_WITHIN);
         } else {
@@ -96,7 +116,7 @@ impl LastCheck {
     /// A call has failed, or the reader is not in step with the broker.
     pub(super) fn handle_failure(&mut self) {
         self.interrupt_at = None;
-        if !self.has_revocations {
+        if self.at_risk == AtRisk::Messages {
             self.bounds = BoundsCheck::NotDue;
         }
     }

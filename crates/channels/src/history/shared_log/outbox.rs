@@ -76,6 +76,10 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// of an entry, or a retry could append the entry twice.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 
+/// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
+/// and its supervisor is waiting.
+pub(crate) const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
+
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
@@ -93,7 +97,7 @@ pub(crate) struct Outbox<C> {
     control_call: PendingCall<C>,
     /// The id of a [loss report](LogMessage::loss_report) that the broker has not confirmed yet. The node retries
     /// it without a time limit.
-    loss_report: Option<u64>,
+    pub(in crate::history) loss_report: Option<u64>,
     /// The next control message, until it becomes an entry in `control_call`.
     control: Option<Vec<LogMessage>>,
     /// Whether the last call held a message for other nodes, so that broadcasts go next.
@@ -102,7 +106,7 @@ pub(crate) struct Outbox<C> {
     /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
     /// The entries that this node has appended and not read back yet. Shared with the
-    /// [`SharedLogReader`](crate::history::SharedLogReader).
+    /// [`SharedLogReader`](super::reader::SharedLogReader).
     pub(super) unread: Arc<Mutex<UnreadEntries>>,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
@@ -114,6 +118,10 @@ pub(crate) struct Outbox<C> {
     batch_bytes: usize,
     /// Which kinds of entries the node may append at present.
     permit: WritePermit,
+    /// When the broker last confirmed an entry.
+    confirmed_at: Instant,
+    /// Whether the adapter is closed.
+    is_closed: bool,
 }
 
 /// Decides how full the outbox may be for a batch of the HTTP API.
@@ -123,16 +131,27 @@ pub(crate) enum Priority {
     Revocation,
 }
 
-/// The next step of the task that appends to the log.
+/// The next step of the loop that appends to the log.
 #[derive(Debug)]
-pub(crate) enum SendStep<C> {
-    /// Append these entries. Then call [`Outbox::handle_confirmed`] or [`Outbox::handle_unstorable`], or
-    /// [`Outbox::handle_failure`] after another error or after `timeout`.
+pub(crate) enum AppendStep<C> {
+    /// Append these entries, and wait at most `timeout` for the answer. Pass it to
+    /// [`LogNode::handle_append`](super::node::LogNode::handle_append).
     Append { entries: Vec<NewEntry>, timeout: Duration },
     /// Tell the senders of these messages that the node has given up.
     GiveUp(Vec<C>),
     /// Wait until this time, or until something is added.
     Wait(Instant),
+}
+
+/// The next step of a caller that waits until the outbox is empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FlushStep {
+    /// All messages are confirmed or given up.
+    Done,
+    /// Ask again after the next attempt to append.
+    Wait,
+    /// The broker confirms nothing any more, and this many messages still wait.
+    GiveUp { messages: usize },
 }
 
 #[derive(Debug)]
@@ -203,6 +222,8 @@ impl<C> Outbox<C> {
             max_quiet,
             batch_bytes: MAX_BATCH_BYTES,
             permit: WritePermit::Broadcasts,
+            confirmed_at: now,
+            is_closed: false,
         }
     }
 
@@ -226,6 +247,9 @@ impl<C> Outbox<C> {
         id: Option<u64>,
         now: Instant,
     ) -> Result<(), SendError> {
+        if self.is_closed {
+            return Err(SendError::Closed);
+        }
         let count = messages.as_ref().len();
         let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
         let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
@@ -262,7 +286,7 @@ impl<C> Outbox<C> {
 
     /// Whether the outbox may take a message for other nodes. It holds one at a time.
     pub(crate) fn takes_control(&self) -> bool {
-        self.permit > WritePermit::Nothing && self.control.is_none() && self.control_call.entries.is_empty()
+        self.control.is_none() && self.control_call.entries.is_empty()
     }
 
     /// Adds the messages of an entry for other nodes, unless such an entry waits already.
@@ -276,11 +300,11 @@ impl<C> Outbox<C> {
         self.batch_bytes = batch_bytes.min(MAX_BATCH_BYTES);
     }
 
-    /// Returns the next step of the task that appends to the log. `random` returns the id of a new entry.
-    pub(crate) fn poll_step(&mut self, now: Instant, mut random: impl FnMut() -> u64) -> SendStep<C> {
+    /// Returns the next step of the loop that appends to the log. `random` returns the id of a new entry.
+    pub(crate) fn poll_step(&mut self, now: Instant, mut random: impl FnMut() -> u64) -> AppendStep<C> {
         let expired = self.take_expired(now);
         if !expired.is_empty() {
-            return SendStep::GiveUp(expired);
+            return AppendStep::GiveUp(expired);
         }
         let has_control = self.control.is_some() || !self.control_call.entries.is_empty();
         let control_at = has_control.then(|| self.control_call.retry_at.unwrap_or(now));
@@ -295,19 +319,20 @@ impl<C> Outbox<C> {
             self.is_last_call_control = false;
             self.fill_broadcasts(now, &mut random);
         } else {
-            return SendStep::Wait(control_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
+            return AppendStep::Wait(control_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
         }
 
         let entries = Vec::from_iter(self.last_call().entries.iter().map(|pending| pending.entry.clone()));
         let bytes: usize = entries.iter().map(|new| new.entry.len()).sum();
         let transfer_time = Duration::from_secs((bytes / BYTES_PER_SECOND) as u64);
-        SendStep::Append { entries, timeout: ANSWER_TIMEOUT + transfer_time }
+        AppendStep::Append { entries, timeout: ANSWER_TIMEOUT + transfer_time }
     }
 
     /// The broker has confirmed the first entries of the call. `are_new` has `false` for each that it may have ignored
     /// as a duplicate. Returns the handles that report the success to the senders of their messages.
     pub(crate) fn handle_confirmed(&mut self, are_new: &[bool], now: Instant) -> Vec<C> {
         self.last_call().retry_at = None;
+        self.confirmed_at = now;
         self.entry_due_at = now + self.max_quiet;
         let mut confirms = Vec::new();
         for is_new in are_new {
@@ -356,12 +381,33 @@ impl<C> Outbox<C> {
         self.waiting.len() + sending + usize::from(self.loss_report.is_some())
     }
 
-    /// How far the node's appends are ahead of its reader.
-    pub(crate) fn unread_bytes(&self) -> u64 {
-        self.unread.lock().bytes()
+    /// Decides whether a flush that has begun at `since` is over.
+    pub(crate) fn poll_flush(&self, since: Instant, now: Instant) -> FlushStep {
+        match self.unconfirmed() {
+            0 => FlushStep::Done,
+            messages if self.is_broker_silent(since, now) => FlushStep::GiveUp { messages },
+            _ => FlushStep::Wait,
+        }
     }
 
-    /// The call that the last `SendStep::Append` has made, and to which the broker's answer belongs.
+    /// Whether the broker has confirmed nothing for [`FLUSH_PATIENCE`]. The time before `since` does not count.
+    pub(super) fn is_broker_silent(&self, since: Instant, now: Instant) -> bool {
+        now >= self.confirmed_at.max(since) + FLUSH_PATIENCE
+    }
+
+    /// Drops all messages with the handles of their senders, and refuses further ones.
+    pub(crate) fn close(&mut self) {
+        self.is_closed = true;
+        self.loss_report = None;
+        self.broadcasts.entries.clear();
+        while self.pop_waiting().is_some() {}
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// The call that the last `AppendStep::Append` has made, and to which the broker's answer belongs.
     fn last_call(&mut self) -> &mut PendingCall<C> {
         if self.is_last_call_control { &mut self.control_call } else { &mut self.broadcasts }
     }
@@ -539,7 +585,7 @@ mod tests {
         for second in 0..100 {
             let now = start + second * SECOND;
             outbox.push_together([(message.clone(), second)], None, now).expect("there is space");
-            while let SendStep::GiveUp(sent) = outbox.poll_step(now, || 1) {
+            while let AppendStep::GiveUp(sent) = outbox.poll_step(now, || 1) {
                 assert!(sent.iter().all(|sent| (46..=47).contains(&(second - sent))), "{sent:?} at {second}");
                 given_up += sent.len();
             }
@@ -560,7 +606,7 @@ mod tests {
             outbox.push_together(group(count, MAX_BATCH_BYTES / 5), None, now).expect("there is space");
         }
         let entries = [(); 3].map(|()| {
-            assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
+            assert!(matches!(outbox.poll_step(now, || 1), AppendStep::Append { .. }));
             outbox.handle_confirmed(&[true], now).len()
         });
         assert_eq!((entries, outbox.account.bytes()), ([4, 9, 3], 0));
@@ -568,7 +614,7 @@ mod tests {
 
     /// The id and the mark of each entry in the next call.
     fn next_call(outbox: &mut Outbox<()>, now: Instant) -> Vec<(u64, u32)> {
-        let SendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { return Vec::new() };
+        let AppendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { return Vec::new() };
         entries.iter().map(|it| (it.id, EntryContent::read_mark(&it.entry))).collect()
     }
 
@@ -598,7 +644,7 @@ mod tests {
             let id = number.is_multiple_of(2).then_some(number);
             outbox.push_together([(message.clone(), number)], id, now).expect("there is space");
         }
-        let SendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { panic!("expected a call") };
+        let AppendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { panic!("expected a call") };
         assert_eq!(entries.iter().filter(|entry| entry.has_private_id).count(), 1);
         let expected = [0].into_iter().chain((1..100).step_by(2)).chain((2..100).step_by(2));
         assert_eq!(outbox.handle_confirmed(&[true; 51], now), Vec::from_iter(expected));
@@ -655,7 +701,7 @@ mod tests {
         (0..2).for_each(|_| outbox.push_together(group(2, MAX_BATCH_BYTES), None, now).expect("there is space"));
         let confirmed = [(); 6].map(|()| {
             outbox.push_control(vec![LogMessage::loss_report()]);
-            assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
+            assert!(matches!(outbox.poll_step(now, || 1), AppendStep::Append { .. }));
             outbox.handle_confirmed(&[true], now).len()
         });
         assert_eq!(confirmed, [0, 2, 0, 2, 0, 0]);
@@ -682,8 +728,8 @@ mod tests {
         let start = Instant::now();
         let mut outbox = Outbox::<()>::new(60 * SECOND, QueueAccount::default(), start);
         for (due, mark) in [(start + 20 * SECOND, 7), (start + 40 * SECOND, 8)] {
-            assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
-            let SendStep::Append { entries, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
+            assert!(matches!(outbox.poll_step(due - SECOND, || 7), AppendStep::Wait(until) if until == due));
+            let AppendStep::Append { entries, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
             assert_eq!(EntryContent::decode(&entries[0].entry), Ok(EntryContent { mark, messages: Vec::new() }));
             outbox.handle_confirmed(&[true], due);
         }

@@ -3,7 +3,7 @@
 //!
 //! The *shared log* is the list of entries that all nodes append to, in the broker. An entry has an *offset*, its place
 //! in the log, and a random *mark*, which tells it from the entry at the same offset of another log. The *bounds* are
-//! the first and the last offset of the log. A task calls `poll_step`, does what the step says, and reports the
+//! the first and the last offset of the log. The node calls `poll_step`, and later reports the
 //! broker's answer with a `handle_*` method:
 //!
 //! ```text
@@ -16,11 +16,11 @@
 //!
 //! Three parts of the reader's state change independently:
 //!
-//! | field     | says                                                                                        |
-//! |-----------|---------------------------------------------------------------------------------------------|
-//! | `phase`   | which of the steps above comes next                                                         |
-//! | `cursor`  | how far the node has read; `None` if it has to start at the beginning of the log            |
-//! | `is_live` | `false` while old entries only fill the histories, `true` once clients get the new messages |
+//! | field          | says                                                                                        |
+//! |----------------|---------------------------------------------------------------------------------------------|
+//! | `phase`        | which of the steps above comes next                                                         |
+//! | `cursor`       | how far the node has read; `None` if it has to start at the beginning of the log            |
+//! | `has_read_old` | `false` while old entries only fill the histories, `true` once clients get the new messages |
 //!
 //! The reader never starts on an empty log, but makes the outbox append an entry first. So each position that a client
 //! gets contains the random mark of an entry, and is valid in no other log.
@@ -74,7 +74,7 @@ pub(crate) struct SharedLogReader {
     /// The log was empty, so all its entries are new.
     was_empty: bool,
     /// The node has read the old entries, and delivers new ones to its clients.
-    is_live: bool,
+    has_read_old: bool,
     /// The losses that the caller has not taken yet.
     losses: Vec<Loss>,
     /// The last position that the node had read, while it reads the log from the start again.
@@ -118,19 +118,17 @@ enum ReaderPhase {
     Reading,
 }
 
-/// The next step of the task that reads the log.
+/// The next step of the loop that reads the log. Pass the broker's answer to
+/// [`LogNode::handle_read`](super::node::LogNode::handle_read).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadStep {
-    /// Ask for the bounds, and call [`SharedLogReader::handle_bounds`] or [`SharedLogReader::handle_failure`].
+    /// Ask for the bounds.
     Bounds,
-    /// Read the entries after this offset, and call [`SharedLogReader::handle_entries`] or
-    /// [`SharedLogReader::handle_failure`].
+    /// Read the entries after this offset. If there are none, wait some seconds for one.
     Entries { after: u64 },
-    /// The log is empty. Make the outbox append an entry: the [announcement of the node's
-    /// histories](Feed::first_control), or an entry without messages.
+    /// The log is empty, so the node queues a first entry. Wake the loop that appends.
     Fill,
-    /// The log has lost entries. Call [`Outbox::request_loss_report`](crate::history::Outbox::request_loss_report),
-    /// which reports that to all nodes.
+    /// The log has lost entries, so the node queues a report for all nodes. Wake the loop that appends.
     ReportLoss { id: u64 },
     /// Wait until this time.
     Wait(Instant),
@@ -170,7 +168,7 @@ impl SharedLogReader {
             not_before: now,
             empty_delay: MIN_EMPTY_DELAY,
             was_empty: false,
-            is_live: false,
+            has_read_old: false,
             losses: Vec::new(),
             former_position: None,
             has_unreported_loss: false,
@@ -186,16 +184,19 @@ impl SharedLogReader {
     }
 
     /// Whether the node has read the old entries, and delivers new ones.
-    pub(crate) fn is_live(&self) -> bool {
-        self.is_live
+    pub(crate) fn has_read_old(&self) -> bool {
+        self.has_read_old
     }
 
-    /// Whether the node is live, and has no reason to doubt that the broker has the log that it has read.
+    /// Whether the node has read the old entries, and has no reason to doubt that the broker has the log that it has
+    /// read.
     pub(crate) fn is_in_step(&self) -> bool {
-        self.is_live && self.phase != ReaderPhase::Interrupted && self.cursor.is_some_and(|cursor| cursor.is_ready())
+        self.has_read_old
+            && self.phase != ReaderPhase::Interrupted
+            && self.cursor.is_some_and(|cursor| cursor.is_past_old())
     }
 
-    /// Returns the next step of the task that reads the log.
+    /// Returns the next step of the loop that reads the log.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
         if let Some(id) = self.check_former(feed) {
             return ReadStep::ReportLoss { id };
@@ -220,6 +221,11 @@ impl SharedLogReader {
                 ReadStep::Bounds
             }
         }
+    }
+
+    /// How far the node's appends are ahead of the reader.
+    pub(super) fn unread_bytes(&self) -> u64 {
+        self.unread.lock().bytes()
     }
 
     /// Returns the losses since the last call, for the caller to log.
@@ -277,19 +283,19 @@ impl SharedLogReader {
             let Some(cursor) = &mut self.cursor else { return };
             // If the log has dropped the next old entries, continue with this entry. A full log drops an entry for each
             // new one, so a node that started over each time would never get ready.
-            if !self.is_live && cursor.skip_to(offset) {
+            if !self.has_read_old && cursor.skip_to(offset) {
                 feed.restart(cursor.after());
                 self.unread.lock().clear();
             }
             let matched = cursor.take(entry);
-            let has_read_old_entries = cursor.is_ready();
+            let is_past_old = cursor.is_past_old();
             match matched {
                 EntryMatch::Next(content, mark) => self.add_next(offset, content, mark, feed, now, &publish),
                 EntryMatch::Known => {}
                 EntryMatch::Lost => return self.forget_log(feed, is_behind, now.instant),
             }
-            if !self.is_live && has_read_old_entries {
-                self.is_live = true;
+            if !self.has_read_old && is_past_old {
+                self.has_read_old = true;
                 feed.resume();
             }
         }
@@ -324,11 +330,11 @@ impl SharedLogReader {
         self.unread.lock().handle_read(mark);
 
         let timing = if self.was_empty {
-            // There are no old entries to read, so the node is live at once.
+            // There are no old entries to read, so the node delivers this one.
             self.was_empty = false;
-            self.is_live = true;
+            self.has_read_old = true;
             EntryTiming::First
-        } else if self.is_live {
+        } else if self.has_read_old {
             EntryTiming::Live
         } else {
             EntryTiming::Old
@@ -356,7 +362,7 @@ impl SharedLogReader {
     /// Once the node has read the log from the start again, checks whether the log has lost the last entry that the
     /// node had read before. If so, returns the id for an entry that reports the loss.
     fn check_former(&mut self, feed: &Feed) -> Option<u64> {
-        if !self.is_live {
+        if !self.has_read_old {
             return None;
         }
         let last = self.former_position.take()?;
@@ -373,7 +379,7 @@ impl SharedLogReader {
         }
         let cursor = self.cursor.as_ref()?;
         let mut unread = self.unread.lock();
-        if let Some(last) = self.reported_last.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
+        if let Some(last) = self.reported_last.take_if(|last| cursor.is_past_old() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.bounds_asked_at)
         {
             // Forget all unread entries: the report of this loss is appended after them, so it covers their loss, too.
@@ -410,7 +416,7 @@ impl SharedLogReader {
             // The log may have trimmed even an entry whose confirmation is still on its way.
             self.unread.lock().clear();
         }
-        if std::mem::take(&mut self.is_live) {
+        if std::mem::take(&mut self.has_read_old) {
             // After an outage this long, the former log would have dropped entries that this node has not read. The
             // new log cannot show whether it did, so assume that the node has fallen behind.
             let is_late = feed.has_unkept() && now > self.read_at + MAX_OUTAGE;

@@ -18,7 +18,7 @@ const MAX_ENTRIES: usize = 65_536;
 const MAX_DISORDER: usize = MAX_CALL_ENTRIES + 2;
 
 /// The entries that this node has appended to the shared log and not read back yet; see the [module](self). The
-/// [`Outbox`](crate::history::Outbox) adds entries, and the [`SharedLogReader`](crate::history::SharedLogReader)
+/// [`Outbox`](crate::history::Outbox) adds entries, and the [`SharedLogReader`](super::reader::SharedLogReader)
 /// removes them.
 #[derive(Debug, Default)]
 pub(super) struct UnreadEntries {

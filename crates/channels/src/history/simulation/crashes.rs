@@ -18,7 +18,8 @@ const REPAIR_STEP: usize = 240;
 fn new_node(world: &mut HistoryWorld) -> HistoryNode {
     let divisor = if world.random.chance(20) { 24 } else { 1 };
     let history = History::new().with_max_messages(120 / divisor as usize);
-    let node = HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world);
+    let node =
+        HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world).with_late_answers(world);
     node.feed.state().checkpoints.share.setting =
         [None, Some(SHARE_BYTES / 2), Some(8 * SHARE_BYTES)][world.random.index(3)];
     node
@@ -35,7 +36,7 @@ fn rest(seconds: u32, nodes: &mut [HistoryNode], broker: &mut HistoryBroker, wor
 fn late_node(broker: &HistoryBroker, world: &HistoryWorld) -> HistoryNode {
     let apart = &mut HistoryWorld::new(0, None, world.connection);
     let mut late = HistoryNode::with_revocations(History::new().with_max_messages(0), apart);
-    while !late.is_live() {
+    while !late.log.readiness().has_read_old() {
         apart.now += Duration::from_millis(10);
         late.read(broker, apart);
     }
@@ -76,7 +77,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
         } else if let Some(snapshot) = snapshot.take_if(|it| step == RESTORE_STEP && first(it) < first(broker)) {
             broker.restore(snapshot, world);
             // The restart breaks all connections, so each node's pending read fails.
-            nodes.iter_mut().for_each(|node| node.fail_read(world));
+            nodes.iter_mut().for_each(|node| node.fail_read(broker, world));
             let late = late_node(broker, world);
             lost = Some(Vec::from_iter(world.revoked.extract_if(.., |revoked| !enforces(&late, revoked))));
         } else if let Some(lost) = lost.as_mut().filter(|_| step == REPAIR_STEP) {

@@ -71,7 +71,7 @@ impl DeployCluster {
         for index in (0..self.nodes.len()).filter(|index| is_all || *index == one) {
             let is_lower = index > 0 && world.random.chance(50);
             let lower = self.history.with_max_messages(1).with_max_bytes(1_000).with_max_age(Duration::from_secs(9));
-            self.nodes[index] = new_node(if is_lower { lower } else { self.history }, world);
+            self.nodes[index] = new_node(if is_lower { lower } else { self.history }, world).with_late_answers(world);
         }
         self.rest(world);
         self.check(world)

@@ -22,7 +22,7 @@ struct HiccupNode {
 impl HiccupNode {
     fn new(has_losses: bool, world: &mut HistoryWorld) -> Self {
         let history = History::new().with_max_messages(if has_losses { 3 } else { STEPS });
-        let mut node = HistoryNode::with_revocations(history, world);
+        let mut node = HistoryNode::with_revocations(history, world).with_late_answers(world);
         node.is_old = has_losses && world.random.chance(20);
         Self { node, stalls_until: world.now, refused: HashSet::new(), sockets: HashSet::new() }
     }

@@ -11,7 +11,7 @@ use crate::history::moment::Moment;
 use crate::history::options::History;
 use crate::history::queue::{FeedItem, Serial};
 use crate::history::shared_log::entry::EntryContent;
-use crate::history::shared_log::outbox::{Outbox, SendStep};
+use crate::history::shared_log::outbox::{AppendStep, Outbox};
 use crate::history::shared_log::reader::{ReadStep, SharedLogReader};
 use crate::history::state::Patterns;
 use crate::history::{LogBounds, LogEntry, LogShare};
@@ -84,14 +84,14 @@ fn a_loss_report_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
     let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
     let mut outbox = Outbox::<()>::new(hour, QueueAccount::default(), start);
     outbox.request_loss_report(9);
-    assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { .. }));
+    assert!(matches!(outbox.poll_step(start, || 7), AppendStep::Append { .. }));
     outbox.handle_failure(start);
-    let SendStep::Append { entries: sent, .. } = outbox.poll_step(start + hour, || 7) else {
+    let AppendStep::Append { entries: sent, .. } = outbox.poll_step(start + hour, || 7) else {
         panic!("expected the report again");
     };
     assert_eq!((sent[0].id, outbox.unconfirmed()), (9, 1));
     outbox.handle_confirmed(&[true], start + hour);
-    assert!(matches!(outbox.poll_step(start + hour, || 7), SendStep::Wait(_)));
+    assert!(matches!(outbox.poll_step(start + hour, || 7), AppendStep::Wait(_)));
 
     let (behind, mut entries) = (&mut node(), log(1, &[1]));
     behind.1.start(1);

@@ -13,8 +13,10 @@ mod client;
 mod crashes;
 mod deploys;
 mod hiccups;
+mod link;
 mod loss_reports;
 mod node;
+pub(super) mod scene;
 mod space;
 mod stops;
 mod truth;
@@ -31,8 +33,6 @@ use super::feed::Feed;
 use super::moment::Moment;
 use super::progress::{Excluded, MemberSink};
 use super::shared_log::entry::EntryContent;
-use super::shared_log::outbox::{Outbox, SendStep};
-use super::shared_log::reader::{ReadStep, SharedLogReader};
 use super::state::Patterns;
 use super::*;
 use crate::delivery::{
@@ -220,7 +220,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     let new_node = |world: &mut HistoryWorld| {
         let history = if world.random.chance(20) { random_history(world) } else { usual };
         let max_bytes = if has_small_log { world.random.within(500..2_000) as usize } else { history.max_bytes };
-        HistoryNode::new(history.with_max_bytes(max_bytes), has_broker, world)
+        HistoryNode::new(history.with_max_bytes(max_bytes), has_broker, world).with_late_answers(world)
     };
     let mut nodes: Vec<_> = (0..count).map(|_| new_node(world)).collect();
     let mut clients: Vec<_> = (0..world.random.within(1..6) as usize).map(HistoryClient::new).collect();

@@ -1,29 +1,25 @@
-//! A simulated node. It has the state machines of the server, and carries out their steps in place of threads, timers
-//! and sockets.
+//! A simulated node with its workers. It runs the state machines of the server. [`link`](super::link) connects it to
+//! the broker.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use wingbeat_phoenix::{PayloadRef, events};
-use wingbeat_transport::hooks::QueueAccount;
+use wingbeat_phoenix::PayloadRef;
 
+use super::link::BrokerLink;
 use super::*;
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
-use crate::history::revocations::Revocations;
 
 /// The largest entry, in bytes. It is small, so that checkpoints have several parts.
 const MAX_ENTRY_BYTES: usize = 1_500;
 
-/// How long a read waits for an entry.
-const READ_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// How long a revocation lasts. No schedule takes that long.
-const REVOKE_FOR: Duration = Duration::from_secs(86_400);
+pub(super) const REVOKE_FOR: Duration = Duration::from_secs(86_400);
 
-/// What the broker's confirmation of a message refers to.
+/// The message that the broker confirms.
 #[derive(Debug)]
-enum SentMessage {
+pub(super) enum SentMessage {
     Number(u64),
     Revocation(RevocationKey, Revocation),
     Unchecked,
@@ -39,38 +35,26 @@ pub(super) struct Worker {
 }
 
 pub(super) struct HistoryNode {
-    pub(super) feed: Feed,
+    pub(super) feed: Arc<Feed>,
     pub(super) interests: Arc<Interests>,
     pub(super) workers: Vec<Worker>,
-    outbox: Outbox<SentMessage>,
-    upkeep: LogUpkeep,
+    pub(super) log: LogNode<SentMessage>,
+    pub(super) link: BrokerLink,
     /// How many losses the reader has reported.
     pub(super) losses: usize,
     /// The ids that the node has logged out.
     pub(super) logouts: RefCell<Vec<Topic>>,
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
-    reader: SharedLogReader,
-    /// The limits that the node asks the broker to apply when it appends.
-    pub(super) limits: Option<LogLimits>,
+    /// When the other nodes have had time to announce themselves.
+    pub(super) answered_at: Instant,
     pub(super) max_entry_bytes: usize,
     pub(super) others_share_bytes: usize,
-    session: ReadSession,
-    reads_since: Option<Instant>,
     has_broker: bool,
-    /// The offset of the first entry that the node has read.
-    first_read: Option<u64>,
     /// Keeps the node in the roster.
     _running: Arc<()>,
     /// The node has an older release, which cannot read all entries.
     pub(super) is_old: bool,
-}
-
-/// Returns an entry as a node of an older release gets it: one in eight has a version that it does not know.
-fn of_newer_release(LogEntry { offset, entry }: LogEntry) -> LogEntry {
-    let is_new = EntryContent::read_mark(&entry).is_multiple_of(8);
-    let entry = if is_new { [&[u8::MAX], &entry[1..]].concat().into() } else { entry };
-    LogEntry { offset, entry }
 }
 
 impl HistoryNode {
@@ -102,27 +86,22 @@ impl HistoryNode {
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
         let source = own_mark.map_or(FeedSource::Shared(LogShare::without_minimum()), |mark| FeedSource::Own { mark });
-        let feed = Feed::new(patterns, source, Arc::new(context), world.now);
+        let feed = Arc::new(Feed::new(patterns, source, Arc::new(context), world.now));
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
-        let outbox = Outbox::new(feed.patterns().max_age(), QueueAccount::default(), world.now);
         Self {
+            log: LogNode::new(feed.clone(), Duration::ZERO, world.random.next_u64(), world.now),
+            link: BrokerLink::default(),
             feed,
             interests,
             workers,
-            reader: SharedLogReader::new(&outbox, world.now),
-            outbox,
-            upkeep: LogUpkeep::new(world.now),
             losses: 0,
             logouts: RefCell::default(),
-            limits: None,
+            answered_at: world.now,
             max_entry_bytes: MAX_ENTRY_BYTES,
             others_share_bytes: 0,
             confirmed: Vec::new(),
-            session: ReadSession::default(),
-            reads_since: None,
             has_broker,
-            first_read: None,
             _running: running,
             is_old: has_broker && world.random.chance(20),
         }
@@ -136,7 +115,9 @@ impl HistoryNode {
         if self.has_broker {
             let message = self.message(&topic, &event, except, world);
             return self
-                .outbox
+                .log
+                .outbox()
+                .lock()
                 .push_together([(message, SentMessage::Number(number))], None, world.now)
                 .expect("there is space");
         }
@@ -152,19 +133,23 @@ impl HistoryNode {
     /// Broadcasts a message that fills half of an entry, and that no client checks.
     pub(super) fn broadcast_large(&mut self, world: &HistoryWorld) {
         let message = self.message(&world.topics[0], &"x".repeat(MAX_ENTRY_BYTES / 2 - 50), None, world);
-        self.outbox.push_together([(message, SentMessage::Unchecked)], None, world.now).expect("there is space");
+        self.log
+            .outbox()
+            .lock()
+            .push_together([(message, SentMessage::Unchecked)], None, world.now)
+            .expect("there is space");
     }
 
-    /// Whether the node has read the old entries of the log.
-    pub(super) fn is_live(&self) -> bool {
-        self.reader.is_live()
+    /// Lets the other nodes take a while to announce themselves.
+    pub(super) fn with_late_answers(self, world: &mut HistoryWorld) -> Self {
+        Self { answered_at: world.now + world.random.upto(Duration::from_secs(2)), ..self }
     }
 
     /// Broadcasts `number` to the first topic, with an id that is the same on all nodes.
     pub(super) fn call_with_key(&mut self, number: u64, world: &HistoryWorld) {
         let messages =
             vec![(self.message(&world.topics[0], &number.to_string(), None, world), SentMessage::Number(number))];
-        self.outbox.push_together(messages, Some(number), world.now).expect("there is space");
+        self.log.outbox().lock().push_together(messages, Some(number), world.now).expect("there is space");
     }
 
     /// Revokes the tokens of `id`, and logs it out.
@@ -178,7 +163,7 @@ impl HistoryNode {
         let mut messages =
             Vec::from_iter(revocation.to_broadcasts(std::slice::from_ref(&key)).into_iter().map(to_message));
         messages[0].1 = SentMessage::Revocation(key, revocation);
-        self.outbox.push_together(messages, None, world.now).expect("there is space");
+        self.log.outbox().lock().push_together(messages, None, world.now).expect("there is space");
     }
 
     fn message(&self, topic: &str, event: &str, except: Option<SubscriberId>, world: &HistoryWorld) -> LogMessage {
@@ -186,47 +171,8 @@ impl HistoryNode {
         self.feed.prepare(envelope.expect("it is small"), except, world.moment())
     }
 
-    pub(super) fn handle_ending(&mut self, world: &HistoryWorld) {
-        if !world.has(HistoryFault::TrustsBounds) {
-            self.upkeep.begin_ending(&self.feed);
-        }
-        self.upkeep.handle_ending(&self.feed, self.reader.is_in_step(), world.now);
-    }
-
-    /// Shuts down in order, within the 3 s of the standalone server. Returns the number of revocations that the node
-    /// reports as lost.
-    pub(super) fn stop(mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> usize {
-        self.handle_ending(world);
-        let end = world.now + Duration::from_secs(3);
-        while world.now < end && self.upkeep.delays_end(&self.feed, broker.bounds().is_some(), true, world.moment()) {
-            let works = match world.random.index(3) {
-                0 => self.send(broker, world),
-                1 => self.read(broker, world),
-                _ => self.maintain(broker, world),
-            };
-            if !works {
-                world.now += Duration::from_millis(10);
-            }
-        }
-        self.upkeep.lost_revocations(&self.feed)
-    }
-
-    /// The link to the broker stalls, so the next append times out. The broker may get it nevertheless.
-    pub(super) fn time_out(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) {
-        if let SendStep::Append { entries, .. } = self.outbox.poll_step(world.now, || world.random.next_u64()) {
-            if world.random.chance(20) {
-                broker.append_many(&entries, self.limits, world);
-            }
-            self.outbox.handle_failure(world.now);
-        }
-    }
-
-    pub(super) fn fail_read(&mut self, world: &HistoryWorld) {
-        self.reader.handle_failure(world.now);
-    }
-
     /// Posts an event to each worker that has queued items, which makes the worker deliver them.
-    fn post_events(&mut self) {
+    pub(super) fn post_events(&mut self) {
         let crate::history::WaitingItems { workers: to, newest: last, .. } = self.feed.waiting();
         for (_, worker) in self.workers.iter_mut().enumerate().filter(|(index, _)| to.contains(*index)) {
             if worker.events.back() != Some(&last) {
@@ -235,175 +181,14 @@ impl HistoryNode {
         }
     }
 
-    /// Takes one step each of the outbox, the reader and the upkeep. Returns `false` if all wait.
-    pub(super) fn work(&mut self, broker: Option<&mut HistoryBroker>, world: &mut HistoryWorld) -> bool {
-        broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world) | self.maintain(broker, world))
-    }
-
     /// Whether the node accepts clients.
     pub(super) fn is_ready(&self) -> bool {
-        self.reader.is_live() && self.feed.is_settled()
-    }
-
-    /// The plan of the server, spoilt by the schedule's fault.
-    fn plan(&self, world: &HistoryWorld) -> WritePlan {
-        let view = WriterView {
-            knows_log: self.reader.is_live() && self.upkeep.has_asked_capacity,
-            is_current: self.reader.is_in_step(),
-            nodes: world.running().count(),
-            others_share_bytes: self.others_share_bytes,
-            max_entry_bytes: self.max_entry_bytes,
-            unread_bytes: if world.has(HistoryFault::WritesBlindly) { 0 } else { self.outbox.unread_bytes() },
-        };
-        let unheld = || WritePlan {
-            permit: WritePermit::Broadcasts,
-            limits: Some(LogLimits { keep_from: None, ..self.feed.log_limits(0, world.moment()) }),
-            batch_bytes: self.max_entry_bytes,
-        };
-        let of_histories = || match self.feed.state().checkpoints.is_overdue(world.now) {
-            true => WritePermit::Checkpoints,
-            false => WritePermit::Broadcasts,
-        };
-        let fault = world.fault.filter(|_| view.knows_log);
-        if fault == Some(HistoryFault::NeverRenews) {
-            return WritePlan { permit: of_histories(), ..unheld() };
-        }
-        let plan = WritePlan::new(&self.feed, view, self.limits, world.moment());
-        match (fault, plan.permit) {
-            (Some(HistoryFault::NeverHolds), _) => unheld(),
-            (Some(HistoryFault::OvertakesRenewal), WritePermit::Revocations) => {
-                WritePlan { permit: of_histories(), ..plan }
-            }
-            _ => plan,
-        }
+        self.log.readiness() == Readiness::Ready
     }
 
     /// The number of messages that are neither confirmed nor given up.
     pub(super) fn unconfirmed(&self) -> usize {
-        self.outbox.unconfirmed()
-    }
-
-    pub(super) fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
-        let WritePlan { permit, limits, batch_bytes } = self.plan(world);
-        self.limits = limits;
-        self.outbox.set_permit(permit, batch_bytes);
-        if self.upkeep.take_entry_request() {
-            self.outbox.request_empty_entry();
-        }
-        if self.reader.is_live() {
-            self.feed.handle_time(world.now);
-            if self.outbox.takes_control()
-                && !world.has(HistoryFault::NoControlMessages)
-                && let Some(control) =
-                    self.feed.poll_control(permit, self.max_entry_bytes, batch_bytes, world.moment(), || {
-                        world.random.next_u64()
-                    })
-            {
-                self.outbox.push_control(control);
-            }
-        }
-        match self.outbox.poll_step(world.now, || world.random.next_u64()) {
-            SendStep::Append { entries, .. } if broker.is_full_for(&entries[0]) => {
-                self.upkeep.handle_full(&self.feed, world.now);
-                self.outbox.handle_failure(world.now);
-            }
-            SendStep::Append { entries, .. } => match broker.append_many(&entries, self.limits, world) {
-                Some(are_new) => self.handle_confirmed(are_new, world),
-                None => self.outbox.handle_failure(world.now),
-            },
-            SendStep::GiveUp(_) => {}
-            SendStep::Wait(_) => return false,
-        }
-        true
-    }
-
-    fn handle_confirmed(&mut self, mut are_new: Vec<bool>, world: &mut HistoryWorld) {
-        if world.has(HistoryFault::ExpectsDuplicates) {
-            are_new.fill(true);
-        }
-        for sent in self.outbox.handle_confirmed(&are_new, world.now) {
-            match sent {
-                SentMessage::Number(number) => self.confirmed.extend(self.reader.is_live().then_some(number)),
-                SentMessage::Revocation(key, revocation) => {
-                    self.feed.handle_confirmed_revocation(&key, revocation, world.moment());
-                    world.revoked.push((key.user.clone(), revocation));
-                    self.logouts.get_mut().push(key.user);
-                }
-                SentMessage::Unchecked => {}
-            }
-        }
-    }
-
-    fn maintain(&mut self, broker: &mut HistoryBroker, world: &HistoryWorld) -> bool {
-        let running = Vec::from_iter(world.running().flatten().cloned());
-        match (self.upkeep.poll_step(&self.feed, self.reader.is_in_step(), &running, world.moment()), broker.bounds()) {
-            (UpkeepStep::Wait(_), _) => return false,
-            (UpkeepStep::Interrupt, _) => self.fail_read(world),
-            (_, None) => self.upkeep.handle_failure(),
-            (UpkeepStep::Capacity, _) => self.upkeep.handle_capacity(broker.capacity, &self.feed, world.now),
-            (UpkeepStep::Bounds, Some(bounds)) => self.upkeep.handle_bounds(bounds, &self.feed, world.moment()),
-            (UpkeepStep::Trim { first }, _) => {
-                broker.trim(first + u64::from(world.has(HistoryFault::TrimsTooFar)));
-                self.feed.handle_trimmed(first);
-            }
-        }
-        true
-    }
-
-    pub(super) fn read(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> bool {
-        let now = world.now;
-        match self.reader.poll_step(&self.feed, now) {
-            ReadStep::Wait(_) => return false,
-            ReadStep::Fill => match self.feed.first_control(MAX_ENTRY_BYTES, world.moment(), world.random.next_u64()) {
-                Some(control) => self.outbox.push_control(control),
-                None => self.outbox.request_entry(now),
-            },
-            ReadStep::ReportLoss { .. } if world.has(HistoryFault::NoLossReport) => {}
-            ReadStep::ReportLoss { .. }
-                if world.has(HistoryFault::ReportNeedsOverlap)
-                    && broker.bounds().map(|it| it.last) < self.first_read => {}
-            ReadStep::ReportLoss { id } => self.outbox.request_loss_report(id),
-            ReadStep::Bounds => match broker.bounds() {
-                Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
-                None => self.reader.handle_failure(now),
-            },
-            ReadStep::Entries { after } => match broker.read(after, &mut self.session, world) {
-                Some(entries) if entries.is_empty() => {
-                    if now < *self.reads_since.get_or_insert(now) + READ_TIMEOUT
-                        || world.has(HistoryFault::ReadsForEver)
-                    {
-                        return false;
-                    }
-                    self.reader.handle_entries(&[], &self.feed, world.moment(), |_| {});
-                }
-                Some(entries) => {
-                    self.first_read.get_or_insert(entries[0].offset);
-                    let read = |entry| if self.is_old { of_newer_release(entry) } else { entry };
-                    let entries: Vec<_> = entries.into_iter().map(read).collect();
-                    self.reader.handle_entries(&entries, &self.feed, world.moment(), |broadcast| {
-                        if broadcast.event() == events::DISCONNECT {
-                            self.logouts.borrow_mut().push(broadcast.topic().clone());
-                        }
-                    });
-                    if self.upkeep.is_checking() {
-                        self.upkeep.handle_read(entries.iter().map(|read| read.entry.len()).sum(), &self.feed, now);
-                    }
-                }
-                None => self.reader.handle_failure(now),
-            },
-        }
-        if !world.has(HistoryFault::NoLateLogout) {
-            self.logouts.get_mut().extend(self.feed.take_removals().into_iter().map(|key| key.user));
-        }
-        for _ in self.reader.take_losses() {
-            self.losses += 1;
-            if world.has(HistoryFault::ForgetsRevocations) {
-                *self.feed.revocations().unwrap() = Revocations::new(REVOKE_FOR);
-            }
-        }
-        self.reads_since = None;
-        self.post_events();
-        true
+        self.log.outbox().lock().unconfirmed()
     }
 
     /// Lets a worker handle its timer if that is due, and otherwise up to `most` events.

@@ -172,9 +172,11 @@ fn checkpoints_that_the_log_drops_back_off_and_a_node_that_ends_writes_one_more(
         cluster.rest(1);
     }
     assert!((3..10).contains(&cluster.world.reach.checkpoints), "{:?}", cluster.world.reach);
-    cluster.nodes[0].handle_ending(&cluster.world);
+    cluster.nodes[0].log.begin_stop();
+    cluster.nodes[0].log.handle_flushed(cluster.world.now);
     cluster.work(Duration::ZERO);
-    assert!(!cluster.nodes[0].feed.is_writing(cluster.world.moment()));
+    let node = &cluster.nodes[0];
+    assert!(node.log.may_stop(&node.cluster(&cluster.broker, &cluster.world), cluster.world.moment()));
     cluster.check_restart();
 }
 
@@ -316,7 +318,7 @@ fn a_node_lowers_the_size_limit_only_when_no_running_node_relies_on_a_higher_one
     for (of_others, expected) in [(BROKER_BYTES, BROKER_BYTES), (0, BROKER_BYTES / 2)] {
         cluster.nodes[0].others_share_bytes = of_others;
         cluster.rest(1);
-        assert_eq!(cluster.nodes[0].limits.map(|limits| limits.max_bytes), Some(expected));
+        assert_eq!(cluster.nodes[0].log.limits().map(|limits| limits.max_bytes), Some(expected));
     }
 }
 

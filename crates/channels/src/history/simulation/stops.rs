@@ -7,7 +7,7 @@ use super::*;
 const USERS: usize = 20;
 
 fn new_node(world: &mut HistoryWorld) -> HistoryNode {
-    HistoryNode::with_revocations(History::new(), world)
+    HistoryNode::with_revocations(History::new(), world).with_late_answers(world)
 }
 
 fn rest(seconds: u32, node: &mut HistoryNode, broker: &mut HistoryBroker, world: &mut HistoryWorld) {
@@ -50,8 +50,8 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
         old.work(Some(broker), world);
     }
     match old.stop(broker, world) {
-        0 => check_stored(broker, world),
-        lost => Err(format!("the node gives up {lost} revocations")),
+        None => check_stored(broker, world),
+        Some(warning) => Err(format!("the node gives up: {warning:?}")),
     }
 }
 
@@ -77,7 +77,7 @@ fn a_stop_waits_for_no_timer_and_reports_no_loss_if_the_broker_is_healthy_full_o
         change(broker);
         rest(3, &mut node, broker, world);
         let begun = world.now;
-        assert_eq!(node.stop(broker, world), 0, "{index}");
+        assert_eq!(node.stop(broker, world), (index == 2).then_some(StopWarning::Unchecked(USERS)), "{index}");
         assert!(world.now - begun < Duration::from_millis(500), "{index}: {:?}", world.now - begun);
     }
 }
@@ -89,7 +89,7 @@ fn a_node_waits_a_second_for_a_broker_that_has_just_gone_away() {
     let node = revoking_node(broker, world);
     broker.go_away();
     let begun = world.now;
-    assert_eq!(node.stop(broker, world), 0);
+    assert_eq!(node.stop(broker, world), Some(StopWarning::Unchecked(USERS)));
     assert_eq!((world.now - begun).as_secs(), 1);
 }
 
@@ -103,7 +103,7 @@ fn a_node_that_cannot_write_its_revocations_back_uses_all_its_time_and_reports_t
     broker.free_bytes = Some(0);
     broker.refuses_control = true;
     let begun = world.now;
-    assert_eq!(node.stop(broker, world), USERS);
+    assert_eq!(node.stop(broker, world), Some(StopWarning::Lost(USERS)));
     assert!(world.now - begun >= Duration::from_secs(3));
 }
 
@@ -117,7 +117,7 @@ fn thousands_of_revocations_are_written_back_in_a_few_round_trips() {
     (USERS..10_000).for_each(|user| node.revoke(&user.to_string(), world));
     rest(3, &mut node, broker, world);
     broker.flush(world);
-    assert_eq!(node.stop(broker, world), 0);
+    assert_eq!(node.stop(broker, world), None);
     // A report of the loss makes the node write them twice.
     assert!(broker.bounds().expect("a log").last < 16, "{:?}", broker.bounds());
 }

@@ -1,0 +1,122 @@
+//! Tables of a node's state, an event, and the result. Time and the broker's answers are simulated.
+//!
+//! An earlier node has written messages and one revocation, and is gone. The log has dropped its first entry, so the
+//! node of the tables waits 2 s for a checkpoint, which nobody writes. Before that, it waits 2 s for the other nodes.
+//! In each row, it has read the revocation and has just entered the state.
+//!
+//! | event      | the broker                                                                                    |
+//! |------------|-----------------------------------------------------------------------------------------------|
+//! | `emptied`  | loses the log and keeps its connections, as after FLUSHDB; a read then waits 3 s for an entry |
+//! | `restored` | restarts with a backup from before the revocation                                             |
+//! | `full`     | refuses broadcasts, and takes the entries for other nodes, as Redis does                      |
+//! | `jammed`   | is full and refuses all entries, as NATS does                                                 |
+//! | `away`     | cannot be reached                                                                             |
+//!
+//! The last column says whether the log has the revocation in the end.
+
+use crate::history::simulation::scene::Scene;
+
+/// The application sends a broadcast just after the event, and the node runs for 10 s.
+const RUNNING: &str = "\
+state              | event            | next states                                      | broadcast | revocation
+ReadingOld         | nothing          | AwaitsNodes, AwaitsCheckpoint, Ready             | sent      | stored
+ReadingOld         | emptied          | Ready                                            | sent      | stored
+ReadingOld         | restored         | AwaitsNodes, AwaitsCheckpoint, Ready             | sent      | stored
+ReadingOld         | full             | AwaitsNodes, AwaitsCheckpoint, Ready             | waits     | stored
+ReadingOld         | restored, jammed | AwaitsNodes, AwaitsCheckpoint, Ready             | waits     | lost
+ReadingOld         | away             |                                                  | waits     | stored
+AwaitsNodes        | nothing          | AwaitsCheckpoint, Ready                          | sent      | stored
+AwaitsNodes        | emptied          | AwaitsCheckpoint, RereadsBeforeReady, Ready      | sent      | stored
+AwaitsNodes        | restored         | ReadingOld, AwaitsNodes, AwaitsCheckpoint, Ready | sent      | stored
+AwaitsNodes        | full             | AwaitsCheckpoint, Ready                          | waits     | stored
+AwaitsNodes        | restored, jammed | ReadingOld, AwaitsNodes, AwaitsCheckpoint, Ready | waits     | lost
+AwaitsNodes        | away             | AwaitsCheckpoint, Ready                          | waits     | stored
+AwaitsCheckpoint   | nothing          | Ready                                            | sent      | stored
+AwaitsCheckpoint   | emptied          | Ready, Rereads, Ready                            | sent      | stored
+AwaitsCheckpoint   | restored         | RereadsBeforeReady, AwaitsCheckpoint, Ready      | sent      | stored
+AwaitsCheckpoint   | full             | Ready                                            | waits     | stored
+AwaitsCheckpoint   | restored, jammed | RereadsBeforeReady, AwaitsCheckpoint, Ready      | waits     | lost
+AwaitsCheckpoint   | away             | Ready                                            | waits     | stored
+RereadsBeforeReady | nothing          | AwaitsCheckpoint, Ready                          | sent      | stored
+RereadsBeforeReady | emptied          | Ready                                            | sent      | stored
+RereadsBeforeReady | restored         | AwaitsCheckpoint, Ready                          | sent      | stored
+RereadsBeforeReady | full             | AwaitsCheckpoint, Ready                          | waits     | stored
+RereadsBeforeReady | restored, jammed | AwaitsCheckpoint, Ready                          | waits     | lost
+RereadsBeforeReady | away             |                                                  | waits     | stored
+Ready              | nothing          |                                                  | sent      | stored
+Ready              | emptied          | Rereads, Ready                                   | sent      | stored
+Ready              | restored         | Rereads, Ready                                   | sent      | stored
+Ready              | full             |                                                  | waits     | stored
+Ready              | restored, jammed | Rereads, Ready                                   | waits     | lost
+Ready              | away             |                                                  | waits     | stored
+Rereads            | nothing          | Ready                                            | sent      | stored
+Rereads            | emptied          | Ready                                            | sent      | stored
+Rereads            | restored         | Ready                                            | sent      | stored
+Rereads            | full             | Ready                                            | waits     | stored
+Rereads            | restored, jammed | Ready                                            | waits     | lost
+Rereads            | away             |                                                  | waits     | stored";
+
+/// The node begins to stop just after the event, and has 10 s for that. Times are rounded down.
+///
+/// The last check interrupts a read only if the reader is in step. So a node that is still reading the log again after
+/// one loss notices a second, silent one only when its read times out.
+const STOPPING: &str = "\
+state              | event            | takes | warning      | revocation
+ReadingOld         | nothing          | 0 s   |              | stored
+ReadingOld         | emptied          | 0 s   |              | lost
+ReadingOld         | restored         | 0 s   |              | lost
+ReadingOld         | full             | 0 s   |              | stored
+ReadingOld         | restored, jammed | 0 s   |              | lost
+ReadingOld         | away             | 0 s   |              | stored
+AwaitsNodes        | nothing          | 0 s   |              | stored
+AwaitsNodes        | emptied          | 0 s   |              | lost
+AwaitsNodes        | restored         | 0 s   |              | lost
+AwaitsNodes        | full             | 0 s   |              | stored
+AwaitsNodes        | restored, jammed | 0 s   |              | lost
+AwaitsNodes        | away             | 0 s   |              | stored
+AwaitsCheckpoint   | nothing          | 0 s   |              | stored
+AwaitsCheckpoint   | emptied          | 0 s   |              | stored
+AwaitsCheckpoint   | restored         | 0 s   |              | stored
+AwaitsCheckpoint   | full             | 0 s   |              | stored
+AwaitsCheckpoint   | restored, jammed | 10 s  | Lost(1)      | lost
+AwaitsCheckpoint   | away             | 1 s   | Unchecked(1) | stored
+RereadsBeforeReady | nothing          | 0 s   |              | stored
+RereadsBeforeReady | emptied          | 3 s   |              | stored
+RereadsBeforeReady | restored         | 0 s   |              | stored
+RereadsBeforeReady | full             | 0 s   |              | stored
+RereadsBeforeReady | restored, jammed | 10 s  | Lost(1)      | lost
+RereadsBeforeReady | away             | 10 s  | Lost(1)      | stored
+Ready              | nothing          | 0 s   |              | stored
+Ready              | emptied          | 0 s   |              | stored
+Ready              | restored         | 0 s   |              | stored
+Ready              | full             | 0 s   |              | stored
+Ready              | restored, jammed | 10 s  | Lost(1)      | lost
+Ready              | away             | 1 s   | Unchecked(1) | stored
+Rereads            | nothing          | 0 s   |              | stored
+Rereads            | emptied          | 3 s   |              | stored
+Rereads            | restored         | 0 s   |              | stored
+Rereads            | full             | 0 s   |              | stored
+Rereads            | restored, jammed | 10 s  | Lost(1)      | lost
+Rereads            | away             | 10 s  | Lost(1)      | stored";
+
+fn check(table: &str, play: fn(Scene) -> [String; 3]) {
+    let mut wrong = Vec::new();
+    for row in table.lines().skip(1) {
+        let cells = Vec::from_iter(row.split('|').map(str::trim));
+        let result = play(Scene::new(cells[0], cells[1]));
+        if result != cells[2..] {
+            wrong.push(format!("expected {cells:?}, got {result:?}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_running_node_follows_the_table() {
+    check(RUNNING, Scene::watch);
+}
+
+#[test]
+fn a_node_that_stops_follows_the_table() {
+    check(STOPPING, Scene::stop);
+}

@@ -1,0 +1,122 @@
+//! Brings one node into a chosen state, and describes what follows an event. The tables of `shared_log/node/tests.rs`
+//! use this, and explain the words.
+
+use super::*;
+
+/// How long a scene runs after its event.
+const WATCH_FOR: Duration = Duration::from_secs(10);
+
+pub(in crate::history) struct Scene {
+    world: HistoryWorld,
+    broker: HistoryBroker,
+    /// The broker as it was before the revocation.
+    backup: HistoryBroker,
+    node: HistoryNode,
+}
+
+impl Scene {
+    /// Runs a new node until it has read the revocation and has just reached `state`. Then lets `event` happen.
+    pub(in crate::history) fn new(state: &str, event: &str) -> Self {
+        let mut scene = Self::with_old_log();
+        match state {
+            "Rereads" => scene.lose_newest_entries_in("Ready"),
+            "RereadsBeforeReady" => scene.lose_newest_entries_in("AwaitsCheckpoint"),
+            _ => {}
+        }
+        scene.run_until(state);
+
+        let Self { world, broker, backup, .. } = &mut scene;
+        match event {
+            "nothing" => {}
+            "emptied" => broker.flush(world),
+            "restored" => broker.restore(backup.clone(), world),
+            "full" => broker.free_bytes = Some(0),
+            "restored, jammed" => {
+                broker.restore(backup.clone(), world);
+                broker.free_bytes = Some(0);
+                broker.refuses_control = true;
+            }
+            "away" => broker.go_away(),
+            _ => panic!("unknown event: {event}"),
+        }
+        scene
+    }
+
+    /// Sends a broadcast, and returns the node's next states, the fate of the broadcast, and that of the revocation.
+    pub(in crate::history) fn watch(mut self) -> [String; 3] {
+        let begun = self.world.now;
+        self.node.broadcast(0, None, &mut self.world);
+        let mut states = Vec::new();
+        while self.world.now < begun + WATCH_FOR {
+            let former = self.node.log.readiness();
+            self.node.take_any_step(&mut self.broker, &mut self.world);
+            if self.node.log.readiness() != former {
+                states.push(self.state());
+            }
+        }
+        assert!(self.is_revoked(), "a running node never forgets a revocation");
+        let broadcast = if self.node.unconfirmed() == 0 { "sent" } else { "waits" };
+        [states.join(", "), broadcast.into(), self.revocation()]
+    }
+
+    /// Stops the node, and returns how long that takes in whole seconds, its warning, and the fate of the revocation.
+    pub(in crate::history) fn stop(mut self) -> [String; 3] {
+        let begun = self.world.now;
+        let warning = self.node.stop_within(WATCH_FOR, &mut self.broker, &mut self.world);
+        let warning = warning.map(|warning| format!("{warning:?}")).unwrap_or_default();
+        [format!("{} s", (self.world.now - begun).as_secs()), warning, self.revocation()]
+    }
+
+    fn with_old_log() -> Self {
+        let mut world = HistoryWorld::new(0, None, connection());
+        world.has_faults = false;
+        let node = HistoryNode::with_revocations(History::new(), &mut world);
+        let mut scene = Self { world, broker: HistoryBroker::default(), backup: HistoryBroker::default(), node };
+        scene.send(8);
+        scene.broker.trim(2);
+        scene.backup = scene.broker.clone();
+        scene.node.revoke("thief", &scene.world);
+        scene.send(8);
+        scene.node = HistoryNode::with_revocations(History::new(), &mut scene.world);
+        scene.node.answered_at = scene.world.now + Duration::from_secs(2);
+        scene
+    }
+
+    fn send(&mut self, count: usize) {
+        for _ in 0..count {
+            self.world.now += Duration::from_millis(10);
+            self.node.broadcast(0, None, &mut self.world);
+            while self.node.work(Some(&mut self.broker), &mut self.world) {}
+        }
+    }
+
+    /// The log keeps the revocation, but loses the entries that the node appends in `state`.
+    fn lose_newest_entries_in(&mut self, state: &str) {
+        self.run_until(state);
+        let snapshot = self.broker.clone();
+        self.send(1);
+        self.broker.restore(snapshot, &mut self.world);
+    }
+
+    fn run_until(&mut self, state: &str) {
+        let end = self.world.now + WATCH_FOR;
+        while self.state() != state || !self.is_revoked() {
+            assert!(self.world.now < end, "the node never gets to {state}");
+            self.node.take_any_step(&mut self.broker, &mut self.world);
+        }
+    }
+
+    fn state(&self) -> String {
+        format!("{:?}", self.node.log.readiness()).chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+
+    fn is_revoked(&self) -> bool {
+        self.node.feed.revocations().unwrap().is_revoked("thief", None, None, self.world.moment().wall)
+    }
+
+    fn revocation(&mut self) -> String {
+        self.broker.recover();
+        let is_stored = self.broker.bytes() > 0 && crashes::check_stored(&self.broker, &self.world).is_ok();
+        if is_stored { "stored" } else { "lost" }.into()
+    }
+}
