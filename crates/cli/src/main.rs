@@ -33,6 +33,7 @@ mod rules;
 mod seconds;
 mod secret;
 mod serve;
+mod serve_help;
 mod shutdown;
 mod supabase;
 mod system;
@@ -95,7 +96,8 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let matches = variables::prepare(Cli::command()).try_get_matches();
+    let program = Cli::command().mut_subcommand("serve", serve_help::arrange);
+    let matches = variables::prepare(program).try_get_matches();
     let matches = matches.unwrap_or_else(|error| secret::mask(error).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| secret::mask(error).exit());
     let warnings = variables::leaks(&Cli::command(), &matches);

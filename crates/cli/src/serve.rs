@@ -25,32 +25,8 @@ use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
 use crate::{output, rules, variables};
 
 /// Serves the chat or the standalone server.
+// Give each new option a group in `serve_help.rs`.
 #[derive(Args, Debug)]
-#[command(after_help = "Environment:
-  PORT              port to listen on, unless --listen or its variable has one
-  WINGBEAT_SECRET   secret that signs tokens, at least 20 bytes; if it is not
-                    set, the server creates a random one at each start
-  WINGBEAT_THREADS  number of worker threads [default: one per core]
-  WINGBEAT_MEMORY   memory that the process may use, such as 512MiB
-  WINGBEAT_SHARED_LOG_SIZE
-                    space for histories in the broker, such as 25MiB
-  WINGBEAT_SEND_BUFFER_SIZE
-                    the kernel's send buffer for a connection, such as 128KiB
-  WINGBEAT_LOG_FORMAT
-                    text or json
-  WINGBEAT_MAX_CONNECTIONS
-                    maximum number of open connections
-  WINGBEAT_CONNECT_RATE, WINGBEAT_JOIN_RATE, WINGBEAT_MESSAGE_RATE,
-  WINGBEAT_REFUSAL_RATE, WINGBEAT_API_RATE
-                    rate limits: off, or a rate such as 20/s:100, which is 20
-                    a second and bursts of up to 100
-  WINGBEAT_RATE_LIMITS
-                    turns these rate limits on or off, but not those of the
-                    chat's topics; with dry_run the server logs what exceeds a
-                    limit, but does not refuse it
-
-A secret or the URL of a broker can come from a file: add _FILE to the name of
-its variable. A TIME is in seconds, or has a unit: 500ms, 10s, 5m, 2h, 1d.")]
 pub(crate) struct Serve {
     /// Checks the settings, prints them, and exits; opens no port and contacts no other server
     #[arg(long, env = "WINGBEAT_CHECK")]
@@ -77,7 +53,6 @@ pub(crate) struct Serve {
     nodes: BrokerArgs,
     #[command(flatten)]
     supabase: SupabaseArgs,
-    // This field must be the last, because its heading in `--help` would also apply to the options after it.
     #[command(flatten)]
     standalone: Box<Standalone>,
 }

@@ -22,6 +22,7 @@ mod output;
 mod rolling;
 mod secrets;
 mod serve;
+mod serve_help;
 mod supabase;
 mod support;
 mod token;

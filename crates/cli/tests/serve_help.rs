@@ -1,0 +1,79 @@
+//! `wingbeat serve --help`: its example, and the groups of its options.
+
+use clap::{Args as _, Command};
+
+use crate::support::{run, wingbeat};
+
+fn help() -> String {
+    run(&["serve", "--help"], b"").stdout
+}
+
+/// The name of each option with its heading, in the order of the help.
+fn options(help: &str) -> Vec<(&str, &str)> {
+    let mut options = Vec::new();
+    let mut heading = "";
+    for line in help.lines() {
+        if !line.starts_with(' ') {
+            heading = line.trim_end_matches(':');
+        } else if let Some(rest) = line.strip_prefix("      --").or(line.strip_prefix("  -h, --")) {
+            options.push((rest.split([' ', '[']).next().unwrap(), heading));
+        }
+    }
+    options
+}
+
+#[test]
+fn the_help_begins_with_an_example_and_the_options_of_a_first_server() {
+    let help = help();
+    assert!(help.lines().nth(2).unwrap().starts_with("Example:"), "{help}");
+    let first: Vec<_> = options(&help).into_iter().map(|(name, _)| name).take(8).collect();
+    assert_eq!(first, ["jwt-secret", "api-key", "allow", "public", "history", "origin", "listen", "check"]);
+    assert_eq!(run(&["serve", "-h"], b"").stdout, help);
+    assert_eq!(run(&["help", "serve"], b"").stdout, help);
+}
+
+#[test]
+fn each_option_has_a_group() {
+    let help = help();
+    let mut headings: Vec<_> = options(&help).into_iter().map(|(_, heading)| heading).collect();
+    headings.dedup();
+    let expected = [
+        "Options for a first server",
+        "Standalone server: other keys and claims of tokens",
+        "Standalone server: HTTP API and webhook",
+        "Standalone server: connections",
+        "Network, TLS and proxies",
+        "Several nodes",
+        "Monitoring",
+        "Supabase clients",
+        "Other options",
+    ];
+    assert_eq!(headings, expected, "give each option a group in src/serve_help.rs");
+}
+
+#[test]
+fn the_help_says_which_options_replace_the_chat() {
+    let help = help();
+    let (introduction, _) = help.split_once("Usage:").unwrap();
+    let standalone = wingbeat_standalone::Options::augment_args(Command::new("standalone"));
+    for (name, heading) in options(&help) {
+        let replaces_chat = standalone.get_arguments().any(|option| option.get_long() == Some(name));
+        let says_so = heading.starts_with("Standalone server") || introduction.contains(&format!("--{name},"));
+        assert_eq!(says_so, replaces_chat, "--{name}");
+    }
+}
+
+#[test]
+fn the_example_has_valid_settings() {
+    let help = help();
+    let example = help.lines().find_map(|line| line.strip_prefix("  wingbeat ")).unwrap();
+    let args: Vec<_> = example.split(' ').map(|word| word.trim_matches('\'')).collect();
+    let mut command = wingbeat(&args);
+    for (index, export) in help.lines().filter_map(|line| line.strip_prefix("  export ")).enumerate() {
+        let name = export.strip_suffix("=$(openssl rand -hex 32)").unwrap();
+        command.env(name, format!("{index}123456789abcdef").repeat(4));
+    }
+    let output = command.arg("--check").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("inbox:{sub}"), "{output:?}");
+}
