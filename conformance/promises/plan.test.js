@@ -14,7 +14,7 @@ const PUSHES = "Messages from a client";
 
 test("the selection has a scenario for each row of the guide's first table, and for no other", () => {
   const [head, , ...lines] = /(^\|.*\n)+/m.exec(guide)[0].trim().split("\n");
-  assert.equal(head, "| | plain topic | history | room |", "the judge knows these kinds of topic");
+  assert.equal(head, "| | plain topic | history | room (in Rust) |", "the judge knows these kinds of topic");
   assert.ok(guide.includes(`\n## ${PUSHES}\n`));
   const rows = lines.map((line) =>
     line

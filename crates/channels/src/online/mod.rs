@@ -2,7 +2,7 @@
 //!
 //! A user is online while any node has a socket with that [id](crate::Socket::id). One node calls the [`Reporter`],
 //! and another continues when that node ends. A reload, a second tab and a rolling deploy report nothing.
-//! `docs/guide/guarantees.md` says what a crash, an outage and a restart of all nodes can lose or repeat.
+//! `docs/guide/failures.md` says what a crash, an outage and a restart of all nodes can lose or repeat.
 //!
 //! ```
 //! use std::time::Duration;
