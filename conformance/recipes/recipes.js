@@ -117,7 +117,7 @@ const PAGES = {
 
 /** @type {Record<string, string[]>} the parts of each program for Node.js */
 const IN_NODE = {
-  ws: [block("browser-reference.md", 'from "ws"'), 'socket.onMessage(show); socket.channel("chat:1").join();'],
+  ws: [block("bots.md", 'from "ws"'), "socket.onMessage(show);"],
   phoenix: withPhoenix("phoenix"),
   phoenix17: withPhoenix("phoenix17"),
   eventsource: [sseRecipe("eventsource"), SUBSCRIBE],

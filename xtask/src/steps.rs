@@ -228,7 +228,8 @@ pub(crate) const STEPS: &[Step] = &[
         "server-sent events through nginx, with cuts and a deploy: Chromium, curl and a Python client resume")
         .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),
     Step::new("recipes", MeasuresTime, conformance::recipes,
-        "the manual's JavaScript: its types, an expiry and a restart; service workers with a cache").needs(&[PAGES]),
+        "the manual's JavaScript and bots: types, an expiry and a restart; service workers with a cache")
+        .needs(&[PAGES, &[Tool::Python("conformance/recipes")]]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
