@@ -76,8 +76,12 @@ export const pages = [
 ];
 `;
 
-/** Answers `/token` with the guide's claims, for the user whom the cookie names. */
+/** Answers `/token` with the guide's claims, for the user whom the cookie names, or with 401. */
 function answerWithToken(request, response) {
+  if (!request.headers.cookie) {
+    response.writeHead(401).end();
+    return;
+  }
   const sub = request.headers.cookie.replace("user=", "");
   const claims = JSON.parse(/^```json\n(.*?)^```/ms.exec(guide)[1]);
   response.end(JSON.stringify({ token: sign({ ...claims, sub, iat: now(), exp: now() + 600, info: { name: sub } }) }));
@@ -173,6 +177,16 @@ for (const [framework, transport] of [["React", "WebSocket"], ["React", "LongPol
     assert.deepEqual(faults, []);
   });
 }
+
+test("the guide's inbox goes to the login page when the session has ended", async () => {
+  const { page } = await openPage();
+  await setSession(page, "dora");
+  await page.evaluate(() => app.show.React({ id: "dora" }));
+  await page.getByText(/Online: .*dora/).waitFor();
+  await page.context().clearCookies();
+  await api(server, "disconnect", { id: "dora" });
+  await page.waitForURL("**/login");
+});
 
 test("the guide's hook for a further topic keeps one channel on the shared socket", async () => {
   const { page, faults } = await openPage();
