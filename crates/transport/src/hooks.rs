@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-pub use crate::budget::{Claim, ClientCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
+pub use crate::budget::{ClientCharge, InputCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::http::endless::note_endless_wait;
 #[cfg(feature = "testing")]
 pub use crate::http::intake::simulation::simulate_http2_input;

@@ -6,7 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use wingbeat_phoenix::MessageBuf;
-use wingbeat_transport::hooks::Claim;
+use wingbeat_transport::hooks::InputCharge;
 
 use super::forwarder::ForwardedOutcome;
 use super::info::Info;
@@ -28,7 +28,7 @@ pub(crate) struct LastWork {
     /// The memory of the client's messages, in `queued` and in the running callback.
     pub(crate) bytes: usize,
     /// Counts `bytes` in the server's input budget, unless they are few.
-    pub(crate) claim: Option<Claim>,
+    pub(crate) charge: Option<InputCharge>,
     /// Keeps an ended connection counted in the limits on connections. All its channels share this value. Without it,
     /// a client could pile up work by connecting, pushing and closing in a loop.
     pub(crate) permits: Option<Arc<dyn Send + Sync>>,
@@ -38,15 +38,15 @@ impl LastWork {
     /// Stops counting a message of `bytes` that has been handled.
     pub(super) fn release(&mut self, bytes: usize) {
         self.bytes = self.bytes.saturating_sub(bytes);
-        if let Some(claim) = &mut self.claim {
-            claim.set(self.bytes);
+        if let Some(charge) = &mut self.charge {
+            charge.set(self.bytes);
         }
     }
 
-    /// Waits until the input budget is full and ends `claim`, so that the messages must be dropped. Without a claim, it
-    /// waits forever.
+    /// Waits until the input budget is full and ends `charge`, so that the messages must be dropped. Without a charge,
+    /// it waits forever.
     pub(super) fn evicted(&self) -> impl Future<Output = ()> + Send {
-        let claim = self.claim.as_ref();
-        async move { if let Some(claim) = claim { claim.ended().await } else { pending().await } }
+        let charge = self.charge.as_ref();
+        async move { if let Some(charge) = charge { charge.ended().await } else { pending().await } }
     }
 }

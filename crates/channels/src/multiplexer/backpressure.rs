@@ -7,12 +7,12 @@
 //! ends the channel whose pushes take the most memory, and resumes reading.
 //!
 //! The *input budget* is the server's limit on the memory of all messages that it has received and not yet handled. A
-//! `Claim` counts some bytes in that budget until it is dropped.
+//! `InputCharge` counts some bytes in that budget until it is dropped.
 
 use std::time::Duration;
 
 use wingbeat_transport as transport;
-use wingbeat_transport::hooks::Claim;
+use wingbeat_transport::hooks::InputCharge;
 use wingbeat_websocket::CloseCode;
 
 use super::mailbox::Mailbox;
@@ -38,7 +38,7 @@ const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Backpressure {
     /// Counts the memory of the waiting pushes in the input budget, as long as it exists.
-    claim: Option<Claim>,
+    charge: Option<InputCharge>,
     pause: Option<Pause>,
     /// Whether the client is expected to send a heartbeat, which may be among the input that the server has not read.
     awaits_heartbeat: bool,
@@ -48,7 +48,7 @@ impl Backpressure {
     /// Whether the waiting pushes take more than the client's share of the input budget.
     #[inline]
     fn is_above_share(&self) -> bool {
-        self.claim.as_ref().is_some_and(Claim::is_above_share)
+        self.charge.as_ref().is_some_and(InputCharge::is_above_share)
     }
 }
 
@@ -63,17 +63,17 @@ struct Pause {
 impl OpenSocket<'_> {
     /// Passes `bytes` of the client's messages on to the task of an ending channel, which can outlive the connection. They
     /// count in the server's input budget as long as the result exists.
-    pub(super) fn claim_for_task(&mut self, bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
+    pub(super) fn charge_for_task(&mut self, bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
         if bytes <= SMALL_BYTES {
             return LastWork { bytes, ..LastWork::default() };
         }
-        let client_claim = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.claim.as_mut());
-        let mut claim = match client_claim {
-            Some(client_claim) => client_claim.split_off(bytes),
-            None => cx.claim_input(),
+        let client_charge = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.charge.as_mut());
+        let mut charge = match client_charge {
+            Some(client_charge) => client_charge.split_off(bytes),
+            None => cx.charge_input(),
         };
-        claim.set(bytes);
-        LastWork { bytes, claim: Some(claim), ..LastWork::default() }
+        charge.set(bytes);
+        LastWork { bytes, charge: Some(charge), ..LastWork::default() }
     }
 
     pub(super) fn has_backpressure(&self) -> bool {
@@ -100,7 +100,7 @@ impl OpenSocket<'_> {
     /// grown, and also when it has shrunk while the client has a `Backpressure`.
     pub(super) fn apply_backpressure(&mut self, cx: &mut transport::Context<'_>) {
         let waiting = self.slots.waiting_pushes();
-        let is_counted = waiting.memory_bytes > Claim::UNCOUNTED_BYTES;
+        let is_counted = waiting.memory_bytes > InputCharge::UNCOUNTED_BYTES;
         let has_work = is_counted || self.has_backpressure();
         if !has_work || self.ignores_messages(cx) {
             return;
@@ -108,10 +108,10 @@ impl OpenSocket<'_> {
 
         let mut state = self.rare().backpressure.take().unwrap_or_default();
         if is_counted {
-            let claim = state.claim.get_or_insert_with(|| cx.claim_input());
-            claim.set(waiting.memory_bytes - waiting.handed_over_bytes);
+            let charge = state.charge.get_or_insert_with(|| cx.charge_input());
+            charge.set(waiting.memory_bytes - waiting.handed_over_bytes);
         } else {
-            state.claim = None;
+            state.charge = None;
         }
 
         let excess_bytes = self.excess_bytes(&waiting);

@@ -144,7 +144,7 @@ impl OpenSocket<'_> {
         self.refuse_joins(&topic, &queued_joins, cx);
 
         // The task keeps the callback's message in memory, so it takes over counting those bytes.
-        busy.task.cancel(reason.clone(), self.claim_for_task(held_bytes, cx));
+        busy.task.cancel(reason.clone(), self.charge_for_task(held_bytes, cx));
         busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
         self.slots[index].stage = SlotStage::Busy(busy);
     }

@@ -63,7 +63,7 @@ impl OpenSocket<'_> {
         outcome: ForwardedOutcome,
         cx: &mut transport::Context<'_>,
     ) {
-        // If the client has lost its access, the push gets no reply. A refusal would claim that the push has not run,
+        // If the client has lost its access, the push gets no reply. A refusal would say that the push has not run,
         // but the other node may have run it already.
         if self.lost_right(Some(topic)).is_some() {
             return;

@@ -351,7 +351,7 @@ impl OpenSocket<'_> {
 
         // A client has not misbehaved if the server merely lacked the memory for its newest message. Its earlier
         // messages are still handled.
-        let has_lacked_memory = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.claim_input().is_ended();
+        let has_lacked_memory = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.charge_input().is_ended();
         let has_misbehaved =
             matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig) && !has_lacked_memory;
         let queued = if has_misbehaved || self.client.is_logged_out() {
@@ -397,7 +397,7 @@ impl OpenSocket<'_> {
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
-                    let mut work = self.claim_for_task(busy.memory_bytes() - busy.handed_over_bytes(), cx);
+                    let mut work = self.charge_for_task(busy.memory_bytes() - busy.handed_over_bytes(), cx);
                     work.queued = busy.take_work();
                     let is_push = |work: &QueuedWork| matches!(work, QueuedWork::Event(_) | QueuedWork::Forwarded(_));
                     if work.queued.iter().any(is_push) {

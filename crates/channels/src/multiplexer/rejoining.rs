@@ -43,7 +43,7 @@ impl OpenSocket<'_> {
         if let TaskActivity::Handling(join, message_ref) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
-            let work = self.claim_for_task(busy.callback_bytes, cx);
+            let work = self.charge_for_task(busy.callback_bytes, cx);
             let reply_to = if has_left { message_ref } else { None };
             // If the reply is needed, the task must return the callback's result, and `settle_end` runs `terminate`.
             // Otherwise the task runs `terminate` itself.

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::input::Claim;
+use super::input::InputCharge;
 use super::ledger::{InputLedger, MAX_HOLD, SMALL_MESSAGE_BYTES};
 
 /// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
@@ -44,7 +44,7 @@ pub(crate) struct MessageProgress {
 /// Keeps the memory for a message, or its place in the queue, until this is dropped.
 #[derive(Debug)]
 pub(crate) struct ArrivingMessage {
-    claim: Claim,
+    charge: InputCharge,
     /// How many copies of the complete message will exist at once.
     copies: usize,
     /// The size up to which the message may grow once it is admitted.
@@ -64,9 +64,9 @@ impl ArrivingMessage {
     /// The time between two calls of [`check`](Self::check).
     pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-    pub(crate) fn new(holder: &Claim, copies: usize) -> Self {
+    pub(crate) fn new(holder: &InputCharge, copies: usize) -> Self {
         Self {
-            claim: holder.sibling(),
+            charge: holder.sibling(),
             copies,
             reserved_bytes: 0,
             state: MessageState::Admitted,
@@ -154,7 +154,7 @@ impl ArrivingMessage {
     /// Tries again to admit a waiting message. If its time is over, this is the last try.
     fn check_wait(&mut self, max_wait: Duration) {
         if let Some(seen_turns) = &mut self.seen_turns {
-            let turns = self.claim.holder.with_ledger(|ledger, _| ledger.turns);
+            let turns = self.charge.holder.with_ledger(|ledger, _| ledger.turns);
             if std::mem::replace(seen_turns, turns) != turns {
                 self.elapsed = Duration::ZERO;
             }
@@ -198,7 +198,7 @@ impl ArrivingMessage {
 
     /// Waits until the budget has admitted or refused a waiting message. Cancel-safe.
     pub(crate) async fn decided(&mut self) {
-        let holder = self.claim.holder.clone();
+        let holder = self.charge.holder.clone();
         let decided = holder.decided.notified();
         if self.fetch_state() == MessageState::Waiting {
             decided.await;
@@ -218,7 +218,7 @@ impl ArrivingMessage {
 
     /// Calls `change` unless the message is refused, and returns the new state.
     fn decide(&mut self, change: impl FnOnce(&mut InputLedger, usize)) -> MessageState {
-        let state = self.claim.holder.with_ledger(|ledger, key| {
+        let state = self.charge.holder.with_ledger(|ledger, key| {
             if ledger.accounts[key].state != MessageState::Refused {
                 change(ledger, key);
             }
@@ -233,6 +233,6 @@ impl ArrivingMessage {
 
 impl Drop for ArrivingMessage {
     fn drop(&mut self) {
-        self.claim.holder.with_ledger(InputLedger::forget_message);
+        self.charge.holder.with_ledger(InputLedger::forget_message);
     }
 }

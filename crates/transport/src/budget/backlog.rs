@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::input::Claim;
+use super::input::InputCharge;
 
 /// The largest DATA frame that every HTTP/2 endpoint accepts (RFC 9113 §4.2).
 const PIECE_BYTES: usize = 16 << 10;
@@ -13,7 +13,7 @@ pub(crate) struct InputBacklog {
     pieces: VecDeque<Vec<u8>>,
     bytes: usize,
     /// The backlog's charge in the input budget. `None` until the backlog is large enough to be charged.
-    claim: Option<Claim>,
+    charge: Option<InputCharge>,
 }
 
 impl InputBacklog {
@@ -50,16 +50,17 @@ impl InputBacklog {
     /// This replaces the previous charge. The budget may refuse the stream, now or later: see `is_refused`.
     ///
     /// `add_holder` registers the stream with the budget. It is called only for the first charge above zero.
-    pub(crate) fn charge(&mut self, other_bytes: usize, add_holder: impl FnOnce() -> Claim) {
+    pub(crate) fn charge(&mut self, other_bytes: usize, add_holder: impl FnOnce() -> InputCharge) {
         // Round up to whole pieces, so that small frames rarely change the charge, which takes the budget's lock.
-        let bytes = (self.bytes + other_bytes).saturating_sub(Claim::UNCOUNTED_BYTES).next_multiple_of(PIECE_BYTES);
-        if bytes != self.claim.as_ref().map_or(0, Claim::bytes) {
-            self.claim.get_or_insert_with(|| add_holder().for_backlog()).set(bytes);
+        let bytes =
+            (self.bytes + other_bytes).saturating_sub(InputCharge::UNCOUNTED_BYTES).next_multiple_of(PIECE_BYTES);
+        if bytes != self.charge.as_ref().map_or(0, InputCharge::bytes) {
+            self.charge.get_or_insert_with(|| add_holder().for_backlog()).set(bytes);
         }
     }
 
     /// Whether the budget has refused the stream for lack of memory. The owner must then drop the backlog.
     pub(crate) fn is_refused(&self) -> bool {
-        self.claim.as_ref().is_some_and(Claim::is_ended)
+        self.charge.as_ref().is_some_and(InputCharge::is_ended)
     }
 }

@@ -1,5 +1,5 @@
 //! The input budget, which all threads share. A *holder* is a connection, a long-poll session or the body of a
-//! request. It counts the messages that it keeps with [`Claim`]s. `ledger.rs` has the rules.
+//! request. It counts the messages that it keeps with [`InputCharge`]s. `ledger.rs` has the rules.
 //!
 //! When memory runs out, the budget *ends* a holder: it tells the holder to drop its messages. The *backend* is the
 //! application's own service that calls this server over HTTP.
@@ -39,12 +39,12 @@ pub(super) struct MemoryHolder {
 }
 
 /// For the crates of Wingbeat: received messages that count in the input budget until this value is dropped.
-pub struct Claim {
+pub struct InputCharge {
     pub(super) holder: Arc<MemoryHolder>,
     bytes: usize,
 }
 
-wingbeat_base::unwind_safe!(Claim);
+wingbeat_base::unwind_safe!(InputCharge);
 
 impl InputBudgets {
     pub(crate) fn new(memory: &ServerMemory) -> Self {
@@ -73,15 +73,15 @@ impl InputBudget {
         self.is_short.load(Ordering::Relaxed)
     }
 
-    /// Registers a new holder, and returns an empty [`Claim`] for it.
-    pub(crate) fn add_holder(self: &Arc<Self>, handle_decision: impl Fn() + Send + Sync + 'static) -> Claim {
+    /// Registers a new holder, and returns an empty [`InputCharge`] for it.
+    pub(crate) fn add_holder(self: &Arc<Self>, handle_decision: impl Fn() + Send + Sync + 'static) -> InputCharge {
         let holder = Arc::new_cyclic(|holder| MemoryHolder {
             budget: self.clone(),
             key: self.ledger.lock().accounts.insert(Account::new(holder.clone())),
             handle_decision: Box::new(handle_decision),
             decided: Notify::new(),
         });
-        Claim { holder, bytes: 0 }
+        InputCharge { holder, bytes: 0 }
     }
 }
 
@@ -111,12 +111,12 @@ impl MemoryHolder {
     }
 }
 
-impl Claim {
+impl InputCharge {
     /// Memory up to this size need not be counted in a budget. So most messages never touch the budget, and it never
     /// affects a client that holds less.
     pub const UNCOUNTED_BYTES: usize = 16 << 10;
 
-    /// Returns a new, empty `Claim` of the same holder. The budget adds up the memory of both.
+    /// Returns a new, empty `InputCharge` of the same holder. The budget adds up the memory of both.
     #[must_use]
     pub(crate) fn sibling(&self) -> Self {
         Self { holder: self.holder.clone(), bytes: 0 }
@@ -132,24 +132,24 @@ impl Claim {
         self.bytes
     }
 
-    /// Whether the holder has no memory, and no other claim.
+    /// Whether the holder has no memory, and no other charge.
     pub(crate) fn is_unused(&self) -> bool {
         self.bytes == 0 && Arc::strong_count(&self.holder) == 1
     }
 
-    /// Changes the number of bytes that this claim counts. Returns `false` if the budget has ended the holder, now or
+    /// Changes the number of bytes that this charge counts. Returns `false` if the budget has ended the holder, now or
     /// earlier.
     pub fn set(&mut self, bytes: usize) -> bool {
         let before = std::mem::replace(&mut self.bytes, bytes);
         self.holder.with_ledger(|ledger, key| {
             if bytes != before {
-                ledger.change_claim(key, before, bytes);
+                ledger.change_charge(key, before, bytes);
             }
             !ledger.accounts[key].is_ended
         })
     }
 
-    /// Takes up to `bytes` from this claim for a new one. The memory is never free in between, so no other message is
+    /// Takes up to `bytes` from this charge for a new one. The memory is never free in between, so no other message is
     /// admitted in its place.
     #[must_use]
     pub fn split_off(&mut self, bytes: usize) -> Self {
@@ -190,7 +190,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for InputCharge {
     fn drop(&mut self) {
         if self.bytes > 0 {
             self.set(0);
@@ -204,8 +204,8 @@ impl Drop for MemoryHolder {
     }
 }
 
-impl std::fmt::Debug for Claim {
+impl std::fmt::Debug for InputCharge {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Claim").field("bytes", &self.bytes).finish_non_exhaustive()
+        f.debug_struct("InputCharge").field("bytes", &self.bytes).finish_non_exhaustive()
     }
 }

@@ -2,8 +2,8 @@
 //! has begun to arrive may finish, and a new one waits or is refused.
 //!
 //! Each *holder* (a connection, a long-poll session or the body of a request) has an `Account`. The account counts the
-//! one message that is arriving, and the holder's *claims*: complete messages that the application has not handled yet.
-//! A message is *admitted* when memory is reserved for it. It *passes* if it is admitted before an older message.
+//! one message that is arriving, and the holder's *charges*: complete messages that the application has not handled
+//! yet. A message is *admitted* when memory is reserved for it. It *passes* if it is admitted before an older message.
 //! Its *ticket* is its number in the order of arrival. To *end* a holder is to make it drop all its messages.
 //!
 //! - A large message waits until it fits into three quarters of the budget.
@@ -18,7 +18,7 @@
 //! |------------|------------------------------------------------------|------------------------------|
 //! | `Waiting`  | It needs memory, for the first time or to grow.      | `reserve_large`              |
 //! | `Admitted` | Its memory is reserved, and it may go on arriving.   | `admit`                      |
-//! | `Complete` | It has arrived, and claims take its memory over.     | `complete`                   |
+//! | `Complete` | It has arrived, and charges take its memory over.    | `complete`                   |
 //! | `Refused`  | It gets no memory, and its holder must drop it.      | `refuse`                     |
 //!
 //! The ledger only counts and decides. It lists the affected accounts in `decided`, and its caller tells their holders.
@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use slab::Slab;
 
 use super::arrival::MessageState;
-use super::input::{Claim, MemoryHolder};
+use super::input::{InputCharge, MemoryHolder};
 use crate::clock;
 
 /// A message of up to this size needs no admission.
@@ -47,8 +47,8 @@ const BYTES_PER_WAITER: usize = 256 << 10;
 /// This many messages may wait even in a small budget. That is enough for a backend's connection pool.
 const MIN_WAITERS: usize = 128;
 
-/// A claim may be this much larger than its message, and still not count as a queue of messages.
-const CLAIM_OVERHEAD_BYTES: usize = Claim::UNCOUNTED_BYTES / 4;
+/// A charge may be this much larger than its message, and still not count as a queue of messages.
+const CHARGE_OVERHEAD_BYTES: usize = InputCharge::UNCOUNTED_BYTES / 4;
 
 /// How long callbacks may hold a client's messages without finishing one, while others need the memory.
 pub(super) const MAX_HOLD: Duration = Duration::from_secs(60);
@@ -79,9 +79,9 @@ pub(super) struct InputLedger {
 #[derive(Debug, Default)]
 pub(super) struct Account {
     pub(super) holder: Weak<MemoryHolder>,
-    /// The sum of the holder's [`Claim`]s.
-    claimed_bytes: usize,
-    /// How many of `claimed_bytes` belong to a message that was admitted.
+    /// The sum of the holder's [`InputCharge`]s.
+    charged_bytes: usize,
+    /// How many of `charged_bytes` belong to a message that was admitted.
     credit_bytes: usize,
     /// The memory that is reserved for the arriving message. While it waits: the memory that it holds.
     message_bytes: usize,
@@ -95,7 +95,7 @@ pub(super) struct Account {
     place: Option<QueuePlace>,
     /// The latest large message was admitted before an older one.
     has_passed: bool,
-    /// When `claimed_bytes` last shrank, or grew from 0.
+    /// When `charged_bytes` last shrank, or grew from 0.
     freed_at: Option<Instant>,
     /// The holder is the unread input of an HTTP/2 stream.
     pub(super) is_backlog: bool,
@@ -124,8 +124,8 @@ pub(super) struct InputUsage {
     waiting_bytes: usize,
     /// Ended holders and refused messages. Their own threads free this memory soon.
     pub(super) leaving_bytes: usize,
-    /// The number of accounts with claims.
-    claimants: usize,
+    /// The number of accounts with charges.
+    charged_accounts: usize,
 }
 
 impl Account {
@@ -139,14 +139,15 @@ impl Account {
     }
 
     fn usage(&self) -> InputUsage {
-        let bytes = self.claimed_bytes + self.message_bytes;
-        let mut usage = InputUsage { bytes, claimants: usize::from(self.claimed_bytes > 0), ..InputUsage::default() };
+        let bytes = self.charged_bytes + self.message_bytes;
+        let mut usage =
+            InputUsage { bytes, charged_accounts: usize::from(self.charged_bytes > 0), ..InputUsage::default() };
         if self.is_ended {
             return InputUsage { leaving_bytes: bytes, ..usage };
         }
 
         let if_large = |bytes| if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 };
-        usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
+        usage.admitted_bytes = if_large(self.credit_bytes.min(self.charged_bytes));
         match self.state {
             MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
             MessageState::Waiting if self.has_begun() => usage.paused_bytes = self.message_bytes,
@@ -248,7 +249,7 @@ impl InputLedger {
         self.update(key, |account| account.message_bytes = account.message_bytes.max(bytes));
     }
 
-    /// Records that the message is complete, and has `bytes`. The holder's claims can then take its memory over.
+    /// Records that the message is complete, and has `bytes`. The holder's charges can then take its memory over.
     /// `is_inflated` says that it is larger than its reservation. It cannot wait then, so it may be refused.
     pub(super) fn complete(&mut self, key: usize, bytes: usize, is_inflated: bool) {
         let own = self.accounts[key].usage();
@@ -271,7 +272,7 @@ impl InputLedger {
         self.return_ticket(key);
         self.update(key, |account| {
             account.message_bytes = 0;
-            account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
+            account.credit_bytes = account.credit_bytes.min(account.charged_bytes);
             account.state = if account.is_ended { MessageState::Refused } else { MessageState::Admitted };
         });
         self.admit_waiting();
@@ -389,18 +390,18 @@ impl InputLedger {
 
 /// Methods for the messages that have arrived.
 impl InputLedger {
-    /// Records that a [`Claim`] has changed from `before` to `after` bytes.
-    pub(super) fn change_claim(&mut self, key: usize, before: usize, after: usize) {
+    /// Records that an [`InputCharge`] has changed from `before` to `after` bytes.
+    pub(super) fn change_charge(&mut self, key: usize, before: usize, after: usize) {
         self.update(key, |account| {
-            if account.claimed_bytes == 0 || after < before {
+            if account.charged_bytes == 0 || after < before {
                 account.freed_at = Some(clock::now());
             }
-            account.claimed_bytes = account.claimed_bytes - before + after;
+            account.charged_bytes = account.charged_bytes - before + after;
             if account.state == MessageState::Complete {
-                // The claim takes memory over from the complete message. Do not count that memory twice.
+                // The charge takes memory over from the complete message. Do not count that memory twice.
                 account.message_bytes = account.message_bytes.saturating_sub(after.saturating_sub(before));
             } else if after < before {
-                account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
+                account.credit_bytes = account.credit_bytes.min(account.charged_bytes);
             }
         });
         if after <= before {
@@ -418,7 +419,7 @@ impl InputLedger {
         }
     }
 
-    /// Treats `bytes` of the holder's claims as admitted.
+    /// Treats `bytes` of the holder's charges as admitted.
     pub(super) fn credit(&mut self, key: usize, bytes: usize) {
         self.update(key, |account| account.credit_bytes = bytes);
     }
@@ -428,14 +429,14 @@ impl InputLedger {
         self.sum.bytes > self.ample_bytes()
     }
 
-    /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use.
+    /// Whether the holder is charged more than an equal share of half the budget, while more than that half is in use.
     ///
-    /// Early holders got larger shares than later ones, so the claims can add up to more than that half. Therefore every
-    /// holder counts as above its share once less than an eighth of the budget is free.
+    /// Early holders got larger shares than later ones, so the charges can add up to more than that half. Therefore
+    /// every holder counts as above its share once less than an eighth of the budget is free.
     pub(super) fn is_above_share(&self, key: usize) -> bool {
-        let share_bytes = self.ample_bytes() / self.sum.claimants.max(1);
-        let claims_too_much = self.is_short() && self.accounts[key].claimed_bytes > share_bytes;
-        claims_too_much || self.is_overflowing(self.unshared_bytes())
+        let share_bytes = self.ample_bytes() / self.sum.charged_accounts.max(1);
+        let holds_too_much = self.is_short() && self.accounts[key].charged_bytes > share_bytes;
+        holds_too_much || self.is_overflowing(self.unshared_bytes())
     }
 
     /// Ends holders whose callbacks have finished nothing for [`MAX_HOLD`], as far as new messages need their memory.
@@ -447,8 +448,8 @@ impl InputLedger {
         self.searched_at = Some(now);
 
         let is_stuck = |account: &Account| !account.is_ended && account.freed_at.is_some_and(|at| now >= at + MAX_HOLD);
-        let stuck = self.accounts.iter().filter(|(_, account)| account.claimed_bytes > 0 && is_stuck(account));
-        let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.claimed_bytes, key)).collect();
+        let stuck = self.accounts.iter().filter(|(_, account)| account.charged_bytes > 0 && is_stuck(account));
+        let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.charged_bytes, key)).collect();
         stuck.sort_unstable();
 
         // End the holders with the most memory first.
@@ -482,13 +483,13 @@ impl InputLedger {
         }
     }
 
-    /// The key of the holder that claims the most memory besides its admitted message. `None` if no holder has such a
-    /// queue.
+    /// The key of the holder that is charged the most memory besides its admitted message. `None` if no holder has such
+    /// a queue.
     fn holder_of_longest_queue(&self) -> Option<usize> {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
-        let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
+        let queues = live.map(|(key, account)| (account.charged_bytes.saturating_sub(account.credit_bytes), key));
         let (queued_bytes, key) = queues.max()?;
-        (queued_bytes > CLAIM_OVERHEAD_BYTES).then_some(key)
+        (queued_bytes > CHARGE_OVERHEAD_BYTES).then_some(key)
     }
 
     /// Makes the holder drop all its messages.
@@ -510,6 +511,6 @@ impl InputLedger {
         sum.paused_bytes = sum.paused_bytes - before.paused_bytes + after.paused_bytes;
         sum.waiting_bytes = sum.waiting_bytes - before.waiting_bytes + after.waiting_bytes;
         sum.leaving_bytes = sum.leaving_bytes - before.leaving_bytes + after.leaving_bytes;
-        sum.claimants = sum.claimants - before.claimants + after.claimants;
+        sum.charged_accounts = sum.charged_accounts - before.charged_accounts + after.charged_accounts;
     }
 }

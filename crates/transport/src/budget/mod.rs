@@ -14,7 +14,7 @@ mod queue;
 
 pub(crate) use self::arrival::{ArrivingMessage, MAX_WAIT, MessageProgress, MessageState};
 pub(crate) use self::backlog::InputBacklog;
-pub use self::input::Claim;
+pub use self::input::InputCharge;
 pub(crate) use self::input::{InputBudget, InputBudgets};
 pub(crate) use self::plan::{CONNECTION_BYTES, HTTP_CONNECTION_BYTES, OutputBudget, TLS_BYTES};
 pub use self::plan::{ClientCharge, Newcomer, ServerMemory};

@@ -18,7 +18,7 @@ fn budget() -> Arc<InputBudget> {
 
 /// A connection that sends one message.
 struct Upload {
-    claim: Claim,
+    charge: InputCharge,
     message: ArrivingMessage,
     /// `None` if the message comes in fragments.
     announced_bytes: Option<usize>,
@@ -27,9 +27,9 @@ struct Upload {
 
 impl Upload {
     fn begin(budget: &Arc<InputBudget>, announced_bytes: impl Into<Option<usize>>) -> Self {
-        let claim = budget.add_holder(|| ());
-        let message = ArrivingMessage::new(&claim, 1);
-        let mut upload = Self { claim, message, announced_bytes: announced_bytes.into(), sent_bytes: 0 };
+        let charge = budget.add_holder(|| ());
+        let message = ArrivingMessage::new(&charge, 1);
+        let mut upload = Self { charge, message, announced_bytes: announced_bytes.into(), sent_bytes: 0 };
         upload.send(20 * KB);
         upload
     }
@@ -59,11 +59,11 @@ impl Upload {
         self.state()
     }
 
-    /// Passes the message to a callback, which keeps the claim.
-    fn deliver(mut self, bytes: usize) -> Claim {
+    /// Passes the message to a callback, which keeps the charge.
+    fn deliver(mut self, bytes: usize) -> InputCharge {
         assert_eq!(self.message.complete(bytes, false), Complete);
-        assert!(self.claim.set(bytes + 200));
-        self.claim
+        assert!(self.charge.set(bytes + 200));
+        self.charge
     }
 }
 
@@ -197,7 +197,7 @@ async fn a_callback_that_finishes_nothing_for_a_minute_makes_way() {
     for (time, expected) in [(MAX_HOLD - SECOND, [false, false]), (SECOND, [false, true])] {
         tokio::time::advance(time).await;
         waiting.run(SECOND, 0, false);
-        assert_eq!(callbacks.each_ref().map(Claim::is_ended), expected);
+        assert_eq!(callbacks.each_ref().map(InputCharge::is_ended), expected);
     }
 }
 

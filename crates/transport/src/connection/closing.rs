@@ -31,8 +31,8 @@ impl Connection {
         if let Some(rare) = &mut self.rare {
             rare.gathered = Vec::new();
             rare.arrival = None;
-            if let Some(claim) = &mut rare.input {
-                claim.set(0);
+            if let Some(charge) = &mut rare.input {
+                charge.set(0);
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crate::budget::{ArrivingMessage, Claim, MessageState};
+use crate::budget::{ArrivingMessage, InputCharge, MessageState};
 use crate::connection::deadlines::Tick;
 use crate::connection::fragments::UnfinishedMessage;
 use crate::connection::{Connection, SpaceNotifier};
@@ -15,8 +15,8 @@ pub(crate) struct RareConnectionState {
     /// Senders that wait until the output has space.
     pub(super) waiting: Vec<SpaceNotifier>,
     /// Counts the connection's buffered input in the server's memory budget. It stays `Some` without buffered input
-    /// while the handler has a [`Claim`] for this connection, so that the budget counts both as one client.
-    pub(crate) input: Option<Claim>,
+    /// while the handler has an [`InputCharge`] for this connection, so that the budget counts both as one client.
+    pub(crate) input: Option<InputCharge>,
     /// The reservation for the message that is arriving. `input` is `Some` as long as this is.
     pub(crate) arrival: Option<Box<ArrivingMessage>>,
     /// When the worker next checks the wait or the pace of `arrival`.
@@ -44,7 +44,7 @@ pub(crate) struct RareConnectionState {
 
 impl RareConnectionState {
     fn is_empty(&self) -> bool {
-        debug_assert!(self.arrival.is_none() || self.input.is_some(), "an arriving message needs a claim");
+        debug_assert!(self.arrival.is_none() || self.input.is_some(), "an arriving message needs a charge");
         self.waiting.is_empty()
             && self.input.is_none()
             && self.dropped == 0

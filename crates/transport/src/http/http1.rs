@@ -20,7 +20,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::task::coop::unconstrained;
 
-use crate::budget::Claim;
+use crate::budget::InputCharge;
 use crate::connection::quota::QuotaExceeded;
 use crate::http::application::ApplicationBody;
 use crate::http::endless::MaybeEndless;
@@ -58,7 +58,7 @@ impl HttpContext {
         builder.header_read_timeout(config.http_idle_timeout.min(self.max_idle_timeout(&permit)));
         // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
         // request has needed.
-        builder.max_buf_size(config.max_head_bytes.max(Claim::UNCOUNTED_BYTES));
+        builder.max_buf_size(config.max_head_bytes.max(InputCharge::UNCOUNTED_BYTES));
         let connection = Http1Connection { context: self, source, permit: Some(permit).into(), fed: None.into() };
         tokio::spawn(Arc::new(connection).serve(builder, io));
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
-use crate::budget::{ArrivingMessage, Claim, InputBudget, MAX_WAIT, MessageProgress, MessageState};
+use crate::budget::{ArrivingMessage, InputBudget, InputCharge, MAX_WAIT, MessageProgress, MessageState};
 use crate::mount::http_mount::BodyError;
 use crate::observer::limits::note_limit;
 
@@ -57,7 +57,7 @@ impl CountedBody {
             announced_bytes: known.unwrap_or(needed),
             max_bytes: known.unwrap_or(self.max_bytes),
         };
-        if progress.announced_bytes > Claim::UNCOUNTED_BYTES {
+        if progress.announced_bytes > InputCharge::UNCOUNTED_BYTES {
             self.wait_for_admission(progress).await?;
         }
         if needed > self.bytes.capacity() {

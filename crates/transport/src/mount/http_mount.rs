@@ -18,7 +18,7 @@ use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
 
-use crate::budget::{Claim, InputBudget};
+use crate::budget::{InputBudget, InputCharge};
 use crate::clock::{self, timeout};
 use crate::mount::Request;
 use crate::mount::counted_body::CountedBody;
@@ -163,7 +163,7 @@ impl RequestBody {
             return Err(BodyError::TooLarge(max_bytes));
         }
         // Most bodies are small, and arrive with their head. They need neither a timer nor a share of the budget.
-        let is_small = self.announced.is_some_and(|bytes| bytes <= Claim::UNCOUNTED_BYTES as u64);
+        let is_small = self.announced.is_some_and(|bytes| bytes <= InputCharge::UNCOUNTED_BYTES as u64);
         let ready_frame = if is_small { poll_immediate(self.body.frame()).await } else { None };
 
         // `gather` is boxed, so that its large future takes no space when it is not needed.

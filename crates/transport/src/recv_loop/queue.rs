@@ -13,7 +13,7 @@ use std::task::Waker;
 use parking_lot::{Mutex, MutexGuard};
 use wingbeat_websocket::{Fragment, OwnedMessage};
 
-use crate::budget::{Claim, InputBudget};
+use crate::budget::{InputBudget, InputCharge};
 use crate::closed::{Cause, Closed};
 use crate::connection::deadlines::Tick;
 use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
@@ -217,7 +217,7 @@ pub(crate) struct CheckQueue;
 pub(crate) struct Feeder {
     pub(crate) queue: Arc<Mutex<LoopQueue>>,
     /// Counts in the input budget the large messages that were queued since the queue was last empty.
-    claim: Option<Box<Claim>>,
+    charge: Option<Box<InputCharge>>,
 }
 
 impl Feeder {
@@ -230,9 +230,9 @@ impl Feeder {
         }
         queue.note_time(cx.turn.state.deadlines.now);
         queue.push(incoming);
-        if bytes > Claim::UNCOUNTED_BYTES {
-            let claim = self.claim.get_or_insert_with(|| Box::new(cx.claim_input()));
-            claim.set(claim.bytes() + bytes);
+        if bytes > InputCharge::UNCOUNTED_BYTES {
+            let charge = self.charge.get_or_insert_with(|| Box::new(cx.charge_input()));
+            charge.set(charge.bytes() + bytes);
         }
         let is_full = self.update_supply(&mut queue, &cx.turn.state.input_budget);
         LoopQueue::wake(queue);
@@ -274,7 +274,7 @@ impl Feeder {
         let mut connection = cx.connection();
         let mut queue = self.queue.lock();
         if queue.waiting() == 0 || queue.supply == Supply::Ended {
-            self.claim = None;
+            self.charge = None;
         }
         if queue.supply == Supply::Ended {
             return connection.change_life(|life| life.finish_loop());
@@ -309,12 +309,12 @@ impl Feeder {
     }
 
     /// Sets `Supply::AwaitsEmpty` if the handler must learn when the queue is empty: to resume reading, or to release
-    /// its claim in the input budget. Returns whether the queue is full.
+    /// its charge in the input budget. Returns whether the queue is full.
     #[inline]
     fn update_supply(&self, queue: &mut LoopQueue, budget: &InputBudget) -> bool {
-        let has_enough_bytes = |claim: &Claim| claim.bytes() >= MAX_WAITING_BYTES || budget.is_short();
-        let is_full = queue.waiting() >= MAX_WAITING || self.claim.as_deref().is_some_and(has_enough_bytes);
-        queue.supply = if is_full || self.claim.is_some() { Supply::AwaitsEmpty } else { Supply::Flowing };
+        let has_enough_bytes = |charge: &InputCharge| charge.bytes() >= MAX_WAITING_BYTES || budget.is_short();
+        let is_full = queue.waiting() >= MAX_WAITING || self.charge.as_deref().is_some_and(has_enough_bytes);
+        queue.supply = if is_full || self.charge.is_some() { Supply::AwaitsEmpty } else { Supply::Flowing };
         is_full
     }
 

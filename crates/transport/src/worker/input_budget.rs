@@ -1,10 +1,10 @@
 //! Counts the input of a connection in the server's budget. Reading pauses while a large message waits for memory, and
 //! the connection is closed if the budget refuses the message.
 //!
-//! A `Claim` is an amount of memory that is counted in the budget. A connection has one for the input that it keeps
-//! while reading is paused. Its `arrival` has another, for the large message that it is receiving.
+//! An `InputCharge` is an amount of memory that is counted in the budget. A connection has one for the input that it
+//! keeps while reading is paused. Its `arrival` has another, for the large message that it is receiving.
 
-use crate::budget::{ArrivingMessage, Claim, InputBudget, MAX_WAIT, MessageProgress, MessageState};
+use crate::budget::{ArrivingMessage, InputBudget, InputCharge, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
 use crate::connection::Connection;
 use crate::connection::deadlines::TICK;
@@ -39,12 +39,12 @@ impl Turn {
 }
 
 impl Context<'_> {
-    /// For `wingbeat-channels`: returns an empty `Claim`, with which the handler counts its queued messages of this
-    /// connection in the server's input budget. If the budget ends the claim, the handler gets
+    /// For `wingbeat-channels`: returns an empty `InputCharge`, with which the handler counts its queued messages of
+    /// this connection in the server's input budget. If the budget ends the charge, the handler gets
     /// [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
     #[doc(hidden)]
-    pub fn claim_input(&mut self) -> Claim {
-        self.own_claim().sibling()
+    pub fn charge_input(&mut self) -> InputCharge {
+        self.own_charge().sibling()
     }
 
     /// Counts the input that the connection has read and not delivered, and carries out what the budget has decided.
@@ -53,7 +53,7 @@ impl Context<'_> {
         let connection = self.connection_ref();
         let progress = connection.message_progress();
         let reserved_bytes = connection.arrival().map_or(0, ArrivingMessage::reserved_bytes);
-        if progress.announced_bytes > reserved_bytes.max(Claim::UNCOUNTED_BYTES) {
+        if progress.announced_bytes > reserved_bytes.max(InputCharge::UNCOUNTED_BYTES) {
             self.pause_unless_asked();
         }
 
@@ -61,18 +61,18 @@ impl Context<'_> {
         let is_unasked = connection.life.waits_until_asked();
         // The input that was kept at a pause, and the arriving message, count only if they are large enough.
         let rest_bytes = connection.rest.capacity();
-        let counts_rest = connection.left_over && rest_bytes > Claim::UNCOUNTED_BYTES;
-        let counts_message = progress.buffer_bytes > Claim::UNCOUNTED_BYTES;
-        let has_claim = connection.rare.as_ref().is_some_and(|rare| rare.input.is_some());
-        if !counts_message && !counts_rest && !has_claim && !is_unasked {
+        let counts_rest = connection.left_over && rest_bytes > InputCharge::UNCOUNTED_BYTES;
+        let counts_message = progress.buffer_bytes > InputCharge::UNCOUNTED_BYTES;
+        let has_charge = connection.rare.as_ref().is_some_and(|rare| rare.input.is_some());
+        if !counts_message && !counts_rest && !has_charge && !is_unasked {
             return;
         }
 
         let is_long_poll = connection.stream.is_long_poll();
         // Forget a message that is complete, so that the next one gets a record of its own.
         self.connection().rare_mut().arrival.take_if(|message| message.state() == MessageState::Complete);
-        let claimed_bytes = if counts_rest { rest_bytes } else { 0 };
-        let is_granted = self.own_claim().set(claimed_bytes);
+        let charged_bytes = if counts_rest { rest_bytes } else { 0 };
+        let is_granted = self.own_charge().set(charged_bytes);
         if !is_granted {
             return self.refuse_input();
         }
@@ -102,12 +102,12 @@ impl Context<'_> {
         must_wait
     }
 
-    /// Drops the record of the arriving message, and also the connection's claim if that is no longer used.
+    /// Drops the record of the arriving message, and also the connection's charge if that is no longer used.
     #[inline]
     fn stop_counting_message(&mut self) {
         let mut connection = self.connection();
         connection.rare_mut().arrival = None;
-        connection.rare_mut().input.take_if(|claim| claim.is_unused());
+        connection.rare_mut().input.take_if(|charge| charge.is_unused());
         connection.trim_rare();
     }
 
@@ -118,7 +118,7 @@ impl Context<'_> {
         self.connection().is_asked_for = false;
         // A message that has come in one read was never counted. Only decompression can make it large.
         let is_counted = self.connection_ref().arrival().is_some();
-        let needs_budget = is_counted || (bytes > Claim::UNCOUNTED_BYTES && self.is_compressed());
+        let needs_budget = is_counted || (bytes > InputCharge::UNCOUNTED_BYTES && self.is_compressed());
         if needs_budget { self.complete_message(bytes) } else { true }
     }
 
@@ -189,7 +189,7 @@ impl Context<'_> {
     fn arriving_message(&mut self) -> &mut ArrivingMessage {
         if self.connection_ref().arrival().is_none() {
             let copies = 1;
-            let mut message = Box::new(ArrivingMessage::new(self.own_claim(), copies));
+            let mut message = Box::new(ArrivingMessage::new(self.own_charge(), copies));
             if self.connection_ref().life.recipient() == Recipient::Loop {
                 message.wait_while_queue_moves();
             }
@@ -201,9 +201,9 @@ impl Context<'_> {
         self.turn.slots[self.index as usize].connection.rare_mut().arrival.as_mut().expect("it is set")
     }
 
-    /// The connection's claim in the input budget. The first call registers the connection there, so that each decision
-    /// of the budget makes the worker count the connection's input again.
-    fn own_claim(&mut self) -> &mut Claim {
+    /// The connection's charge in the input budget. The first call registers the connection there, so that each
+    /// decision of the budget makes the worker count the connection's input again.
+    fn own_charge(&mut self) -> &mut InputCharge {
         let id = self.id();
         let Turn { slots, workers, .. } = &mut *self.turn;
         slots[self.index as usize].connection.rare_mut().input.get_or_insert_with(|| {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::body::BodySlot;
 use super::frame::{DATA, END_STREAM, MAX_PAYLOAD_BYTES, encode};
-use crate::budget::{Claim, InputBacklog, InputBudget};
+use crate::budget::{InputBacklog, InputBudget, InputCharge};
 
 /// How much `h2` gets at once for a reader that waits.
 const BATCH_BYTES: usize = 128 << 10;
@@ -161,7 +161,7 @@ impl StreamEntry {
                 self.lend(usize::MAX, for_h2);
                 return;
             }
-            ReaderState::New => self.lend(Claim::UNCOUNTED_BYTES, for_h2),
+            ReaderState::New => self.lend(InputCharge::UNCOUNTED_BYTES, for_h2),
             _ => self.lend(BATCH_BYTES, for_h2),
         }
         self.reader = ReaderState::Busy;

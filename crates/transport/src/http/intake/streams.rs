@@ -272,7 +272,7 @@ impl StreamTable {
         }
     }
 
-    /// Brings the stream's claim in the input budget up to date, and frees a backlog that is no longer needed.
+    /// Brings the stream's charge in the input budget up to date, and frees a backlog that is no longer needed.
     pub(super) fn update_charge(&mut self, id: u32) {
         let Some(index) = self.index(id) else { return };
         let entry = &mut self.entries[index];

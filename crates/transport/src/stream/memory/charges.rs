@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use super::shared_message::SharedMessage;
 use super::state::MemoryState;
 use crate::budget::output::{Arrears, Charge, KeepsOutput, OutputLedger, StoredFrame};
-use crate::budget::{Claim, InputBudget};
+use crate::budget::{InputBudget, InputCharge};
 use crate::clock;
 
 /// Progress within this time does not show that a client reads, because the kernel takes the first pieces at once.
@@ -28,7 +28,7 @@ pub(super) struct SessionCharges {
     end: EndSession,
     runtime: Handle,
     /// The charge for the input that the worker has not read. `None` while that input is small.
-    input: Option<Claim>,
+    input: Option<InputCharge>,
     /// The charge for the copies, and the session's key in the worker's ledger. `None` until a worker has the session.
     output: Option<(Charge, usize)>,
     pub(super) copied_bytes: usize,
@@ -60,13 +60,13 @@ impl SessionCharges {
     }
 
     /// Charges the input that the worker has not read to the input budget, which has already admitted it as the body of
-    /// a POST. If the budget later ends this claim, the session ends.
+    /// a POST. If the budget later ends this charge, the session ends.
     pub(super) fn count_input(&mut self, bytes: usize) {
-        if bytes <= Claim::UNCOUNTED_BYTES {
+        if bytes <= InputCharge::UNCOUNTED_BYTES {
             self.input = None;
             return;
         }
-        let claim = self.input.get_or_insert_with(|| {
+        let charge = self.input.get_or_insert_with(|| {
             let end = self.end.clone();
             let runtime = self.runtime.clone();
             // End the session in a task, because the caller may hold a lock of the session.
@@ -75,7 +75,7 @@ impl SessionCharges {
                 runtime.spawn(async move { end("input_budget") });
             })
         });
-        claim.set_admitted(bytes);
+        charge.set_admitted(bytes);
     }
 
     /// Records that the session keeps `message` for its client, and charges the copied part to the output budget.
@@ -101,7 +101,7 @@ impl SessionCharges {
     fn set_copied(&mut self, bytes: usize) {
         self.copied_bytes = bytes;
         if let Some((charge, _)) = &mut self.output {
-            charge.set(bytes.saturating_sub(Claim::UNCOUNTED_BYTES));
+            charge.set(bytes.saturating_sub(InputCharge::UNCOUNTED_BYTES));
         }
     }
 }

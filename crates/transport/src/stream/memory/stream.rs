@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::state::{MemoryState, PendingWakers, SCARCE_BYTES, Transfer, change};
-use crate::budget::Claim;
+use crate::budget::InputCharge;
 use crate::budget::output::{CopiedOutput, OutputLedger, StoredFrame};
 use crate::clock;
 
@@ -129,7 +129,7 @@ fn may_hold_back(state: &MemoryState, bytes: &[u8]) -> bool {
     let announced_bytes = state.protocol.announced_bytes();
     if announced_bytes > 0 {
         // The rest of a large message must pass, because no budget would count the half that is already here.
-        return announced_bytes < Claim::UNCOUNTED_BYTES;
+        return announced_bytes < InputCharge::UNCOUNTED_BYTES;
     }
     // Control frames must pass, because a drain needs the answer to its Close.
     let begins_frame = state.unfinished.is_empty();

@@ -14,7 +14,7 @@ use wingbeat_websocket::{
 
 use super::*;
 use crate::budget::output::OutputLedger;
-use crate::budget::{Claim, InputBudgets, ServerMemory};
+use crate::budget::{InputBudgets, InputCharge, ServerMemory};
 use crate::send_error::SendError;
 
 fn poll<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
@@ -168,7 +168,7 @@ async fn with_a_tight_budget_small_messages_wait_for_a_poll_and_a_close_does_not
     let (mut stream, _client) = session(&OutputLedger::new(0));
     let small = frame(Opcode::Text, &[b'x'; 100]);
     let copied = std::iter::from_fn(|| write(&mut stream, &small).is_ready().then_some(100)).sum::<usize>();
-    assert!(copied <= Claim::UNCOUNTED_BYTES, "{copied} bytes");
+    assert!(copied <= InputCharge::UNCOUNTED_BYTES, "{copied} bytes");
     assert!(write(&mut stream, &frame(Opcode::Close, &[b"\x03\xf4", &[b'x'; 123][..]].concat())).is_ready());
 }
 
