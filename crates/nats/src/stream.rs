@@ -35,7 +35,7 @@ use crate::space::{self, Space};
 use crate::subjects::Subjects;
 
 /// How long JetStream recognises an entry that is appended again. The stream must keep its entries at least as long.
-const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
+const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
 
 /// The longest age that a stream can have: NATS counts nanoseconds in an `i64`.
 const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
@@ -178,7 +178,7 @@ impl LogStream {
     /// The settings that this node wants if NATS has the space.
     fn wanted(&self) -> Config {
         let LogLimits { max_age, max_bytes, .. } = self.limits.lock().wanted;
-        with_limits(self.settings.clone(), max_age.clamp(DUPLICATE_WINDOW, MAX_AGE), with_overhead(max_bytes))
+        with_limits(self.settings.clone(), max_age.clamp(DEDUPLICATION_PERIOD, MAX_AGE), with_overhead(max_bytes))
     }
 
     async fn read_account(&self, client: &NatsClient) {
@@ -397,9 +397,9 @@ impl LogStream {
         if num_replicas < wanted.num_replicas {
             problems.push(format!("expected {} replicas, it has {num_replicas}", wanted.num_replicas));
         }
-        if duplicate_window < DUPLICATE_WINDOW {
+        if duplicate_window < DEDUPLICATION_PERIOD {
             problems.push(format!(
-                "expected a duplicate_window of {DUPLICATE_WINDOW:?} or more, it has {duplicate_window:?}"
+                "expected a duplicate_window of {DEDUPLICATION_PERIOD:?} or more, it has {duplicate_window:?}"
             ));
         }
         if config.discard != DiscardPolicy::Old {
@@ -530,11 +530,11 @@ mod tests {
     #[test]
     fn each_setting_that_falls_short_is_named() {
         let node = stream(1, 3);
-        let wanted = || Config { duplicate_window: DUPLICATE_WINDOW, ..node.wanted() };
+        let wanted = || Config { duplicate_window: DEDUPLICATION_PERIOD, ..node.wanted() };
         for (config, expected) in [
             (wanted(), ""),
             (Config { max_age: Duration::ZERO, max_bytes: -1, num_replicas: 5, ..wanted() }, ""),
-            (Config { max_age: DUPLICATE_WINDOW, ..wanted() }, "expected a max_age of 3600s or more, it has 120s"),
+            (Config { max_age: DEDUPLICATION_PERIOD, ..wanted() }, "expected a max_age of 3600s or more, it has 120s"),
             (Config { max_messages: 7, ..wanted() }, "expected no max_msgs, it has 7"),
             (Config { num_replicas: 1, ..wanted() }, "expected 3 replicas, it has 1"),
             (

@@ -26,11 +26,11 @@ static APPEND_HASH: LazyLock<String> =
     LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
 
 /// How long `append.lua` recognises an entry that is appended again as a duplicate.
-const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
+const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
 
 /// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
 /// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the 45
-/// s for which a node retries an append, is within `DUPLICATE_WINDOW`.
+/// s for which a node retries an append, is within `DEDUPLICATION_PERIOD`.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// How often a node makes `append.lua` look for expired entries. A look with each append would double its cost.
@@ -85,7 +85,7 @@ impl LogAppender {
         let id = entry.id;
         let mut unconfirmed = self.unconfirmed.lock();
         let is_first = unconfirmed.iter().all(|(other, _)| *other != id);
-        unconfirmed.retain(|(other, sent_at)| *other != id && sent_at.elapsed() < DUPLICATE_WINDOW);
+        unconfirmed.retain(|(other, sent_at)| *other != id && sent_at.elapsed() < DEDUPLICATION_PERIOD);
         unconfirmed.push((id, Instant::now()));
         is_first.then_some(id)
     }
@@ -118,7 +118,7 @@ impl LogAppender {
         let command = move |name, script: &str| {
             let mut command = sized_command(name, entries.iter().map(|new| new.entry.len()).sum());
             command.arg(script).arg(keys.len()).arg(&keys);
-            command.arg(deadline).arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW));
+            command.arg(deadline).arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DEDUPLICATION_PERIOD));
             command.arg(entries.iter().take_while(|new| new.frees_space).count()).arg(must_trim);
             command.arg(limits.keep_from.unwrap_or(u64::MAX));
             for new in &entries {

@@ -112,9 +112,9 @@ impl PollSession {
     }
 
     /// Returns the messages for the client as soon as there are any. Returns an empty batch if no message arrives
-    /// within `window`, if the session ends, or if a newer poll begins. Cancel-safe: the next poll gets the messages
+    /// within `max_wait`, if the session ends, or if a newer poll begins. Cancel-safe: the next poll gets the messages
     /// that were not returned.
-    pub(super) async fn poll(&self, cursor: Option<u64>, window: Duration) -> PollBatch {
+    pub(super) async fn poll(&self, cursor: Option<u64>, max_wait: Duration) -> PollBatch {
         let (poll, old_cursor) = {
             let mut delivery = self.delivery.lock();
             if let Some(cursor) = cursor {
@@ -132,7 +132,7 @@ impl PollSession {
         let _ = self.client.ping();
         // The client has received the previous response, so end the extra time that `handle_response` has granted.
         self.client.set_transfer(None);
-        let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
+        let batch = timeout(max_wait, poll_fn(|cx| self.poll_batch(poll, cx))).await;
         let _ = self.client.ping();
         // An empty result has the count of messages that the client had confirmed when this poll began. Another poll
         // may have got new messages meanwhile, and the current cursor would make the client confirm them unseen.
@@ -201,9 +201,9 @@ impl PollSession {
         delivery.poll += 1;
     }
 
-    /// Waits for earlier POSTs to end. `None` if that takes longer than `window`.
-    pub(super) async fn post_permit(&self, window: Duration) -> Option<PostPermit<'_>> {
-        timeout(window, self.posts.lock()).await.ok().map(PostPermit)
+    /// Waits for earlier POSTs to end. `None` if that takes longer than `max_wait`.
+    pub(super) async fn post_permit(&self, max_wait: Duration) -> Option<PostPermit<'_>> {
+        timeout(max_wait, self.posts.lock()).await.ok().map(PostPermit)
     }
 
     /// Runs concurrently with a POST, so that the POST succeeds on a slow link. It restarts the idle timeout while the
@@ -212,9 +212,9 @@ impl PollSession {
     /// If the client is still downloading a response, this also makes the worker read the POST's messages even if much
     /// output is queued. The worker would otherwise wait for the client to fetch that output, which takes longer than
     /// the POST may wait.
-    pub(super) async fn keep_post_alive(&self, window: Duration) -> Infallible {
+    pub(super) async fn keep_post_alive(&self, max_wait: Duration) -> Infallible {
         loop {
-            tokio::time::sleep(window / 4).await;
+            tokio::time::sleep(max_wait / 4).await;
             let _ = self.client.ping();
             self.client.read_during_transfer();
         }
@@ -223,7 +223,7 @@ impl PollSession {
     /// Sends the frames of `post` to the connection in order, and waits until the connection's handler has accepted
     /// them. After any status but [`PollStatus::Ok`], the frames that the handler has not accepted are dropped. If
     /// `post` repeats an earlier POST, no frame is handled a second time, even if the earlier call was cancelled.
-    pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> PollStatus {
+    pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, max_wait: Duration) -> PollStatus {
         if self.intake.has_ended() || self.client.closed().is_some() {
             return PollStatus::Gone;
         }
@@ -242,7 +242,7 @@ impl PollSession {
         tokio::select! {
             biased;
             () = poll_fn(|cx| self.intake.poll_ended(cx)) => {}
-            _ = timeout(window, publish) => {}
+            _ = timeout(max_wait, publish) => {}
         }
         let given_up = self.intake.give_up();
         // Add the frames that the handler will skip to the unsent ones. `given_up` may include frames of an earlier
@@ -284,7 +284,7 @@ mod tests {
     use super::super::posts::PostId;
     use super::*;
 
-    const WINDOW: Duration = Duration::from_secs(10);
+    const MAX_WAIT: Duration = Duration::from_secs(10);
 
     fn session() -> (MemoryStream, Arc<PollSession>) {
         let (stream, client) = memory(MemoryLimits::default().with_max_waiting(1 << 20, 1 << 20));
@@ -299,16 +299,16 @@ mod tests {
     }
 
     async fn poll(session: &PollSession, cursor: Option<u64>) -> (Vec<String>, u64) {
-        let PollBatch { numbers, .. } = session.poll(cursor, WINDOW).await;
+        let PollBatch { numbers, .. } = session.poll(cursor, MAX_WAIT).await;
         let text = |message: &SharedMessage| String::from_utf8(message.beginning().as_bytes().to_vec()).expect("text");
         (numbers.clone().map(|number| session.with_message(number, text).expect("it is kept")).collect(), numbers.end)
     }
 
     /// Passes a POST with one message to the session, and returns the status of its response.
     async fn publish(session: &PollSession) -> PollStatus {
-        let permit = session.post_permit(WINDOW).await.expect("nobody else says anything");
+        let permit = session.post_permit(MAX_WAIT).await.expect("nobody else says anything");
         let post = Post { id: PostId::BodyHash(0), begun_at: Instant::now(), frames: &[PostedFrame::Text("[]")] };
-        session.publish(permit, &post, WINDOW).await
+        session.publish(permit, &post, MAX_WAIT).await
     }
 
     fn expected(texts: &[&str], cursor: u64) -> (Vec<String>, u64) {
@@ -340,7 +340,7 @@ mod tests {
         session.acknowledge(&PollBatch { numbers: 0..3, poll: 2 });
         let begun = Instant::now();
         assert_eq!(poll(&session, None).await, expected(&[], 3));
-        assert_eq!(begun.elapsed(), WINDOW, "there is nothing to say");
+        assert_eq!(begun.elapsed(), MAX_WAIT, "there is nothing to say");
     }
 
     #[tokio::test(start_paused = true)]
@@ -418,7 +418,7 @@ mod tests {
         let (stream, session) = session();
         let begun = Instant::now();
         let status = publish(&session).await;
-        assert_eq!((status, begun.elapsed()), (PollStatus::Timeout, WINDOW));
+        assert_eq!((status, begun.elapsed()), (PollStatus::Timeout, MAX_WAIT));
         assert!(!session.intake.begin_message(), "the handler skips it when it arrives");
         // The connection ends while a POST waits, so its message is never accepted.
         let waiting = tokio::spawn({
@@ -428,7 +428,7 @@ mod tests {
         tokio::task::yield_now().await;
         drop(stream);
         assert_eq!(waiting.await.expect("no panic"), PollStatus::Timeout);
-        assert_eq!(begun.elapsed(), WINDOW, "at once");
+        assert_eq!(begun.elapsed(), MAX_WAIT, "at once");
     }
 
     /// Checks the memory of an idle session, without its connection, the buffers of its `MemoryClient`, and its entry

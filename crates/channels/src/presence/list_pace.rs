@@ -43,11 +43,11 @@ pub(super) struct PlannedList {
 impl ListPace {
     /// Decides when a client gets its presence list, which has `metas` entries. Returns the shared list to wait for, or
     /// `None` if the caller may build a list now.
-    pub(super) fn plan(&mut self, metas: usize, window: Duration, now: Instant) -> Option<Arc<PlannedList>> {
+    pub(super) fn plan(&mut self, metas: usize, diff_period: Duration, now: Instant) -> Option<Arc<PlannedList>> {
         if let Some(planned) = self.planned.upgrade().filter(|planned| now < planned.at) {
             return Some(planned);
         }
-        let period = window.min(MAX_PERIOD);
+        let period = diff_period.min(MAX_PERIOD);
         let metas = metas.max(MIN_METAS);
         match self.period_ends_at.filter(|end| now < *end) {
             Some(end) if self.metas >= METAS_PER_PERIOD => {
@@ -84,11 +84,11 @@ mod tests {
 
     #[test]
     fn a_period_has_a_few_small_lists_or_one_large_list() {
-        for (metas, window, at_once) in
+        for (metas, diff_period, at_once) in
             [(1, MAX_PERIOD, 32), (500, MAX_PERIOD, 3), (5000, Duration::MAX, 1), (5000, Duration::ZERO, 100)]
         {
             let (mut pace, now) = (ListPace::default(), Instant::now());
-            let planned: Vec<_> = (0..100).filter_map(|_| pace.plan(metas, window, now)).collect();
+            let planned: Vec<_> = (0..100).filter_map(|_| pace.plan(metas, diff_period, now)).collect();
             assert_eq!(planned.len(), 100 - at_once, "{metas} metas");
             assert!(planned.iter().all(|list| Arc::ptr_eq(list, &planned[0]) && list.at == now + MAX_PERIOD));
         }

@@ -46,6 +46,7 @@ mod list_pace;
 mod meta;
 mod node;
 mod options;
+mod pending_diff;
 mod presences;
 mod publishing;
 mod replication;
@@ -57,7 +58,6 @@ pub(crate) mod sharing;
 mod state;
 mod tracked;
 mod tracker_view;
-mod window;
 
 pub(crate) use clock::Replica;
 pub(crate) use delta::{PresenceKey, ShardDiff};

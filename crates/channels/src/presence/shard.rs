@@ -36,9 +36,9 @@ use super::lingering::Lingering;
 use super::list_pace::{ListPace, PlannedList};
 use super::meta::{Meta, MetaObject, PhxRef, Refs};
 use super::options::{PresenceMode, PresenceRule, PresenceRules};
+use super::pending_diff::{JoinsAndLeaves, PendingDiff};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::state::PresenceSet;
-use super::window::{DiffWindow, JoinsAndLeaves};
 use crate::delivery::shrink;
 
 /// One group of topics that share a lock: their presences, and the changes that are not published yet; see the
@@ -64,7 +64,7 @@ struct ActiveTopic {
     /// The trackers of the topic.
     consumers: Arc<[Arc<TrackerRunner>]>,
     /// The joins and leaves that are collected for the next diff.
-    window: DiffWindow,
+    pending: PendingDiff,
     /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
     is_dirty: bool,
     /// The earliest time for the next diff. Until then, changes are only collected.
@@ -156,7 +156,7 @@ impl PresenceShard {
         if self.state.join(topic, owner, &key, meta.clone()).is_err() {
             return Err(TrackError::AlreadyTracked { topic: topic.clone(), key: key.to_string() });
         }
-        self.record_change(topic, moment, |window| window.join(&key, &meta));
+        self.record_change(topic, moment, |pending| pending.join(&key, &meta));
         self.end_inherited(topic, &key, moment);
         Ok((key, meta.phx_ref()))
     }
@@ -211,7 +211,7 @@ impl PresenceShard {
         let before = self.state.meta(topic, owner, key)?;
         let after = Meta::new(refs.next(), Some(before.phx_ref()), object);
         let before = self.state.update(topic, owner, key, after.clone())?;
-        self.record_change(topic, moment, |window| window.update(key, &before, &after));
+        self.record_change(topic, moment, |pending| pending.update(key, &before, &after));
         Some(after.phx_ref())
     }
 
@@ -231,7 +231,7 @@ impl PresenceShard {
             return self.update_agenda(topic, moment.now);
         }
         if let Some(meta) = self.state.leave(topic, owner, key) {
-            self.record_change(topic, moment, |window| window.leave(key, &meta));
+            self.record_change(topic, moment, |pending| pending.leave(key, &meta));
         }
     }
 
@@ -272,11 +272,11 @@ impl PresenceShard {
         };
         for change in leaves {
             add_topic(&change.topic);
-            self.record_change(&change.topic, moment, |window| window.leave(&change.key, &change.meta));
+            self.record_change(&change.topic, moment, |pending| pending.leave(&change.key, &change.meta));
         }
         for change in joins {
             add_topic(&change.topic);
-            self.record_change(&change.topic, moment, |window| window.join(&change.key, &change.meta));
+            self.record_change(&change.topic, moment, |pending| pending.join(&change.key, &change.meta));
             self.end_inherited(&change.topic, &change.key, moment);
             // A new presence on another node means that the user has reconnected there, so the key stops lingering on
             // this node. An update, or a presence whose node was only down, does not mean that.
@@ -318,7 +318,7 @@ impl PresenceShard {
 
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Presences {
-        // Do not create an `ActiveTopic` only to list an empty topic. But if the topic has one, its `DiffWindow` must
+        // Do not create an `ActiveTopic` only to list an empty topic. But if the topic has one, its `PendingDiff` must
         // record that a list was built.
         if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
@@ -327,11 +327,11 @@ impl PresenceShard {
         let listing = cached.unwrap_or_else(|| self.listed(topic));
         let is_new = !self.active_topics.contains_key(topic);
         let active = self.active_topic(topic, moment);
-        active.window.note_list();
+        active.pending.note_list();
         active.listing = Some(listing.clone());
         if is_new {
             // Keep the list, because many clients often join at the same time.
-            active.keep_until = moment.now + active.window_of(moment);
+            active.keep_until = moment.now + active.diff_period(moment);
         }
         self.update_agenda(topic, moment.now);
         listing
@@ -343,8 +343,8 @@ impl PresenceShard {
         if active.listing.is_some() && active.rule.adds_nothing() {
             return None;
         }
-        let window = active.window_of(moment);
-        active.list_pace.plan(self.state.member_count(topic), window, moment.now)
+        let period = active.diff_period(moment);
+        active.list_pace.plan(self.state.member_count(topic), period, moment.now)
     }
 
     /// Builds the list of a topic's presences, without using or filling the cache.
@@ -432,14 +432,14 @@ impl PresenceShard {
         if let Some(listed) = &listed {
             active.listing = Some(listed.clone());
         }
-        active.quiet_until = moment.now + active.window_of(moment);
+        active.quiet_until = moment.now + active.diff_period(moment);
         active.keep_until = active.quiet_until;
         active.is_dirty = false;
         let count = active.count_to_send(count);
         Some(DueChanges {
             rule: active.rule.clone(),
             consumers: active.consumers.clone(),
-            changes: active.window.take(),
+            changes: active.pending.take(),
             presences: listed.unwrap_or_default(),
             count,
         })
@@ -534,7 +534,7 @@ impl PresenceShard {
     /// Records a change in `topic` for the next diff. An active topic records the change even if nobody on this node
     /// would get the diff now: the change may undo a join that is already recorded, and a client may subscribe before
     /// the diff is published.
-    fn record_change(&mut self, topic: &Topic, moment: ShardContext<'_>, change: impl FnOnce(&mut DiffWindow)) {
+    fn record_change(&mut self, topic: &Topic, moment: ShardContext<'_>, change: impl FnOnce(&mut PendingDiff)) {
         if !self.active_topics.contains_key(topic) && !self.has_listeners(topic, moment.rules) {
             return;
         }
@@ -543,7 +543,7 @@ impl PresenceShard {
         let mode = active.rule.options.mode;
         active.is_dirty = mode == PresenceMode::CountOnly;
         if mode == PresenceMode::Full || !active.consumers.is_empty() {
-            change(&mut active.window);
+            change(&mut active.pending);
         }
         self.update_agenda(topic, moment.now);
     }
@@ -553,7 +553,7 @@ impl PresenceShard {
         let new = || ActiveTopic {
             rule: moment.rules.of(topic),
             consumers: moment.rules.consumers(topic).into(),
-            window: DiffWindow::default(),
+            pending: PendingDiff::default(),
             is_dirty: false,
             quiet_until: moment.now,
             keep_until: moment.now,
@@ -608,17 +608,17 @@ impl ActiveTopic {
     }
 
     fn has_changes(&self) -> bool {
-        self.is_dirty || !self.window.is_empty()
+        self.is_dirty || !self.pending.is_empty()
     }
 
     fn discard_changes(&mut self) {
-        self.window = DiffWindow::default();
+        self.pending = PendingDiff::default();
         self.is_dirty = false;
         self.last_count = None;
     }
 
     /// How long the topic collects changes after a diff. Zero if no timer can run.
-    fn window_of(&self, moment: ShardContext<'_>) -> Duration {
+    fn diff_period(&self, moment: ShardContext<'_>) -> Duration {
         if moment.can_wait { self.rule.options.window } else { Duration::ZERO }
     }
 }

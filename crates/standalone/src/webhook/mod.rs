@@ -2,7 +2,7 @@
 //! (standardwebhooks.com). `wingbeat::online` keeps the order of the events, queues them, and decides when to try
 //! again.
 
-mod window;
+mod concurrency_limit;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,6 +10,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use axum::http::{Request, Response, StatusCode, Uri};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use concurrency_limit::ConcurrencyLimit;
 use metrics::{Unit, counter, describe_counter};
 use parking_lot::Mutex;
 use ring::hmac;
@@ -18,7 +19,6 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
-use window::ConcurrencyLimit;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::client::{Bytes, TlsOptions};
 use wingbeat::online::{Change, Reporter, Retry};
@@ -44,16 +44,16 @@ pub(crate) struct Webhook {
     tls: TlsOptions,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
-    window: Mutex<ConcurrencyLimit>,
+    limit: Mutex<ConcurrencyLimit>,
 }
 
 /// A guard that counts one request as running in the `ConcurrencyLimit`, until the guard is dropped.
 struct RunningRequest<'a>(&'a Mutex<ConcurrencyLimit>);
 
 impl<'a> RunningRequest<'a> {
-    fn start(window: &'a Mutex<ConcurrencyLimit>) -> Self {
-        window.lock().handle_start();
-        Self(window)
+    fn start(limit: &'a Mutex<ConcurrencyLimit>) -> Self {
+        limit.lock().handle_start();
+        Self(limit)
     }
 }
 
@@ -112,7 +112,7 @@ impl Webhook {
             keys,
             tls: TlsOptions::system(),
             idle: Mutex::default(),
-            window: Mutex::new(ConcurrencyLimit::new()),
+            limit: Mutex::new(ConcurrencyLimit::new()),
         })
     }
 
@@ -141,7 +141,7 @@ impl Webhook {
 
     /// Posts one event on an idle connection, or else on a new connection. Returns the head of the response.
     async fn post(&self, change: &Change) -> Result<Response<()>, WebhookError> {
-        let _running = RunningRequest::start(&self.window);
+        let _running = RunningRequest::start(&self.limit);
         let idle = self.idle.lock().pop();
         // If the idle connection fails, the request is sent again at once on a new connection. The backend may just
         // have closed the idle connection, which is no reason to wait for a retry.
@@ -169,10 +169,10 @@ impl Webhook {
         let started_at = Instant::now();
         let posted = timeout(TIMEOUT, self.post_on(connection, change)).await;
         match posted {
-            Ok(Ok(_)) => self.window.lock().handle_answer(started_at.elapsed(), is_reused),
+            Ok(Ok(_)) => self.limit.lock().handle_answer(started_at.elapsed(), is_reused),
             Ok(Err(_)) => {}
             Err(_) => {
-                self.window.lock().handle_timeout();
+                self.limit.lock().handle_timeout();
                 // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
                 self.idle.lock().clear();
             }
@@ -218,7 +218,7 @@ impl Reporter for Webhook {
     }
 
     fn max_calls(&self) -> usize {
-        self.window.lock().size()
+        self.limit.lock().size()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Random changes pass through a window and the queue of a slow tracker.
+//! Random changes pass through a pending diff and the queue of a slow tracker.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use wingbeat_base::SeededRandom;
 use super::*;
 use crate::callback::poll_once;
 use crate::presence::meta::{Meta, MetaObject, PhxRef, Refs};
-use crate::presence::window::{DiffWindow, JoinsAndLeaves};
+use crate::presence::pending_diff::{JoinsAndLeaves, PendingDiff};
 use crate::presence::{Listed, PresenceKey};
 
 /// Passes its arguments to the test. A call lasts until the test polls it again.
@@ -25,7 +25,7 @@ impl Tracker for SlowTracker {
 
 #[derive(Default)]
 struct ChangingTopic {
-    window: DiffWindow,
+    pending: PendingDiff,
     present: Vec<(PresenceKey, Meta)>,
     gone: Vec<(PresenceKey, Meta)>,
 }
@@ -37,13 +37,13 @@ impl ChangingTopic {
             0 => self.join(["a", "b", "c"][random.index(3)].into(), new_meta(None)),
             1 | 2 if !self.present.is_empty() => {
                 let (key, meta) = self.present.remove(random.index(self.present.len()));
-                self.window.leave(&key, &meta);
+                self.pending.leave(&key, &meta);
                 self.gone.push((key, meta));
             }
             3 if !self.present.is_empty() => {
                 let (key, before) = self.present.remove(random.index(self.present.len()));
                 let after = new_meta(Some(before.phx_ref()));
-                self.window.update(&key, &before, &after);
+                self.pending.update(&key, &before, &after);
                 self.present.push((key, after));
             }
             // A node that was down is back, with the same presence.
@@ -51,12 +51,12 @@ impl ChangingTopic {
                 let (key, meta) = self.gone.remove(random.index(self.gone.len()));
                 self.join(key, meta);
             }
-            _ => self.window.note_list(),
+            _ => self.pending.note_list(),
         }
     }
 
     fn join(&mut self, key: PresenceKey, meta: Meta) {
-        self.window.join(&key, &meta);
+        self.pending.join(&key, &meta);
         self.present.push((key, meta));
     }
 
@@ -83,7 +83,7 @@ async fn ch_t15_the_diffs_of_a_slow_tracker_add_up_to_the_true_list() {
         let mut known = BTreeSet::new();
         for _ in 0..30 {
             (0..random.index(8)).for_each(|_| topic.change(&mut random, &refs));
-            let JoinsAndLeaves { joins, leaves } = topic.window.take();
+            let JoinsAndLeaves { joins, leaves } = topic.pending.take();
             let diff = PresenceDiff { topic: "page:1".into(), joins, leaves };
             task = runner.notify(&diff, &topic.list(), Duration::from_secs(5)).map(Box::pin).or(task);
             if random.chance(60) {

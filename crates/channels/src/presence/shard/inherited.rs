@@ -45,7 +45,7 @@ impl PresenceShard {
 
     pub(super) fn remove_inherited(&mut self, topic: &Topic, key: &PresenceKey, number: u64, moment: ShardContext<'_>) {
         if let Some(meta) = self.state.leave_unreplicated(topic, key, Dot::new(ReplicaIndex::INHERITED, number)) {
-            self.record_change(topic, moment, |window| window.leave(key, &meta));
+            self.record_change(topic, moment, |pending| pending.leave(key, &meta));
         }
     }
 

@@ -95,7 +95,7 @@ fn who_was_away_came_back_and_left_at_once_has_left() {
 }
 
 #[test]
-fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() {
+fn a_presence_stays_gone_if_its_node_returns_within_the_period_and_removes_it() {
     let mut node = ShardFixture::new(PresenceOptions::new());
     let meta = node.meta(None);
     node.hear(&[(&meta, false)], &[]);
@@ -111,7 +111,7 @@ fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() 
 /// In a topic with a tracker, a join and a leave between two diffs cancel each other out. A client may have got the
 /// count between the two, so the count must still be published.
 #[test]
-fn a_count_within_a_window_is_corrected_at_its_end() {
+fn a_count_within_a_period_is_corrected_at_its_end() {
     let mut node = ShardFixture::new(PresenceOptions::count_only());
     node.rules.add_tracker("*", IgnoringTracker);
     node.track(1);
@@ -202,7 +202,7 @@ fn a_topic_without_listeners_keeps_only_its_presences() {
 }
 
 #[test]
-fn a_leave_without_listeners_undoes_a_join_that_waits_in_the_window() {
+fn a_leave_without_listeners_undoes_a_join_that_waits_in_the_pending_diff() {
     let mut node = ShardFixture::new(PresenceOptions::new());
     node.track(1);
     node.is_subscribed.store(false, Ordering::Relaxed);

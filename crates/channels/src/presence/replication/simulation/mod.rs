@@ -35,8 +35,8 @@ fn settings(random: &mut SeededRandom) -> NodeSettings {
     let rules = PresenceRules::default();
     for topic in ["t0", "t1", "t2"] {
         let mode = if random.chance(30) { PresenceMode::CountOnly } else { PresenceMode::Full };
-        let window = [Duration::ZERO, PERIOD / 2, PERIOD * 3, PERIOD * 8][random.index(4)];
-        rules.add(topic, PresenceOptions { mode, ..PresenceOptions::new().with_window(window) });
+        let diff_period = [Duration::ZERO, PERIOD / 2, PERIOD * 3, PERIOD * 8][random.index(4)];
+        rules.add(topic, PresenceOptions { mode, ..PresenceOptions::new().with_window(diff_period) });
         if random.chance(30) {
             rules.add_tracker(topic, IgnoringTracker);
         }
@@ -150,7 +150,7 @@ impl PresenceWorld {
 
     /// Runs the timers of all nodes up to the time `end`, which publish the collected changes to clients. These timers
     /// do not affect other nodes, so each node runs them on its own.
-    fn end_windows(&mut self, end: Duration) {
+    fn publish_until(&mut self, end: Duration) {
         let begun = self.settings.begun;
         for life in self.nodes.iter_mut().flatten() {
             while let Some(due) = life.next_due().filter(|due| *due <= begun + end) {
@@ -162,7 +162,7 @@ impl PresenceWorld {
     fn run_until(&mut self, end: Duration) {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= end) {
             let ((now, _), event) = first.remove_entry();
-            self.end_windows(now);
+            self.publish_until(now);
             self.now = now;
             match event {
                 PresenceWorldEvent::Deliver { to, from, message } => self.deliver(to, from, &message),
@@ -176,7 +176,7 @@ impl PresenceWorld {
                 }
             }
         }
-        self.end_windows(end);
+        self.publish_until(end);
         self.now = end;
     }
 
@@ -399,7 +399,7 @@ fn run(seed: u64) -> PresenceCoverage {
     if seed.is_multiple_of(4) {
         world.forget();
     }
-    world.end_windows(world.now + 20 * PERIOD);
+    world.publish_until(world.now + 20 * PERIOD);
     world.reach
 }
 

@@ -16,26 +16,26 @@ use super::presences::{Listed, Presences};
 
 /// The changes for the next diff.
 #[derive(Debug, Default)]
-pub(crate) struct DiffWindow {
-    joins: WindowChanges,
-    leaves: WindowChanges,
+pub(crate) struct PendingDiff {
+    joins: PendingChanges,
+    leaves: PendingChanges,
     /// How many lists were made since the last diff.
     lists: u32,
 }
 
 /// The joins or the leaves for the next diff, in the order in which they happened. Each can be found by its `phx_ref`.
 #[derive(Debug, Default)]
-struct WindowChanges {
-    changes: Vec<Option<WindowChange>>,
+struct PendingChanges {
+    changes: Vec<Option<PendingChange>>,
     /// The index of each change in `changes`.
     places: HashMap<PhxRef, usize>,
 }
 
 #[derive(Debug)]
-struct WindowChange {
+struct PendingChange {
     key: PresenceKey,
     meta: Meta,
-    /// The value of `DiffWindow::lists` at the time of the change, which shows whether a list was built since. `None`
+    /// The value of `PendingDiff::lists` at the time of the change, which shows whether a list was built since. `None`
     /// for the join of a presence that had left after the last diff, and that some clients may therefore still know.
     lists: Option<u32>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct JoinsAndLeaves {
     pub(crate) leaves: Presences,
 }
 
-impl DiffWindow {
+impl PendingDiff {
     pub(crate) fn is_empty(&self) -> bool {
         self.joins.places.is_empty() && self.leaves.places.is_empty()
     }
@@ -69,7 +69,7 @@ impl DiffWindow {
             return;
         }
         let lists = left.is_none().then_some(self.lists);
-        self.joins.insert(WindowChange { key: key.clone(), meta: meta.clone(), lists });
+        self.joins.insert(PendingChange { key: key.clone(), meta: meta.clone(), lists });
     }
 
     /// A presence has left.
@@ -78,7 +78,7 @@ impl DiffWindow {
             self.joins.remove(meta.phx_ref());
             return;
         }
-        self.leaves.insert(WindowChange { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
+        self.leaves.insert(PendingChange { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
     }
 
     /// Records that a presence's meta has changed from `before` to `after`. If no client knows `before`, it is never
@@ -93,7 +93,7 @@ impl DiffWindow {
         self.join(key, &after.with_prev(prev));
     }
 
-    /// Takes the changes to publish, and leaves this `DiffWindow` empty.
+    /// Takes the changes to publish, and leaves this `PendingDiff` empty.
     pub(crate) fn take(&mut self) -> JoinsAndLeaves {
         let Self { joins, leaves, .. } = std::mem::take(self);
         JoinsAndLeaves { joins: joins.into_presences(), leaves: leaves.into_presences() }
@@ -105,17 +105,17 @@ impl DiffWindow {
     }
 }
 
-impl WindowChanges {
-    fn find(&self, phx_ref: PhxRef) -> Option<&WindowChange> {
+impl PendingChanges {
+    fn find(&self, phx_ref: PhxRef) -> Option<&PendingChange> {
         self.changes[*self.places.get(&phx_ref)?].as_ref()
     }
 
-    fn insert(&mut self, change: WindowChange) {
+    fn insert(&mut self, change: PendingChange) {
         self.places.insert(change.meta.phx_ref(), self.changes.len());
         self.changes.push(Some(change));
     }
 
-    fn remove(&mut self, phx_ref: PhxRef) -> Option<WindowChange> {
+    fn remove(&mut self, phx_ref: PhxRef) -> Option<PendingChange> {
         let removed = self.changes[self.places.remove(&phx_ref)?].take();
         // Each update of an unpublished presence leaves a `None` in `changes`, so compact the vector from time to time.
         if self.changes.len() > 2 * self.places.len() + 16 {
@@ -145,7 +145,7 @@ mod tests {
     /// A topic: its actual presences, the changes to publish, and its clients.
     struct TopicModel {
         refs: Refs,
-        window: DiffWindow,
+        pending: PendingDiff,
         present: Vec<(PresenceKey, Meta)>,
         gone: Vec<(PresenceKey, Meta)>,
         clients: Vec<PresenceClient>,
@@ -169,30 +169,30 @@ mod tests {
                 // A presence joins. There are only three keys, so that keys have several presences.
                 0..=2 => {
                     let (key, meta) = (PresenceKey::from(["a", "b", "__proto__"][whom.index(3)]), self.meta(None));
-                    self.window.join(&key, &meta);
+                    self.pending.join(&key, &meta);
                     self.present.push((key, meta));
                 }
                 3..=4 if !self.present.is_empty() => {
                     let (key, meta) = self.present.remove(whom.index(self.present.len()));
-                    self.window.leave(&key, &meta);
+                    self.pending.leave(&key, &meta);
                     self.gone.push((key, meta));
                 }
                 5..=6 if !self.present.is_empty() => {
                     let index = whom.index(self.present.len());
                     let (key, before) = self.present[index].clone();
                     let after = self.meta(Some(before.phx_ref()));
-                    self.window.update(&key, &before, &after);
+                    self.pending.update(&key, &before, &after);
                     self.present[index].1 = after;
                 }
                 // A node that was down is back, with the same presences.
                 7 if !self.gone.is_empty() => {
                     let (key, meta) = self.gone.remove(whom.index(self.gone.len()));
-                    self.window.join(&key, &meta);
+                    self.pending.join(&key, &meta);
                     self.present.push((key, meta));
                 }
                 8 => self.clients.push(PresenceClient::default()),
                 9 if !self.clients.is_empty() => {
-                    self.window.note_list();
+                    self.pending.note_list();
                     let (truth, index) = (self.truth(), whom.index(self.clients.len()));
                     self.clients[index].handle_state(truth);
                 }
@@ -202,7 +202,7 @@ mod tests {
         }
 
         fn tell(&mut self) {
-            let JoinsAndLeaves { joins, leaves } = self.window.take();
+            let JoinsAndLeaves { joins, leaves } = self.pending.take();
             for client in &mut self.clients {
                 client.handle_diff(view(&joins), view(&leaves));
             }
@@ -216,13 +216,13 @@ mod tests {
         fn whoever_has_a_state_ends_with_exactly_who_is_there(
             steps in prop::collection::vec((0..12_u8, any::<Index>()), 0..80),
         ) {
-            let (refs, window) = (Refs::new(), DiffWindow::default());
-            let mut topic = TopicModel { refs, window, present: Vec::new(), gone: Vec::new(), clients: Vec::new() };
+            let (refs, pending) = (Refs::new(), PendingDiff::default());
+            let mut topic = TopicModel { refs, pending, present: Vec::new(), gone: Vec::new(), clients: Vec::new() };
             for (deed, whom) in steps {
                 topic.step(deed, whom);
             }
             topic.tell();
-            prop_assert!(topic.window.is_empty());
+            prop_assert!(topic.pending.is_empty());
             for client in &topic.clients {
                 if let Some(view) = client.view() {
                     prop_assert_eq!(view, &topic.truth());
@@ -232,19 +232,19 @@ mod tests {
     }
 
     #[test]
-    fn updates_without_end_keep_a_window_small() {
+    fn updates_without_end_keep_a_pending_diff_small() {
         let refs = Refs::new();
         let object = MetaObject::new(json!({}), 10).expect("an object");
-        let (mut window, key) = (DiffWindow::default(), PresenceKey::from("a"));
+        let (mut pending, key) = (PendingDiff::default(), PresenceKey::from("a"));
         let told = Meta::new(refs.next(), None, &object);
         let mut last = told.clone();
         for _ in 0..1000 {
             let next = Meta::new(refs.next(), Some(last.phx_ref()), &object);
-            window.update(&key, &last, &next);
+            pending.update(&key, &last, &next);
             last = next;
         }
-        assert!(window.joins.changes.len() < 50 && window.leaves.changes.len() == 1);
-        let JoinsAndLeaves { joins, leaves } = window.take();
+        assert!(pending.joins.changes.len() < 50 && pending.leaves.changes.len() == 1);
+        let JoinsAndLeaves { joins, leaves } = pending.take();
         let joined = joins.find("a").expect("updated").metas()[0].clone();
         assert_eq!((joined.phx_ref(), joined.phx_ref_prev()), (last.phx_ref(), Some(told.phx_ref())));
         assert_eq!(leaves.find("a").expect("updated").metas(), [told]);

@@ -1,4 +1,4 @@
-//! An adaptive limit, the window, for how many requests the backend gets at a time. Without it, a backend that handles
+//! An adaptive limit for how many requests the backend gets at a time. Without it, a backend that handles
 //! one request after the other would answer all of them too late, and the retries would keep it overloaded for ever.
 
 use std::time::Duration;
@@ -71,32 +71,32 @@ mod tests {
 
     /// Sends 1,000 requests to a backend with this many threads. Returns the number of timeouts and the last size.
     fn run(threads: usize, millis: u64, keeps_alive: bool) -> (usize, usize) {
-        let (mut window, mut free_at) = (ConcurrencyLimit::new(), vec![Duration::ZERO; threads]);
+        let (mut limit, mut free_at) = (ConcurrencyLimit::new(), vec![Duration::ZERO; threads]);
         let (mut now, mut ends, mut timeouts) = (Duration::ZERO, BTreeSet::<(Duration, Duration, usize)>::new(), 0);
         for request in 0..1_000 {
-            while ends.len() >= window.size() {
+            while ends.len() >= limit.size() {
                 let (end, took, _) = ends.pop_first().unwrap();
                 now = end;
                 if took < TIMEOUT {
-                    window.handle_answer(took, keeps_alive);
+                    limit.handle_answer(took, keeps_alive);
                 } else {
                     timeouts += 1;
-                    window.handle_timeout();
+                    limit.handle_timeout();
                 }
-                window.handle_end();
+                limit.handle_end();
             }
             // The backend also handles a request that has timed out.
             let thread = free_at.iter_mut().min().unwrap();
             *thread = now.max(*thread) + Duration::from_millis(millis);
             let took = TIMEOUT.min(*thread - now);
-            window.handle_start();
+            limit.handle_start();
             ends.insert((now + took, took, request));
         }
-        (timeouts, window.size())
+        (timeouts, limit.size())
     }
 
     #[test]
-    fn the_window_fits_the_backend() {
+    fn the_limit_fits_the_backend() {
         for (threads, millis, keeps_alive, max_timeouts, sizes) in [
             (1, 10, false, 0, 4..=4),
             (1, 1_000, false, 0, 4..=4),
