@@ -56,7 +56,7 @@ pub(crate) struct LogStream {
     /// The last information about the account. `Null` if NATS has given none.
     account: Mutex<Value>,
     /// Locked while this node looks at the stream or changes it. Holds the result of the last look.
-    turn: tokio::sync::Mutex<Option<StreamLook>>,
+    last_look: tokio::sync::Mutex<Option<StreamLook>>,
     /// The settings that the stream had at the end of the last look.
     seen: Mutex<Option<Config>>,
     /// The subject to which nodes publish the entries.
@@ -103,7 +103,7 @@ impl LogStream {
             settings,
             limits: Mutex::new(StreamLimits { wanted: limits, may_lower: true, applied: limits, is_refused: false }),
             account: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
+            last_look: tokio::sync::Mutex::default(),
             seen: Mutex::default(),
             subject: subjects.log().into(),
             warned: Mutex::default(),
@@ -161,9 +161,9 @@ impl LogStream {
     /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
     pub(crate) async fn ensure(&self, client: &NatsClient) -> Result<State, Fault> {
         let called_at = Instant::now();
-        let mut turn = self.turn.lock().await;
+        let mut last_look = self.last_look.lock().await;
         // Calls that have waited share an answer that is newer than they are. Each would otherwise add a round trip.
-        if let Some(look) = &*turn
+        if let Some(look) = &*last_look
             && look.asked_at > called_at
             && !self.is_outdated()
         {
@@ -172,7 +172,7 @@ impl LogStream {
         let limits = self.limits.lock().wanted;
         let look = self.create_or_update(client).await?;
         self.limits.lock().applied = limits;
-        Ok(turn.insert(look).state.clone())
+        Ok(last_look.insert(look).state.clone())
     }
 
     /// The settings that this node wants if NATS has the space.
@@ -192,7 +192,7 @@ impl LogStream {
         Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
     }
 
-    /// Makes one look at the stream. The caller holds `turn`.
+    /// Makes one look at the stream. The caller holds `last_look`.
     async fn create_or_update(&self, client: &NatsClient) -> Result<StreamLook, Fault> {
         let mut asked_at = Instant::now();
         let jetstream = &client.jetstream;

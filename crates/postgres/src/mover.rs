@@ -16,7 +16,7 @@ use wingbeat_base::random_u64;
 pub(crate) const MAX_MOVES_PER_READ: usize = 4;
 
 /// The least time between two moves of a node from the outbox to the log, except in a backlog. Each move wakes the
-/// other nodes, so without this interval the nodes would take turns to move a busy application's messages one by one.
+/// other nodes, so without this interval the nodes would alternate in moving a busy application's messages one by one.
 const MOVE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// For this time after it has connected, a node waits `MOVE_INTERVAL` between two moves of messages from the outbox to

@@ -1,14 +1,14 @@
-//! The interface through which a channel passes on its client's pushes before their turn. The channels of rooms use it
-//! for a room on another node, so that a push does not wait for the round trip of the one before.
+//! The interface through which a channel passes on its client's pushes before they are due. The channels of rooms use
+//! it for a room on another node, so that a push does not wait for the round trip of the one before.
 //!
-//! A push's *turn* comes when the channel has handled all earlier items of its mailbox, the queue of a busy channel.
+//! A push is *due* when the channel has handled all earlier items of its mailbox, the queue of a busy channel.
 
 use wingbeat_phoenix::{Name, PayloadRef};
 
 use super::outcome::Outcome;
 use crate::pubsub::BoxFuture;
 
-/// The outcome of a push that was forwarded. It is first polled at the push's turn, in place of `handle_in`. Dropping
+/// The outcome of a push that was forwarded. It is first polled when the push is due, in place of `handle_in`. Dropping
 /// it before that must have the effect of [`PushForwarder::withdraw`].
 pub type ForwardedOutcome = BoxFuture<'static, Outcome>;
 

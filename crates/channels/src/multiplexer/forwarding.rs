@@ -1,7 +1,7 @@
 //! Offers the pushes in a mailbox to their channel's [`PushForwarder`]. The channel of a room on another node has one.
 //! It sends each push ahead to that node, so that the push need not wait for the round trip of the one before.
 //!
-//! A forwarded push stays in the mailbox until its turn, and only its outcome is on the way. So it counts towards the
+//! A forwarded push stays in the mailbox until it is due, and only its outcome is on the way. So it counts towards the
 //! same limits as any other push, its reply keeps its order, and a leave waits behind it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -55,7 +55,7 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Handles a forwarded push whose turn has come: waits for its outcome, as if that were a callback.
+    /// Handles a forwarded push that is due: waits for its outcome, as if that were a callback.
     pub(super) fn await_forwarded(
         &mut self,
         topic: &Topic,

@@ -4,7 +4,7 @@
 //! sets any, and otherwise by the module `backpressure`. One leave, and the channel's own alarms, have space even in a
 //! full mailbox.
 //!
-//! A push for a room on another node can be *forwarded* to that node before its turn. It then stays in the mailbox, so
+//! A push for a room on another node can be *forwarded* to that node before it is due. It then stays in the mailbox, so
 //! that its reply is still sent in order.
 //!
 //! A stored message has no topic of its own. This file never needs the topic, so it reads with `to_message("")`.
@@ -85,7 +85,7 @@ pub(super) struct Mailbox {
     forwarded: Option<Box<ForwardedPushes>>,
 }
 
-/// The first items of a mailbox, which the module `forwarding` has passed on before their turn.
+/// The first items of a mailbox, which the module `forwarding` has passed on before they were due.
 #[derive(Default)]
 struct ForwardedPushes {
     /// The outcome of each of these items.
@@ -211,7 +211,7 @@ impl Mailbox {
         self.forwarded.get_or_insert_default().outcomes.push_back(outcome);
     }
 
-    /// Records that the message of [`next_to_forward`](Self::next_to_forward) must wait for its turn.
+    /// Records that the message of [`next_to_forward`](Self::next_to_forward) must wait until it is due.
     pub(super) fn note_not_forwardable(&mut self) {
         self.forwarded.get_or_insert_default().is_blocked = true;
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
 
-/// Starts a thread that triggers `rate` messages a second, by sending each message's due time to the next connection in
-/// turn. At `until`, the thread drops the senders, which makes the connections stop sending.
+/// Starts a thread that triggers `rate` messages a second, by sending each message's due time to the next connection,
+/// round-robin. At `until`, the thread drops the senders, which makes the connections stop sending.
 pub(super) fn start(rate: f64, begin: Instant, until: Instant, connections: Vec<UnboundedSender<Instant>>) {
     thread::spawn(move || {
         crate::system::sleep_precisely();
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_take_turns_and_no_message_is_early() {
+    fn connections_alternate_and_no_message_is_early() {
         let begin = Instant::now();
         let (senders, mut receivers): (Vec<_>, Vec<_>) = (0..3).map(|_| tokio::sync::mpsc::unbounded_channel()).unzip();
         start(10_000.0, begin, begin + Duration::from_millis(1), senders);

@@ -56,8 +56,8 @@ pub(crate) struct ArrivingMessage {
     unasked: Duration,
     /// How much had arrived at the beginning of the period.
     paced_bytes: usize,
-    /// The ledger's `turns` at the last check, if the message may wait for as long as the queue moves.
-    seen_turns: Option<u64>,
+    /// The ledger's `advances` at the last check, if the message may wait for as long as the queue moves.
+    seen_advances: Option<u64>,
 }
 
 impl ArrivingMessage {
@@ -73,14 +73,14 @@ impl ArrivingMessage {
             elapsed: Duration::ZERO,
             unasked: Duration::ZERO,
             paced_bytes: 0,
-            seen_turns: None,
+            seen_advances: None,
         }
     }
 
     /// Limits only the time in which no waiting message is admitted. That suits the client of a loop: all loops ask at
     /// once after a stall of the application, and their clients have no protocol for sending a message again.
     pub(crate) fn wait_while_queue_moves(&mut self) {
-        self.seen_turns = Some(0);
+        self.seen_advances = Some(0);
     }
 
     pub(crate) fn state(&self) -> MessageState {
@@ -153,15 +153,15 @@ impl ArrivingMessage {
 
     /// Tries again to admit a waiting message. If its time is over, this is the last try.
     fn check_wait(&mut self, max_wait: Duration) {
-        if let Some(seen_turns) = &mut self.seen_turns {
-            let turns = self.charge.holder.with_ledger(|ledger, _| ledger.turns);
-            if std::mem::replace(seen_turns, turns) != turns {
+        if let Some(seen_advances) = &mut self.seen_advances {
+            let advances = self.charge.holder.with_ledger(|ledger, _| ledger.advances);
+            if std::mem::replace(seen_advances, advances) != advances {
                 self.elapsed = Duration::ZERO;
             }
         }
         let waited = self.elapsed;
         // While the queue moves, such a message gets its memory without another client losing its messages.
-        let needs_stuck_memory = self.seen_turns.is_none() || waited >= PACE_PERIOD.min(max_wait / 2);
+        let needs_stuck_memory = self.seen_advances.is_none() || waited >= PACE_PERIOD.min(max_wait / 2);
         self.decide(|ledger, key| {
             if needs_stuck_memory {
                 ledger.end_stuck_holders();

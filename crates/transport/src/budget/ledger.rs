@@ -67,8 +67,8 @@ pub(super) struct InputLedger {
     /// The admitted messages whose size is unknown.
     growing: BTreeSet<QueuePlace>,
     last_ticket: u64,
-    /// How often a new message was admitted in its turn.
-    pub(super) turns: u64,
+    /// How often a new message was admitted as the next in the queue.
+    pub(super) advances: u64,
     /// When `end_stuck_holders` last searched the accounts.
     searched_at: Option<Instant>,
     /// The keys of the accounts whose holders must learn of a decision.
@@ -284,8 +284,9 @@ impl InputLedger {
         self.decided.push(key);
     }
 
-    /// Admits the waiting messages whose turn it is. Then admits the message of this account out of turn, if it fits.
-    /// In a short budget, such messages get only an eighth together, so they cannot keep a larger one out for ever.
+    /// Admits the waiting messages that are next in the queue. Then admits the message of this account out of order, if
+    /// it fits. In a short budget, such messages get only an eighth together, so they cannot keep a larger one out for
+    /// ever.
     pub(super) fn try_to_admit(&mut self, key: usize) {
         self.admit_waiting();
         let account = &self.accounts[key];
@@ -313,7 +314,7 @@ impl InputLedger {
         let account = &self.accounts[key];
         let Some(QueuePlace::Begun { ticket } | QueuePlace::New { ticket }) = account.place else { return };
         let has_passed = if account.has_begun() { account.has_passed } else { !self.is_next(key) };
-        self.turns += u64::from(!account.has_begun() && self.is_next(key));
+        self.advances += u64::from(!account.has_begun() && self.is_next(key));
         let place = QueuePlace::Begun { ticket };
         self.return_ticket(key);
         if self.accounts[key].may_grow {

@@ -136,7 +136,7 @@ impl Mounted {
         router
     }
 
-    /// Chooses the workers in turn, so that they get about the same number of connections.
+    /// Chooses the workers round-robin, so that they get about the same number of connections.
     fn next_worker(&self) -> WorkerId {
         let count = self.next.fetch_add(1, Ordering::Relaxed);
         let at = count % self.server.workers.len();

@@ -1,4 +1,4 @@
-//! Accepts the connections of all workers, and passes them to the workers in turn. The server uses this where the
+//! Accepts the connections of all workers, and passes them to the workers round-robin. The server uses this where the
 //! kernel does not spread connections over several listeners. It has its own thread, so that a busy worker delays only
 //! its own connections.
 

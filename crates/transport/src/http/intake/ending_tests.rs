@@ -204,7 +204,7 @@ async fn waiting_bodies_may_fill_a_connection_window_that_has_grown_beyond_that_
 
 #[tokio::test(start_paused = true)]
 async fn a_body_may_be_dropped_at_any_moment_while_h2_catches_up() {
-    for turns in 0..8 {
+    for yields in 0..8 {
         for end in [UploadEnd::EndStream, UploadEnd::Trailers] {
             let mut client = connect(true).await;
             let case = Case { body_bytes: LARGE_BYTES, has_content_length: true, end: End::OwnFrame(end) };
@@ -212,7 +212,7 @@ async fn a_body_may_be_dropped_at_any_moment_while_h2_catches_up() {
             client.send(0, 16_000, 0).await;
             let body = client.uploads[0].body.take();
             tokio::spawn(async move {
-                for _ in 0..turns {
+                for _ in 0..yields {
                     tokio::task::yield_now().await;
                 }
                 drop(body);

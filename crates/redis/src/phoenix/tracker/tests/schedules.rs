@@ -37,7 +37,7 @@ struct World {
     users: [Vec<u64>; 5],
     cut_for: [u32; 5],
     last_id: u64,
-    /// For each delivery in turn: whether it is lost.
+    /// For each delivery, in order: whether it is lost.
     losses: VecDeque<bool>,
     requests: usize,
 }
