@@ -98,7 +98,7 @@ impl<'a> SecondReading<'a> {
 
     /// Puts `name` in front of the path to the failed field. An error passes through the innermost array or object
     /// first, so the path is built from its end.
-    fn note(&self, name: fmt::Arguments<'_>) {
+    fn note_failure_in(&self, name: fmt::Arguments<'_>) {
         let mut failed_at = self.failed_at.borrow_mut();
         let dot = if failed_at.is_empty() || failed_at.starts_with('[') { "" } else { "." };
         *failed_at = format!("{name}{dot}{failed_at}");
@@ -269,7 +269,7 @@ impl<'a, 'm, A: de::SeqAccess<'m>> de::SeqAccess<'a> for RepairingAccess<'a, 'm,
     fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         let element = self.inner.next_element_seed(RepairingAdapter { inner: seed, text: self.text });
         if element.is_err() {
-            self.text.note(format_args!("[{}]", self.count));
+            self.text.note_failure_in(format_args!("[{}]", self.count));
         }
         self.count += 1;
         element
@@ -295,7 +295,7 @@ impl<'a, 'm, A: de::MapAccess<'m>> de::MapAccess<'a> for RepairingAccess<'a, 'm,
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         let value = self.inner.next_value_seed(RepairingAdapter { inner: seed, text: self.text });
         if value.is_err() {
-            self.text.note(format_args!("{}", self.key.map_or("?", shorten)));
+            self.text.note_failure_in(format_args!("{}", self.key.map_or("?", shorten)));
         }
         value
     }

@@ -327,7 +327,7 @@ fn decode(row: &Row) -> Result<LogRow, Fault> {
         OF_NODE => Bytes::copy_from_slice(body),
         kind => {
             // An unknown `kind`, from a later version of the schema, becomes one malformed message, so that clients get
-            // a gap.
+            // the report of a gap.
             let body = if kind == OF_OUTBOX { body } else { &[0; 3] };
             // Each message has three fields, separated by zero bytes: its topic, its event and its JSON.
             let fields = Vec::from_iter(body.split(|byte| *byte == 0));

@@ -67,9 +67,9 @@ impl ConnectionHandle {
     /// If `poll` blocks the worker, the log names the connection's handler.
     #[inline]
     pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.inbox.observed().note(WorkerActivity::AfterAwait, self.id.index);
+        self.inbox.observed().note_activity(WorkerActivity::AfterAwait, self.id.index);
         let polled = poll();
-        self.inbox.observed().note(WorkerActivity::Task, 0);
+        self.inbox.observed().note_activity(WorkerActivity::Task, 0);
         polled
     }
 

@@ -32,7 +32,7 @@ const URGENT_MILLIS: u64 = 20_000;
 
 /// The payload of `phx_expiring` and `phx_channel_expiring`.
 #[derive(Default, serde::Deserialize)]
-struct ExpiryNotice {
+struct ExpiryReminder {
     topic: Option<String>,
     expires_in_ms: Option<u64>,
 }
@@ -77,10 +77,10 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Handles the server's notice that the token of the socket, or of one channel, expires soon.
+    /// Handles the server's reminder that the token of the socket, or of one channel, expires soon.
     pub(super) fn handle_expiring(&mut self, incoming: &Incoming<'_>, now: Instant) {
-        let notice = incoming.payload.to_payload().ok().and_then(|payload| payload.parse().ok());
-        let ExpiryNotice { topic, expires_in_ms } = notice.unwrap_or_default();
+        let reminder = incoming.payload.to_payload().ok().and_then(|payload| payload.parse().ok());
+        let ExpiryReminder { topic, expires_in_ms } = reminder.unwrap_or_default();
         let is_urgent = expires_in_ms.is_some_and(|millis| millis < URGENT_MILLIS);
         if incoming.event == events::EXPIRING {
             if is_urgent {
@@ -201,7 +201,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Notes whether the server accepts the token of a channel without having asked for it. Another server might
+    /// Records whether the server accepts the token of a channel without having asked for it. Another server might
     /// broadcast the token. So any error clears the flag: after a lost connection, the server may differ.
     fn note_server_support(&mut self, answer: &Result<Payload, PushError>) {
         let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());

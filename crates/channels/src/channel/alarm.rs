@@ -18,21 +18,21 @@ use crate::worker::post;
 
 /// How long before an expiry a client is first asked to renew its credentials. If their lifetime is less than twice
 /// this time, the client is asked after half of the lifetime.
-const FIRST_NOTICE_LEAD: Duration = Duration::from_secs(150);
+const FIRST_REMINDER_LEAD: Duration = Duration::from_secs(150);
 
-/// The shortest time between two notices that ask a client to renew its credentials.
+/// The shortest time between two reminders that ask a client to renew its credentials.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 
-/// The longest time between two notices for credentials that have already expired.
+/// The longest time between two reminders for credentials that have already expired.
 const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The time of the next notice that asks a client to renew a socket or a channel, or else the `expiry`. The client
+/// The time of the next reminder that asks a client to renew a socket or a channel, or else the `expiry`. The client
 /// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
-pub(crate) fn next_notice(expiry: ExpiryTime) -> ExpiryTime {
+pub(crate) fn next_reminder(expiry: ExpiryTime) -> ExpiryTime {
     let remaining = expiry.remaining();
-    let until_first_notice = remaining.saturating_sub(FIRST_NOTICE_LEAD);
-    let pause = until_first_notice.max(remaining / 2).max(MIN_PAUSE);
+    let until_first_reminder = remaining.saturating_sub(FIRST_REMINDER_LEAD);
+    let pause = until_first_reminder.max(remaining / 2).max(MIN_PAUSE);
     expiry - remaining.saturating_sub(pause)
 }
 
@@ -92,7 +92,7 @@ impl Alarm {
         let task = tokio::spawn(async move {
             let Some(expiry) = &expiry else { return };
             loop {
-                let next = if asks_to_renew { next_notice(*expiry) } else { *expiry };
+                let next = if asks_to_renew { next_reminder(*expiry) } else { *expiry };
                 next.wait().await;
                 if expiry.has_passed() {
                     break;

@@ -24,7 +24,7 @@ mod task;
 mod tracking;
 
 pub(crate) use actor::{Activation, Actor, CallbackEnd};
-pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm, next_notice};
+pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm, next_reminder};
 pub use ask::Ask;
 pub(crate) use command::{ChannelCommand, RenewalResult};
 pub use context::{Context, PushError};

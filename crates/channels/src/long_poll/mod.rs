@@ -88,7 +88,7 @@ impl HttpMount for LongPollMount {
 
 impl PollMountState {
     async fn answer(self: Arc<Self>, request: Request, body: RequestBody) -> Response {
-        self.opener.note(&request);
+        self.opener.note_request(&request);
         let params = match Params::of(&request) {
             Ok(params) => params,
             Err(error) => {

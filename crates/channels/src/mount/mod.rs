@@ -119,7 +119,7 @@ impl MountState {
 
 impl<S: Socket> Mount for SocketMount<S> {
     fn handle_request(&self, mut request: Request) -> Answer {
-        self.0.note(&request);
+        self.0.note_request(&request);
         let CheckedRequest { params, agreed, serializer } = match self.0.check(&mut request) {
             Ok(checked) => checked,
             Err(status) => return respond(status, ""),
@@ -193,7 +193,7 @@ impl MountState {
 
     /// Logs the request, and starts the endpoint's `PubSub` if it has not started yet. Call this for every request,
     /// before any check.
-    fn note(&self, request: &Request) {
+    fn note_request(&self, request: &Request) {
         self.endpoint.pubsub().start(&request.workers);
         note_request(self.options.transport_log, request, &self.telemetry.redaction);
     }

@@ -61,8 +61,8 @@ impl<S: Socket> SocketMount<S> {
 
 /// Accepts long-poll sessions.
 impl<S: Socket> Opener for SocketMount<S> {
-    fn note(&self, request: &Request) {
-        self.0.note(request);
+    fn note_request(&self, request: &Request) {
+        self.0.note_request(request);
     }
 
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
@@ -94,8 +94,8 @@ struct SseOpener<S: Socket> {
 }
 
 impl<S: Socket> Opener for SseOpener<S> {
-    fn note(&self, request: &Request) {
-        self.mount.note(request);
+    fn note_request(&self, request: &Request) {
+        self.mount.note_request(request);
     }
 
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {

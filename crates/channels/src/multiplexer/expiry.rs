@@ -18,7 +18,7 @@ use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
-use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_notice};
+use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_reminder};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState};
@@ -117,8 +117,8 @@ impl OpenSocket<'_> {
         }
         let Some(index) = self.slots.find_instance(alarm.instance) else { return };
         let remaining = due.map_or(Duration::ZERO, ExpiryTime::remaining);
-        let notice = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
-        if let Ok(payload) = &Payload::json(&notice) {
+        let reminder = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
+        if let Ok(payload) = &Payload::json(&reminder) {
             let topic = &Topic::from(events::PHOENIX);
             self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::CHANNEL_EXPIRING, payload }, cx);
         }
@@ -200,5 +200,5 @@ fn deadline_of(expires_at: Option<SystemTime>) -> ExpiryTime {
 
 /// Sets the alarm for the next request to renew, or for the deadline.
 fn next_alarm(deadline: ExpiryTime, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
-    ExpiryAlarm::set(next_notice(deadline), cx)
+    ExpiryAlarm::set(next_reminder(deadline), cx)
 }

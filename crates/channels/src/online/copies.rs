@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use wingbeat_phoenix::Payload;
 
 use super::ledger::{LedgerEntry, ReportLedger};
-use super::output::{OnlineNotice, OnlineOutput};
+use super::output::{OnlineLogLine, OnlineOutput};
 use crate::presence::PresenceKey;
 use crate::times::ONLINE_GONE_AFTER;
 
@@ -276,7 +276,7 @@ impl LedgerReplica {
         if !is_first && version.ledger_id != self.version.ledger_id {
             let leaving = self.ledger.waiting().filter(|id| !self.ledger.is_online(id));
             missing.extend(self.ledger.online().iter().chain(leaving).filter(|id| !ledger.is_online(id)).cloned());
-            output.notices.push(OnlineNotice::OtherLedger(missing.len()));
+            output.log_lines.push(OnlineLogLine::OtherLedger(missing.len()));
             output.send_arrivals(None, missing.iter().cloned());
         }
         self.ledger = ledger;

@@ -14,7 +14,7 @@ use super::clock::next_micros;
 use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
 use super::ledger::{LedgerEntry, ReportLedger};
-use super::output::{OnlineNotice, OnlineOutput};
+use super::output::{OnlineLogLine, OnlineOutput};
 use crate::presence::PresenceKey;
 use crate::times::ONLINE_TICK;
 
@@ -114,7 +114,7 @@ impl Differences {
             if ledger.queued(id).is_empty() {
                 first.push(id.clone());
             }
-            let micros = next_micros(copies.newest_micros(), wall, &mut output.notices);
+            let micros = next_micros(copies.newest_micros(), wall, &mut output.log_lines);
             copies.write(LedgerEntry::Queued(ChangeRecord::new(id, is_online, micros, random)));
             true
         };
@@ -126,7 +126,7 @@ impl Differences {
             !is_queued
         });
         if left_out > 0 {
-            output.notices.push(OnlineNotice::QueueFull(left_out));
+            output.log_lines.push(OnlineLogLine::QueueFull(left_out));
         }
         first
     }

@@ -19,7 +19,7 @@ use wingbeat_transport::{TaskGuard, Workers};
 use super::calls::ReportAttempt;
 use super::link::OnlineLink;
 use super::node::{OnlineNode, Standing};
-use super::output::OnlineNotice;
+use super::output::OnlineLogLine;
 use super::{OnlineService, Retry, reporter};
 use crate::history::now;
 use crate::presence::PresenceKey;
@@ -173,11 +173,11 @@ impl OnlineDriver {
                 link.send(to.as_deref(), message.borrow());
             }
         }
-        for notice in self.node.output.notices.drain(..) {
-            match notice {
-                OnlineNotice::Reporting => tracing::info!("{notice}"),
-                OnlineNotice::QueueFull(_) if self.full_log.admit().is_none() => {}
-                _ => tracing::warn!("{notice}"),
+        for line in self.node.output.log_lines.drain(..) {
+            match line {
+                OnlineLogLine::Reporting => tracing::info!("{line}"),
+                OnlineLogLine::QueueFull(_) if self.full_log.admit().is_none() => {}
+                _ => tracing::warn!("{line}"),
             }
         }
     }

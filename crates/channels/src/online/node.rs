@@ -25,7 +25,7 @@ use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
 use super::differences::Differences;
 use super::ledger::LedgerEntry;
-use super::output::{OnlineNotice, OnlineOutput};
+use super::output::{OnlineLogLine, OnlineOutput};
 use crate::history::Moment;
 use crate::presence::{PresenceKey, Replica};
 use crate::times::{LEASE_DURATION, ONLINE_TICK};
@@ -257,7 +257,7 @@ impl OnlineNode {
     pub(super) fn say_goodbye(&mut self) {
         let users = self.copies.ledger().waiting().len();
         if users > 0 && self.is_alone() {
-            self.output.notices.push(OnlineNotice::QueueLost(users));
+            self.output.log_lines.push(OnlineLogLine::QueueLost(users));
         }
         self.copies.say_goodbye(self.differences.arrivals.keys().cloned(), &mut self.output);
         self.connected.say_goodbye(&mut self.output);
@@ -298,7 +298,7 @@ impl OnlineNode {
         }
         // Begin to report once this node has all changes that the other nodes had made by the time of the election.
         if matches!(self.role, ReportingRole::Elected(at) if complete_until >= Some(at)) {
-            self.output.notices.push(OnlineNotice::Reporting);
+            self.output.log_lines.push(OnlineLogLine::Reporting);
             let term = self.copies.begin(generation, (self.random)(), &mut self.output);
             self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
             let unconfirmed = self.copies.ledger().waiting().cloned().collect();

@@ -10,14 +10,14 @@ pub(super) struct OnlineOutput {
     /// Each message with its receiver, or `None` for all nodes. Those of the module `connected` are binary, and those
     /// of `copies` are JSON. The driver must keep their order, but may drop any of them.
     pub(super) messages: Vec<(Option<Arc<str>>, Payload)>,
-    pub(super) notices: Vec<OnlineNotice>,
+    pub(super) log_lines: Vec<OnlineLogLine>,
     /// The size of the largest message that the driver can send.
     pub(super) max_message_bytes: usize,
 }
 
 /// Something that an operator should know.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum OnlineNotice {
+pub(super) enum OnlineLogLine {
     #[error("this node now reports who is online")]
     Reporting,
     #[error("the queue of online reports is full: for {0} users, only the latest state will follow")]

@@ -84,7 +84,7 @@ impl HttpMount for SseMount {
 
 impl SseMountState {
     async fn answer(&self, request: &Request) -> Response {
-        self.opener.note(request);
+        self.opener.note_request(request);
         let (params, query) = match self.check(request) {
             Ok(checked) => checked,
             Err(response) => return *response,

@@ -137,7 +137,7 @@ impl Deliveries {
     /// many such channels, and must be closed instead.
     #[must_use]
     pub(crate) fn dismiss(&self, channel: MemberId) -> bool {
-        self.dismissals.note(channel)
+        self.dismissals.note_dismissed(channel)
     }
 
     /// Forgets the kicked and expired channels of a connection that has ended, and so gets no replies anyway.

@@ -18,7 +18,7 @@ pub(super) struct Dismissals(RefCell<HashMap<ConnectionId, HashSet<u32>>>);
 impl Dismissals {
     /// Remembers that `channel` was kicked or has expired. Returns `false` if its connection has [`MAX_DISMISSED`] such
     /// channels already.
-    pub(super) fn note(&self, channel: MemberId) -> bool {
+    pub(super) fn note_dismissed(&self, channel: MemberId) -> bool {
         let mut dismissed = self.0.borrow_mut();
         let instances = dismissed.entry(channel.connection).or_default();
         let has_space = instances.len() < MAX_DISMISSED;

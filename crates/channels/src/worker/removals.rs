@@ -110,7 +110,7 @@ pub(crate) struct Removals {
 pub(crate) enum Missed {
     /// Logouts or kicks. They name an id, so they cannot concern a socket without one.
     Removals,
-    /// Also broadcasts from SQL. They can concern any client, and the end of its connection is its only notice.
+    /// Also broadcasts from SQL. They can concern any client, and only the end of its connection tells it so.
     Broadcasts,
 }
 

@@ -92,9 +92,9 @@ struct Installed {
 
 /// The source from which cargo installed `program`. `None` if cargo did not install it.
 fn installed(program: &Path) -> Option<DependencySource> {
-    let notes = fs::read(program.parent()?.parent()?.join(".crates2.json")).ok()?;
-    let notes: Installed = serde_json::from_slice(&notes).ok()?;
-    let package = notes.installs.keys().find(|package| package.starts_with(concat!(env!("CARGO_PKG_NAME"), " ")))?;
+    let record = fs::read(program.parent()?.parent()?.join(".crates2.json")).ok()?;
+    let record: Installed = serde_json::from_slice(&record).ok()?;
+    let package = record.installs.keys().find(|package| package.starts_with(concat!(env!("CARGO_PKG_NAME"), " ")))?;
     let (_, source) = package.strip_suffix(')')?.split_once('(')?;
     match source.split_once('+')? {
         ("registry" | "sparse", _) => Some(DependencySource::Published),
@@ -133,9 +133,9 @@ mod tests {
     fn source_of(package: &str) -> Option<DependencySource> {
         let root = std::env::temp_dir().join(format!("wingbeat-source-{}", std::process::id()));
         fs::create_dir_all(&root).unwrap();
-        let notes =
+        let record =
             serde_json::json!({ "installs": { "other 1.0.0 (git+https://a.test#1)": {}, package: { "bins": [] } } });
-        fs::write(root.join(".crates2.json"), notes.to_string()).unwrap();
+        fs::write(root.join(".crates2.json"), record.to_string()).unwrap();
         let source = installed(&root.join("bin/wingbeat"));
         fs::remove_dir_all(root).unwrap();
         source

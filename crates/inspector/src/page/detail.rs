@@ -173,7 +173,7 @@ mod tests {
 
     /// The page shows what follows the comma as a sentence.
     #[test]
-    fn the_note_on_invalid_text_is_a_sentence() {
+    fn the_remark_on_invalid_text_is_a_sentence() {
         assert_eq!(views(b"a\xff")[0]["name"], "Text, Bytes that are not valid UTF-8 are shown as \u{fffd}");
     }
 }

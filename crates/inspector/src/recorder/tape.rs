@@ -186,7 +186,7 @@ impl Tape {
         content.readers[from as usize].rejects_header(frame, &mut self.0.resources.pool.lock())
     }
 
-    /// Interprets the newest stored frame: notes a Close, joins fragments, checks the protocol and tracks topics.
+    /// Interprets the newest stored frame: records a Close, joins fragments, checks the protocol and tracks topics.
     fn join(&self, content: &mut TapeContent, from: Side, frame: &RawFrame<'_>) {
         // Stray bytes can look like a Close. The receiver fails at such a header, and reads no code.
         if frame.known_opcode() == Some(Opcode::Close)

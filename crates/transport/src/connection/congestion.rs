@@ -15,7 +15,7 @@ const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// groups count only in the total.
 const MAX_MISSED_GROUPS: usize = 256;
 
-/// The free space that the output queue needs, so that the handler can send the peer a notice about dropped messages.
+/// The free space that the output queue needs, so that the handler can send the peer a report about dropped messages.
 const DROP_REPORT_BYTES: usize = 2 << 10;
 
 impl ConnectionMut<'_> {
@@ -109,7 +109,7 @@ impl ConnectionMut<'_> {
     }
 
     /// Removes and returns the number of a message group (see `Shedding`), and how many of its messages were dropped.
-    /// Returns `None` if there is none, or while the output has no space for a notice to the peer about the drops.
+    /// Returns `None` if there is none, or while the output has no space for a report to the peer about the drops.
     pub(crate) fn take_missed(&mut self) -> Option<(u32, u64)> {
         let connection = &mut *self.connection;
         if connection.rare.as_ref()?.missed.is_empty() {

@@ -185,7 +185,7 @@ impl Handshakes {
             return Some(used);
         }
 
-        cx.turn.watchdog.note(WorkerActivity::Request, cx.index);
+        cx.turn.watchdog.note_activity(WorkerActivity::Request, cx.index);
         handle_answer(&mut cx, ask(mount, request, &self.server.config.redaction));
         Some(used)
     }

@@ -161,7 +161,7 @@ impl EventLoop {
                     poll_fn(|cx| worker.borrow_mut().poll_work(has_alarm.then_some(alarm.as_mut()), cx)).await;
                 }
                 if let Some(since) = since {
-                    spin.note(since.elapsed());
+                    spin.note_wait(since.elapsed());
                 }
             }
             worker.borrow_mut().run_turn(&mut events)?;
@@ -320,7 +320,7 @@ impl EventLoop {
         self.shut_down(begun);
 
         // Output.
-        self.turn.watchdog.note(WorkerActivity::Other, NO_CONNECTION);
+        self.turn.watchdog.note_activity(WorkerActivity::Other, NO_CONNECTION);
         self.turn.flush(WRITES_PER_TURN);
         self.turn.write_postponed();
         self.turn.carry_out();
@@ -399,7 +399,7 @@ impl EventLoop {
                 if let Some(mut connection) = self.turn.connection(index) {
                     connection.is_queued = false;
                 }
-                self.turn.watchdog.note(WorkerActivity::Other, NO_CONNECTION);
+                self.turn.watchdog.note_activity(WorkerActivity::Other, NO_CONNECTION);
                 self.serve_connection(index);
                 self.turn.register(index);
                 now = clock::now();

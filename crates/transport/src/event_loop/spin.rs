@@ -39,7 +39,7 @@ impl Spin {
     }
 
     /// Records how long the worker has waited for work, whether it slept or polled.
-    pub(crate) fn note(&mut self, waited: Duration) {
+    pub(crate) fn note_wait(&mut self, waited: Duration) {
         self.credit = if waited <= self.limit { (self.credit + 1).min(MAX_CREDIT) } else { self.credit / 2 };
     }
 }
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn without_a_limit_nobody_looks() {
         let mut spin = Spin::new(Duration::ZERO);
-        (0..100).for_each(|_| spin.note(Duration::ZERO));
+        (0..100).for_each(|_| spin.note_wait(Duration::ZERO));
         assert_eq!(spin.limit(), None);
     }
 
@@ -61,11 +61,11 @@ mod tests {
     fn it_looks_where_it_pays_and_stops_where_it_does_not() {
         let mut spin = Spin::new(LIMIT);
         assert_eq!(spin.limit(), None, "nothing is known yet");
-        (0..4).for_each(|_| spin.note(LIMIT));
+        (0..4).for_each(|_| spin.note_wait(LIMIT));
         assert_eq!(spin.limit(), Some(LIMIT));
-        (0..1000).for_each(|_| spin.note(Duration::from_micros(1)));
+        (0..1000).for_each(|_| spin.note_wait(Duration::from_micros(1)));
         let vain = (0..).take_while(|_| {
-            spin.note(Duration::from_millis(1));
+            spin.note_wait(Duration::from_millis(1));
             spin.limit().is_some()
         });
         assert_eq!(vain.count(), 2, "a busy past is soon forgotten");

@@ -43,7 +43,7 @@ impl RewoundStream {
             && written.is_ready()
             && let Some(progress) = &self.progress
         {
-            progress.note();
+            progress.note_write();
         }
         written
     }

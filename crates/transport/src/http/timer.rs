@@ -51,7 +51,7 @@ impl WriteProgress {
         self.0.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn note(&self) {
+    pub(crate) fn note_write(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 }

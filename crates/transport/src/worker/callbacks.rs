@@ -134,7 +134,7 @@ impl Turn {
     /// executed after these.
     fn run_job(&mut self, job: Job) {
         let later = take_commands();
-        self.watchdog.note(WorkerActivity::Job, 0);
+        self.watchdog.note_activity(WorkerActivity::Job, 0);
         if catch_unwind(AssertUnwindSafe(|| job(self))).is_err() {
             tracing::error!("a job in a worker's turn panicked");
         }
@@ -166,7 +166,7 @@ impl Context<'_> {
     /// Calls the connection's handler, if it has one. Commands that the callback posts are executed later.
     #[inline]
     pub(crate) fn call(&mut self, activity: WorkerActivity, callback: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
-        self.turn.watchdog.note(activity, self.index);
+        self.turn.watchdog.note_activity(activity, self.index);
         if let Some(Err(Panicked)) = self.catch(callback) {
             self.handle_panic();
         }

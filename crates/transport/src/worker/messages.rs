@@ -92,7 +92,7 @@ impl Context<'_> {
                 return (used > 0).then_some(used);
             }
 
-            self.turn.watchdog.note(WorkerActivity::Message, self.index);
+            self.turn.watchdog.note_activity(WorkerActivity::Message, self.index);
             let behind_bytes = self.behind_bytes();
             let run = self.catch(|handler, cx| {
                 let handler = if drops_input { &mut InputDropper } else { handler };
@@ -148,7 +148,7 @@ impl Context<'_> {
     /// Handles `count` bytes that were read directly into the memory of a large message, and delivers it if it is
     /// complete.
     pub(crate) fn take_payload(&mut self, count: usize) {
-        self.turn.watchdog.note(WorkerActivity::Message, self.index);
+        self.turn.watchdog.note_activity(WorkerActivity::Message, self.index);
         let behind_bytes = self.behind_bytes();
         let delivered = self.catch(|handler, cx| -> Result<(), ProtocolError> {
             let complete_message = cx.connection().protocol.handle_payload(count)?;

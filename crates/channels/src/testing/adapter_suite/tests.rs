@@ -20,8 +20,8 @@ enum AdapterFault {
     IgnoresIds,
     KnowsOnlyTheLastId,
     KnowsOnlyOwnIds,
-    NotesIdsTooLate,
-    NotesIdsTooEarly,
+    RecordsIdsTooLate,
+    RecordsIdsTooEarly,
     CutsIds,
     KeepsTheEpoch,
     RenewIgnoresTheEpoch,
@@ -100,11 +100,11 @@ impl SharedLog for FaultyLog {
             if is_known {
                 return Ok(());
             }
-            if self.fault == AdapterFault::NotesIdsTooLate {
+            if self.fault == AdapterFault::RecordsIdsTooLate {
                 yield_now().await;
             }
             ids.lock().push(id);
-            if self.fault == AdapterFault::NotesIdsTooEarly {
+            if self.fault == AdapterFault::RecordsIdsTooEarly {
                 yield_now().await;
             }
             let append = |entry| self.log.append(u64::from_be_bytes(random_bytes()), entry);
@@ -234,13 +234,13 @@ async fn a_log_that_knows_only_the_ids_of_one_node_fails() {
 #[tokio::test]
 #[should_panic(expected = r#"at once: expected the new entries ["raced"] in the shared log, got ["raced", "raced""#)]
 async fn a_race_between_appends_fails() {
-    run_suites(AdapterFault::NotesIdsTooLate).await;
+    run_suites(AdapterFault::RecordsIdsTooLate).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"repeated it: expected the new entries ["dropped"] in the shared log, got []"#)]
 async fn a_log_that_ignores_the_retry_of_a_dropped_append_fails() {
-    run_suites(AdapterFault::NotesIdsTooEarly).await;
+    run_suites(AdapterFault::RecordsIdsTooEarly).await;
 }
 
 #[tokio::test]

@@ -148,7 +148,7 @@ impl LifeMut<'_> {
         }
     }
 
-    /// Notes a limit, which also logs a warning, if the end of the wait loses input or output.
+    /// Records a limit, which also logs a warning, if the end of the wait loses input or output.
     #[inline]
     fn note_losses(&mut self, wait: CloseWait, queues: &Queues) {
         let loses_input = self.life.keeps_input_waiting(queues) || queues.has_undelivered_input;

@@ -253,7 +253,7 @@ mod tests {
         for (activity, index, checks) in
             [(WorkerActivity::Info, 7, 1), (WorkerActivity::Message, 8, 9), (WorkerActivity::Close, 9, 2)]
         {
-            watchdog.note(activity, index);
+            watchdog.note_activity(activity, index);
             assert_eq!(check(checks), [Finding::Working]);
         }
         let doing = ConnectionActivity { activity: WorkerActivity::Message, index: 8 };
@@ -269,7 +269,7 @@ mod tests {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
         for index in 0..1_000 {
-            watchdog.note(WorkerActivity::Message, index);
+            watchdog.note_activity(WorkerActivity::Message, index);
             assert_eq!(check(2), [Finding::Working]);
         }
         assert!(watchdog.suspect().is_some_and(|suspect| !suspect.blocks));
@@ -279,7 +279,7 @@ mod tests {
     fn a_worker_is_stuck_after_five_seconds_and_until_it_goes_on() {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
-        watchdog.note(WorkerActivity::Message, 8);
+        watchdog.note_activity(WorkerActivity::Message, 8);
         assert_eq!(check(250), [Finding::Working]);
         let doing = ConnectionActivity { activity: WorkerActivity::Message, index: 8 };
         assert_eq!(check(1_000), [Finding::Stuck(doing), Finding::StillStuck]);
@@ -294,7 +294,7 @@ mod tests {
             ((WorkerActivity::Close, 3), (WorkerActivity::Task, 0)),
         ] {
             let (watchdog, mut check) = awake();
-            watchdog.note(noted.0, noted.1);
+            watchdog.note_activity(noted.0, noted.1);
             assert_eq!(check(11), [Finding::Working, Finding::InTasks, Finding::Working]);
             watchdog.observed.wakes.store(2, Ordering::Relaxed);
             let doing = ConnectionActivity { activity: expected.0, index: expected.1 };

@@ -42,7 +42,7 @@ pub(crate) struct WorkerStatus {
 impl WorkerStatus {
     /// Stores what the worker is about to do for the connection at `index`.
     #[inline]
-    pub(crate) fn note(&self, activity: WorkerActivity, index: u32) {
+    pub(crate) fn note_activity(&self, activity: WorkerActivity, index: u32) {
         self.doing.store(ConnectionActivity { activity, index }.pack(), Ordering::Relaxed);
     }
 
@@ -102,10 +102,10 @@ impl Watchdog {
         self.observed.turns.store(self.turns, Ordering::Relaxed);
     }
 
-    /// As [`WorkerStatus::note`].
+    /// As [`WorkerStatus::note_activity`].
     #[inline]
-    pub(crate) fn note(&self, activity: WorkerActivity, index: u32) {
-        self.observed.note(activity, index);
+    pub(crate) fn note_activity(&self, activity: WorkerActivity, index: u32) {
+        self.observed.note_activity(activity, index);
     }
 
     /// The connection at `index` has a handler with this name from now on.

@@ -207,7 +207,7 @@ impl PresenceWorld {
     fn send(&mut self, from: usize, messages: Vec<(MessageTarget, Bytes)>) {
         for (to, message) in messages {
             assert!(message.len() <= self.max_bytes, "{} bytes of {}", message.len(), self.max_bytes);
-            self.note(from, &message);
+            self.note_coverage(from, &message);
             for node in (0..self.nodes.len()).filter(|node| *node != from) {
                 if let MessageTarget::Node(name) = &to
                     && **name != format!("n{node}")
@@ -227,7 +227,7 @@ impl PresenceWorld {
         }
     }
 
-    fn note(&mut self, from: usize, message: &[u8]) {
+    fn note_coverage(&mut self, from: usize, message: &[u8]) {
         // Only answers are counted. The second byte of a message is its kind, and 3 is an answer.
         if message[1] != 3 {
             return;

@@ -354,7 +354,7 @@ impl Case {
         self.finish(&self.life.unanswered());
         if end == EndAction::Lose {
             self.is_dropped = true;
-            self.note("drop".to_owned());
+            self.note_decision("drop".to_owned());
         }
     }
 
@@ -363,7 +363,7 @@ impl Case {
         if self.change(|life| life.linger()) && has_handler {
             let cause = if let Cause::Io(_) = closed.cause { "Io".to_owned() } else { format!("{:?}", closed.cause) };
             let text = format!("{cause} {} {}", closed.code.value(), closed.limit().unwrap_or_default());
-            self.note(format!("end({})", text.trim_end()));
+            self.note_decision(format!("end({})", text.trim_end()));
         }
     }
 
@@ -375,8 +375,8 @@ impl Case {
             match action {
                 Action::SendPing | Action::SendKeepAlivePing => self.send("Ping".to_owned()),
                 Action::SendClose(frame) => self.send(format!("Close {}", frame.code().value())),
-                Action::DiscardOutput => self.note("discard".to_owned()),
-                Action::ReportLimit(_) => self.note("warn".to_owned()),
+                Action::DiscardOutput => self.note_decision("discard".to_owned()),
+                Action::ReportLimit(_) => self.note_decision("warn".to_owned()),
                 Action::TellLoop => self.tell_progress(),
                 Action::EndCongestion => {}
             }
@@ -388,10 +388,10 @@ impl Case {
         if let Network::Lost { .. } = self.network {
             self.swallowed_bytes += 10;
         }
-        self.note(frame);
+        self.note_decision(frame);
     }
 
-    fn note(&mut self, text: String) {
+    fn note_decision(&mut self, text: String) {
         self.log.push(((TICK * self.now).as_secs(), text));
     }
 }
