@@ -12,7 +12,7 @@ use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
 
-/// The memory that an envelope takes beside its topic and its payload.
+/// An envelope's memory, excluding its topic and its payload.
 const ENVELOPE_BYTES: usize = 256;
 
 /// Receives envelopes of other nodes, in the order of their arrival.

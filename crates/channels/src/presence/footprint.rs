@@ -3,7 +3,7 @@
 
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 
-/// The estimated memory of a presence beside its topic, key and meta. A presence in a crowded topic takes less.
+/// The estimated memory of a presence, excluding its topic, key and meta. A presence in a crowded topic takes less.
 const PRESENCE_BYTES: usize = 448;
 
 /// Counts the presences of one set, whose metas have the type `M`.

@@ -122,7 +122,7 @@ impl Meta {
             text.push_str(members);
         }
         text.push('}');
-        Self(Arc::from(RawValue::from_string(text).expect("an object with members more")))
+        Self(Arc::from(RawValue::from_string(text).expect("adding fields keeps the JSON valid")))
     }
 
     /// Reads the meta of another node; `None` if it is invalid.

@@ -122,7 +122,7 @@ pub(super) struct InputUsage {
     paused_bytes: usize,
     /// New messages that wait for their admission.
     waiting_bytes: usize,
-    /// Ended holders and refused messages. Their own threads free this memory soon.
+    /// Bytes that will be freed soon: those of ended holders and of refused messages. Their own threads free them.
     pub(super) leaving_bytes: usize,
     /// The number of accounts with charges.
     charged_accounts: usize,
