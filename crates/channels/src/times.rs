@@ -68,7 +68,7 @@ const _: () = {
     assert!(is_less(LEASE_IN_DOUBT.saturating_add(LEASE_REQUEST_TIMEOUT), LEASE_SERVES));
     // A node stops before another can take over, even if its clock is slow.
     assert!(is_less(LEASE_SERVES, LEASE_DURATION));
-    // Nodes give a silent node up only when it no longer reports, and when its rooms can be claimed.
+    // Nodes give a silent node up only when it no longer reports, and when its rooms can be acquired.
     assert!(is_less(LEASE_SERVES, ONLINE_GONE_AFTER) && is_less(LEASE_DURATION, ROOMS_GONE_AFTER));
     // A node notices its own outage before it gives up the other nodes.
     assert!(is_less(ONLINE_PAUSES_AFTER.saturating_add(ONLINE_TICK), ONLINE_GONE_AFTER));

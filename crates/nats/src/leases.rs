@@ -117,7 +117,7 @@ impl Leases for BrokerLeases {
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
         let key = TopicKey::of(topic);
         let subject = self.calls.engine().subjects.topic(topic);
-        self.call(Some(Claim::NoLease), move |ledger| ledger.claim(lease, key, subject))
+        self.call(Some(Claim::NoLease), move |ledger| ledger.acquire(lease, key, subject))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {

@@ -1,8 +1,8 @@
 //! The leases of the cluster and the owners of its topics, as JSON records in one stream. If NATS loses the stream, it
 //! loses the epoch, too. `own_lease.rs` notices the loss of the last records.
 //!
-//! A lease says that a node is alive, and expires unless the node renews it. A node claims a topic under its lease, and
-//! owns the topic until it releases it or the lease ends. The epoch is a random number that identifies the stream's
+//! A lease says that a node is alive, and expires unless the node renews it. A node acquires a topic under its lease,
+//! and owns the topic until it releases it or the lease ends. The epoch is a random number that identifies the stream's
 //! contents: a different epoch shows that they were lost.
 //!
 //! Nodes of different releases use the same records, so these must keep their form. Their subjects begin with
@@ -14,8 +14,8 @@
 //! | `lease.LEASE`, in 16 hexadecimal digits | `{"node":"a","epoch":1,"duration_micros":1}`, or `null` after its end |
 //! | `topic.HASH`, the topic's SHA-256 in hexadecimal | `{"lease":1}`, or `{"lease":0}` after a release |
 //!
-//! Each granted claim has a generation, which orders the owners of a topic. It is a timestamp on the clock of NATS,
-//! between the write of the topic's record and the answer to its claim.
+//! Each granted acquisition has a generation, which orders the owners of a topic. It is a timestamp on the clock of
+//! NATS, between the write of the topic's record and the answer to its acquisition.
 //!
 //! The records have no expiry in NATS, because each replica would expire them at another moment. Instead, a node that
 //! finds an expired lease replaces its record by `null`. This write and a renewal are both a compare-and-set, so only
@@ -78,8 +78,8 @@ pub(crate) struct LocalLeaseState {
     clock: NatsClock,
     own: Mutex<HashMap<u64, Arc<OwnLease>>>,
     holders: Mutex<HashMap<u64, CachedHolder>>,
-    /// Whether the topic that this node has last claimed already had a record in NATS. If so, the next topic probably
-    /// has one too, so the next claim reads the record first, instead of trying a write that would fail.
+    /// Whether the topic that this node has last acquired already had a record in NATS. If so, the next topic probably
+    /// has one too, so the next acquisition reads the record first, instead of trying a write that would fail.
     expects_record: AtomicBool,
 }
 
@@ -118,7 +118,7 @@ impl LocalLeaseState {
     }
 }
 
-/// Begins, renews and ends leases, and claims and releases topics, over one connection to NATS.
+/// Begins, renews and ends leases, and acquires and releases topics, over one connection to NATS.
 #[derive(Clone)]
 pub(crate) struct LeaseLedger {
     pub(crate) records: LeaseStream,
@@ -209,7 +209,7 @@ impl LeaseLedger {
     ///
     /// Each attempt has three steps. If a step finds that the topic's record has changed, the next attempt begins with
     /// the new record.
-    pub(crate) async fn claim(self, lease: u64, key: TopicKey, subject: String) -> Result<Claim, Fault> {
+    pub(crate) async fn acquire(self, lease: u64, key: TopicKey, subject: String) -> Result<Claim, Fault> {
         let Some(own) = self.local.own(lease) else { return Ok(Claim::NoLease) };
         // If the topic probably has no record, skip the first read. A wrong guess only makes the first write fail.
         let expects_record = &self.local.expects_record;
@@ -233,8 +233,8 @@ impl LeaseLedger {
                 continue;
             };
 
-            // Step 3: the claim counts only after a later write of the lease's record (`own_lease.rs` says why). The
-            // time of that write becomes the generation.
+            // Step 3: the acquisition counts only after a later write of the lease's record (`own_lease.rs` says why).
+            // The time of that write becomes the generation.
             let generation = match own.extend(&self.records, Instant::now()).await? {
                 Some(stamp) => stamp.micros,
                 None => return Ok(Claim::NoLease),
@@ -255,7 +255,7 @@ impl LeaseLedger {
     pub(crate) async fn release(self, key: TopicKey, subject: String, generation: u64) -> Result<(), Fault> {
         let Some((lease, own, sequence)) = self.local.find_grant(key, generation) else { return Ok(()) };
         // A stream that has lost records reuses their sequence numbers, so the release could replace the record of
-        // another node. A recent write of the lease proves that NATS has not lost the claim.
+        // another node. A recent write of the lease proves that NATS has not lost the acquisition.
         let since = Instant::now().checked_sub(TRUST_WRITE).unwrap_or_else(Instant::now);
         while own.extend(&self.records, since).await?.is_some() {
             let is_released =

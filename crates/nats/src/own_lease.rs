@@ -1,8 +1,8 @@
 //! A lease that this node has begun, and the check that NATS has not lost a write that it confirmed for this lease.
 //!
-//! After a power failure, the file of a server can lack its last records. So a claim counts only once a later write of
-//! the lease's record is confirmed. If NATS loses the claim, it also loses that write, and the next compare-and-set of
-//! the record fails. Claims and renewals that wait at the same time share one write.
+//! After a power failure, the file of a server can lack its last records. So an acquisition counts only once a later
+//! write of the lease's record is confirmed. If NATS loses the acquisition, it also loses that write, and the next
+//! compare-and-set of the record fails. Acquisitions and renewals that wait at the same time share one write.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -67,7 +67,7 @@ impl Sweeper {
 }
 
 /// Removes the records of the topics that this node released at least the duration of a lease ago. If the node was
-/// draining, other nodes have usually claimed its topics by then, so those records need no removal.
+/// draining, other nodes have usually acquired its topics by then, so those records need no removal.
 async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result<(), Fault> {
     let pop_due = || {
         let mut released = local.sweeper.released.lock();

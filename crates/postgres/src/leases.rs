@@ -1,6 +1,6 @@
 //! The leases of the cluster, in the tables of `schema/leases.sql`. They outlast a restart and a crash, but a failover
-//! can lose the last claims. So each renewal sends the generation of the node's last granted claim, and the lease ends
-//! if the database has only an earlier generation.
+//! can lose the last acquisitions. So each renewal sends the generation of the node's last granted acquisition, and the
+//! lease ends if the database has only an earlier generation.
 
 use std::time::Duration;
 
@@ -40,11 +40,11 @@ impl Leases for BrokerLeases {
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
         let key = Sha256::digest(topic).to_vec();
-        Box::pin(self.calls.call(async move |open| open.claims.claim(lease, key).await))
+        Box::pin(self.calls.call(async move |open| open.ownership.acquire(lease, key).await))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
         let key = Sha256::digest(topic).to_vec();
-        Box::pin(self.calls.call(async move |open| open.claims.release(key, generation).await))
+        Box::pin(self.calls.call(async move |open| open.ownership.release(key, generation).await))
     }
 }

@@ -19,13 +19,13 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a connection string as it was given.
 
-mod claims;
 mod connection;
 mod dial;
 mod leases;
 mod listener;
 mod log;
 mod mover;
+mod ownership;
 mod packets;
 mod poller;
 mod schema;

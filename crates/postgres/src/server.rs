@@ -10,11 +10,11 @@ use tokio_postgres::{Client, Error};
 use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
-use crate::claims::{ClaimQueues, LastGenerations};
 use crate::connection::{ServerRun, SqlConnection, classify, in_time, open};
 use crate::dial::Dialer;
 use crate::listener::NotificationListener;
 use crate::log::LogSession;
+use crate::ownership::{LastGenerations, OwnershipQueues};
 use crate::packets::{self, PacketCursor};
 use crate::poller::DatabasePoller;
 use crate::schema::{Installer, Schema, VERSION};
@@ -42,7 +42,7 @@ pub(crate) struct BrokerConnection {
     packets: SqlConnection,
     pub(crate) log: Arc<LogSession>,
     pub(crate) leases: SqlConnection,
-    pub(crate) claims: ClaimQueues,
+    pub(crate) ownership: OwnershipQueues,
     listener: Arc<NotificationListener>,
 }
 
@@ -135,8 +135,8 @@ impl Engine for BrokerEngine {
             log: log.clone(),
         };
         tokio::spawn(poller.run(listening));
-        let claims = ClaimQueues::start(leases.clone(), self.granted.clone(), restarted_for);
-        Ok(Arc::new(BrokerConnection { packets, log, leases, claims, listener }))
+        let ownership = OwnershipQueues::start(leases.clone(), self.granted.clone(), restarted_for);
+        Ok(Arc::new(BrokerConnection { packets, log, leases, ownership, listener }))
     }
 
     async fn send(&self, connections: &Arc<BrokerConnection>, packets: &[Packet]) -> Result<(), Fault> {

@@ -1,7 +1,7 @@
 //! The leases of the cluster and the owners of its topics. The script `leases.lua` keeps them in one hash, so Redis can
 //! only evict all of them together, and the epoch with them. A restart or a failover can lose the last writes. So each
-//! claim and renewal sends the generation of the node's last granted claim, and the lease ends if Redis has only an
-//! earlier generation.
+//! acquisition and renewal sends the generation of the node's last granted acquisition, and the lease ends if Redis has
+//! only an earlier generation.
 //!
 //! Nodes of different releases run their own version of the script on this hash, so its fields must keep their form.
 //! Leases are 16 hexadecimal digits, and times are microseconds since 1970 by the clock of Redis.
@@ -31,16 +31,16 @@ use crate::server::BrokerEngine;
 
 const SCRIPT: &str = include_str!("leases.lua");
 
-/// How long a node claims no rooms after it has reconnected, because Redis may have lost the newest claims of other
-/// nodes. In this time, those nodes reconnect, notice the loss at their next renewal, and stop their rooms.
-const CLAIM_PAUSE: Duration = Duration::from_secs(2);
+/// How long a node acquires no rooms after it has reconnected, because Redis may have lost the newest acquisitions of
+/// other nodes. In this time, those nodes reconnect, notice the loss at their next renewal, and stop their rooms.
+const ACQUISITION_PAUSE: Duration = Duration::from_secs(2);
 
 /// One node's access to the leases.
 pub(crate) struct BrokerLeases {
     calls: Calls<BrokerEngine>,
     /// The duration of a lease in microseconds, as text for the script.
     micros: String,
-    /// For each lease of this node, the generation of its last granted claim.
+    /// For each lease of this node, the generation of its last granted acquisition.
     granted: Mutex<HashMap<u64, Arc<AtomicU64>>>,
 }
 
@@ -49,7 +49,8 @@ impl BrokerLeases {
         Self { calls, micros: duration.as_micros().to_string(), granted: Mutex::default() }
     }
 
-    /// Runs a `method` of `leases.lua` for a lease of this node, with the generation of the lease's last granted claim.
+    /// Runs a `method` of `leases.lua` for a lease of this node, with the generation of the lease's last granted
+    /// acquisition.
     async fn run_for(&self, method: &str, lease: u64, argument: &str) -> Result<(String, String), AdapterError> {
         let granted = self.granted.lock().get(&lease).cloned().unwrap_or_default();
         self.run(method, &name(lease), argument, granted).await
@@ -67,17 +68,17 @@ impl BrokerLeases {
         let BrokerEngine { names, node, .. } = self.calls.engine();
         let mut command = redis::cmd("EVAL");
         command.arg(SCRIPT).arg(1).arg(names.leases()).arg(method).arg(subject).arg(argument).arg(node);
-        let is_claim = method == "claim";
-        // `granted` holds the generation of the last claim that Redis has granted to this lease. It is read and raised
-        // on the connection's thread, so the first request on a new connection sends the last generation of the
-        // previous connection. If Redis has lost that claim, the script notices the loss before a newer claim can hide
-        // it.
+        let is_acquisition = method == "claim";
+        // `granted` holds the generation of the last acquisition that Redis has granted to this lease. It is read and
+        // raised on the connection's thread, so the first request on a new connection sends the last generation of the
+        // previous connection. If Redis has lost that acquisition, the script notices the loss before a newer
+        // acquisition can hide it.
         let call = self.calls.call(move |connection| async move {
-            if is_claim
+            if is_acquisition
                 && let Some(reconnected_at) = connection.reconnected_at
-                && reconnected_at.elapsed() < CLAIM_PAUSE
+                && reconnected_at.elapsed() < ACQUISITION_PAUSE
             {
-                sleep_until(reconnected_at + CLAIM_PAUSE).await;
+                sleep_until(reconnected_at + ACQUISITION_PAUSE).await;
             }
             command.arg(granted.load(Ordering::Relaxed));
             // A task waits for the answer even if the caller gives up, so that a silent connection is still noticed.

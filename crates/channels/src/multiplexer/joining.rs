@@ -30,7 +30,7 @@ use crate::socket::{JoinChannel, JoinFunction};
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
 const MAX_NAME_BYTES: usize = 1024;
-const _: () = assert!(MAX_NAME_BYTES < crate::online::CLAIMED_TOPIC_BYTES, "no client may join that topic");
+const _: () = assert!(MAX_NAME_BYTES < crate::online::ELECTION_TOPIC_BYTES, "no client may join that topic");
 
 /// The reason for refusing a join whose topic or join_ref [is too long](is_too_long).
 pub(super) const TOO_LONG: &str = "topic or join_ref too long";

@@ -11,9 +11,9 @@ use wingbeat_base::OutageCauses;
 use crate::cluster::{Claim, Lease, LeaseKeeper, LeaseState};
 use crate::times::{LEASE_RENEWAL_INTERVAL, ONLINE_PAUSES_AFTER};
 
-/// The length of the topic name that nodes claim to become the reporting node. Nodes of different releases must agree
+/// The length of the topic name that nodes acquire to become the reporting node. Nodes of different releases must agree
 /// on it.
-pub(crate) const CLAIMED_TOPIC_BYTES: usize = 1_100;
+pub(crate) const ELECTION_TOPIC_BYTES: usize = 1_100;
 
 /// This node's part in choosing the one node that reports who is online; see the [module](self).
 pub(super) struct Election {
@@ -40,8 +40,8 @@ impl Election {
         (lease.serves() && lease.renewed_at().elapsed() < ONLINE_PAUSES_AFTER).then_some(lease)
     }
 
-    /// The lease with which this node must claim the topic now; `None` if it is no candidate, or has won already.
-    fn lease_to_claim_with(&self) -> Option<Arc<Lease>> {
+    /// The lease with which this node must acquire the topic now; `None` if it is no candidate, or has won already.
+    fn lease_to_acquire_with(&self) -> Option<Arc<Lease>> {
         let candidate = match *self.candidate.lock() {
             Some(candidate) if self.generation().is_none() => candidate,
             _ => return None,
@@ -49,14 +49,14 @@ impl Election {
         self.sound_lease().filter(|lease| lease.id == candidate && lease.may_claim())
     }
 
-    /// Claims the topic again and again while this node is a candidate.
+    /// Acquires the topic again and again while this node is a candidate.
     pub(super) async fn run(&self) -> Infallible {
-        // The topic is longer than any that a client can join, so no client can make a room claim it.
-        let topic = format!("{:_<CLAIMED_TOPIC_BYTES$}", "phx_online");
+        // The topic is longer than any that a client can join, so no client can make a room acquire it.
+        let topic = format!("{:_<ELECTION_TOPIC_BYTES$}", "phx_online");
         let mut causes = OutageCauses::default();
         loop {
             sleep(LEASE_RENEWAL_INTERVAL).await;
-            let Some(lease) = self.lease_to_claim_with() else { continue };
+            let Some(lease) = self.lease_to_acquire_with() else { continue };
             match self.keeper.claim(&lease, &topic).await {
                 Ok(Claim::Granted { generation }) => *self.won.lock() = Some((lease, generation)),
                 Err(error) if causes.admit(&error, Instant::now().into()) => {

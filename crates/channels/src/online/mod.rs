@@ -62,7 +62,7 @@ mod sockets;
 use std::time::Duration;
 
 pub use change::Change;
-pub(crate) use election::CLAIMED_TOPIC_BYTES;
+pub(crate) use election::ELECTION_TOPIC_BYTES;
 pub(crate) use service::OnlineService;
 pub(crate) use sockets::OnlineSocket;
 

@@ -35,7 +35,7 @@ impl HubOwners {
         self.epoch += 1;
     }
 
-    fn claim(&mut self, lease: u64, topic: &str) -> Claim {
+    fn acquire(&mut self, lease: u64, topic: &str) -> Claim {
         if !self.leases.contains_key(&lease) {
             return Claim::NoLease;
         }
@@ -100,7 +100,7 @@ impl Leases for HubLeases {
     }
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
-        self.answer(move |owners| owners.claim(lease, topic))
+        self.answer(move |owners| owners.acquire(lease, topic))
     }
 
     fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {

@@ -2,7 +2,7 @@
 //!
 //! Rooms and online reports each have a keeper, because they give up their leases at different moments of a drain.
 //!
-//! A *lease* is a record in the broker that expires unless its node renews it. With a lease, a node can *claim* a
+//! A *lease* is a record in the broker that expires unless its node renews it. With a lease, a node can *acquire* a
 //! topic, so that no other node runs that room. A lease *serves* while the node may rely on it, and is *in doubt* while
 //! renewals fail or are late. A *drain* is the orderly shutdown of a node.
 
@@ -83,7 +83,7 @@ impl LeaseKeeper {
         self.request_if_connected(|| self.leases.claim(lease.id, topic)).await
     }
 
-    /// Undoes the claim that was granted with this generation.
+    /// Undoes the acquisition that was granted with this generation.
     ///
     /// # Errors
     /// The broker has failed, or has not answered in time.
@@ -91,7 +91,7 @@ impl LeaseKeeper {
         request(self.leases.release(topic, generation)).await
     }
 
-    /// Ends the lease as soon as nothing uses it, so that other nodes can claim its topics at once. Returns whether
+    /// Ends the lease as soon as nothing uses it, so that other nodes can acquire its topics at once. Returns whether
     /// there was a lease.
     pub async fn resign(&self) -> bool {
         let LeaseState::Holding(lease) = self.state() else { return false };
@@ -105,7 +105,7 @@ impl LeaseKeeper {
     pub(crate) async fn keep(&self, wake: impl Fn(&Lease)) -> Infallible {
         let purpose = self.purpose;
         let mut known_epoch = None;
-        let mut claims_from = Instant::now();
+        let mut acquires_from = Instant::now();
         let mut previous_end = None;
         // Set from when the node logs that it has no lease, until it logs that it has one again.
         let mut outage = None::<OutageCauses>;
@@ -122,17 +122,17 @@ impl LeaseKeeper {
             };
 
             // The epoch changes when the broker has lost its data. Other nodes may then still rely on leases that the
-            // broker has forgotten, so this node claims nothing until those have expired.
+            // broker has forgotten, so this node acquires nothing until those have expired.
             let is_new_epoch = known_epoch.is_some_and(|known| known != epoch);
             known_epoch = Some(epoch);
             if is_new_epoch || matches!(previous_end, Some(LeaseEnd::Forgotten)) {
                 tracing::warn!(
                     "the broker may have lost its leases; {purpose} pause for {LEASE_DURATION:?}, until all are over"
                 );
-                claims_from = Instant::now() + LEASE_DURATION;
+                acquires_from = Instant::now() + LEASE_DURATION;
             }
 
-            let lease = Arc::new(Lease::new(id, sent_at, claims_from));
+            let lease = Arc::new(Lease::new(id, sent_at, acquires_from));
             *self.state.lock() = LeaseState::Holding(lease.clone());
             if outage.take().is_some() {
                 tracing::warn!("this node has a lease for {purpose} again");

@@ -17,9 +17,9 @@ use crate::times::{LEASE_DURATION, LEASE_IN_DOUBT, LEASE_SERVES};
 #[derive(Debug)]
 pub struct Lease {
     pub(crate) id: u64,
-    /// The node must not claim a topic before this time. If the broker has lost its data, other nodes may not have
+    /// The node must not acquire a topic before this time. If the broker has lost its data, other nodes may not have
     /// noticed yet, and may serve their rooms until this time.
-    claims_from: Instant,
+    acquires_from: Instant,
     begun_at: Instant,
     /// When the last successful renewal was sent, in milliseconds after `begun_at`.
     renewed_after: AtomicU64,
@@ -31,9 +31,9 @@ pub struct Lease {
 }
 
 impl Lease {
-    pub(super) fn new(id: u64, begun_at: Instant, claims_from: Instant) -> Self {
+    pub(super) fn new(id: u64, begun_at: Instant, acquires_from: Instant) -> Self {
         let rooms = watch::Sender::new(());
-        Self { id, claims_from, begun_at, renewed_after: 0.into(), is_given_up: false.into(), saves: 0.into(), rooms }
+        Self { id, acquires_from, begun_at, renewed_after: 0.into(), is_given_up: false.into(), saves: 0.into(), rooms }
     }
 
     /// Whether the node may rely on the lease: rooms answer and broadcast, and the elected node reports who is online.
@@ -41,9 +41,9 @@ impl Lease {
         !self.is_given_up.load(Ordering::SeqCst) && Instant::now() < self.serves_until()
     }
 
-    /// Whether the node may claim a topic now.
+    /// Whether the node may acquire a topic now.
     pub fn may_claim(&self) -> bool {
-        self.serves() && Instant::now() >= self.claims_from
+        self.serves() && Instant::now() >= self.acquires_from
     }
 
     /// Waits until the node may no longer rely on the lease. `give_up` does not wake this future, which then returns at
