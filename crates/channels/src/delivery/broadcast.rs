@@ -61,7 +61,7 @@ pub(crate) struct BroadcastContext {
 
 impl BroadcastContext {
     /// Encodes a message that tells clients of `serializer` about their position in `topic`.
-    pub(crate) fn encode_position(
+    pub(crate) fn position_message(
         &self,
         topic: &str,
         serializer: SerializerId,
@@ -203,7 +203,7 @@ impl Broadcast {
         if serializer.carries_position(&Outgoing::Broadcast { topic, event, payload }) {
             return None;
         }
-        context.encode_position(topic, id, &serde_json::json!({ "at": position.to_string() }))
+        context.position_message(topic, id, &serde_json::json!({ "at": position.to_string() }))
     }
 
     /// The serializers of the endpoint.

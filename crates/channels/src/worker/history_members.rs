@@ -28,7 +28,7 @@ impl MemberSink for HistoryMembers<'_> {
     }
 
     fn send_gap(&mut self, topic: &Topic, member: &Member, at: Position) {
-        if let Some(message) = self.feed.context().encode_position(topic, member.serializer, &gap(at)) {
+        if let Some(message) = self.feed.context().position_message(topic, member.serializer, &gap(at)) {
             self.feed.context().telemetry.tally(self.turn.worker()).gaps.increment();
             self.turn.send_to(member.id.connection, &message);
         }
