@@ -12,13 +12,13 @@ use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::Workers;
 
-use crate::cluster::RoomCluster;
+use crate::cluster::{RoomCluster, host};
 use crate::instance::RoomKind;
+use crate::metrics;
 use crate::node::NodeRooms;
 use crate::options::RoomOptions;
 use crate::room::Room;
 use crate::slot::RoomSlot;
-use crate::{host, metrics};
 
 /// Gives [`Endpoint`] the method [`with_room`](Self::with_room). `A` is the endpoint's state.
 ///

@@ -65,8 +65,8 @@
 //! audience        a broadcast goes to the members, here and on other nodes
 //! ```
 //!
-//! If another node owns the room, `remote` sends the call there, and `host` puts it into the queue. A `task` of the
-//! room puts its updates into the same queue.
+//! If another node owns the room, `cluster/remote` sends the call there, and `cluster/host` puts it into the queue. A
+//! `task` of the room puts its updates into the same queue.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
@@ -92,7 +92,6 @@ mod channel;
 mod cluster;
 mod context;
 mod endpoint;
-mod host;
 mod instance;
 mod member;
 mod membership;
@@ -101,7 +100,6 @@ mod node;
 mod options;
 mod queue;
 mod refused;
-mod remote;
 mod request;
 mod room;
 mod runner;

@@ -10,11 +10,11 @@ use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, Payload
 use wingbeat_transport::timeout;
 
 use crate::access::CallFilter;
+use crate::cluster::remote::{CallForwarder, CallLine, CallOrder, RemoteMember};
 use crate::cluster::wire::SessionId;
 use crate::instance::RoomKind;
 use crate::member::Member;
 use crate::refused::{ServerRefusal, warn_of_dropped_request};
-use crate::remote::{CallForwarder, CallLine, CallOrder, RemoteMember};
 use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;

@@ -1,7 +1,7 @@
 //! The calls of a member to a room on another node.
 //!
 //! `RoomChannel` and `AuthorizedChannel` send their calls *in line*: the owner runs each only after the one before, and
-//! not at all if that one was skipped (`cluster/held_calls`). So these channels can send a push *ahead*, while earlier
+//! not at all if that one was skipped (`held_calls`). So these channels can send a push *ahead*, while earlier
 //! ones still wait for their answers. A push that cannot be sent ahead waits in the channel's mailbox, as it does for a
 //! local room.
 
@@ -15,14 +15,14 @@ use wingbeat_channels::{Outcome, Payload, Topic};
 use wingbeat_phoenix::{FromEvent as _, Name, PayloadRef};
 use wingbeat_transport::timeout;
 
+use super::RoomCluster;
+use super::fair_queue::SendLane;
+use super::guest::OwnerAnswer;
+use super::held_calls::{MAX_AHEAD_BYTES, TAKEN_STEP_BYTES, call_bytes};
+use super::message::WireMessage;
+use super::wire::SessionId;
 use crate::access::{CallFilter, unauthorized};
 use crate::call::serialize;
-use crate::cluster::RoomCluster;
-use crate::cluster::fair_queue::SendLane;
-use crate::cluster::guest::OwnerAnswer;
-use crate::cluster::held_calls::{MAX_AHEAD_BYTES, TAKEN_STEP_BYTES, call_bytes};
-use crate::cluster::message::WireMessage;
-use crate::cluster::wire::SessionId;
 use crate::instance::RoomKind;
 use crate::membership::{as_task, not_serializable, settle};
 use crate::node::NodeRooms;

@@ -1,8 +1,8 @@
 //! Handles all messages from other nodes, in one task. Joins, calls and leaves go to the rooms of this node. Messages
-//! from the owners of other rooms go to `cluster::guest`.
+//! from the owners of other rooms go to `guest`.
 //!
 //! A member on another node may send calls *in line*: without waiting for the answers to its earlier calls. This task
-//! holds them (`cluster::held_calls`), and passes one at a time to the room. That call has the member's *turn*.
+//! holds them (`held_calls`), and passes one at a time to the room. That call has the member's *turn*.
 //!
 //! A *session* is this node's exchange of messages with one other node. To *miss* a request is to tell its caller that
 //! it has not run.
@@ -14,13 +14,13 @@ use wingbeat_channels::hooks::{ROOMS_HEARTBEAT, RemovalCheck};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Payload, Topic};
 
+use super::fair_queue::SendLane;
+use super::held_calls::{HeldCalls, Release};
+use super::message::WireMessage;
+use super::wire::{AnswerReport, SessionId};
+use super::{HostInput, RoomCluster};
 use crate::Map;
 use crate::call::Call;
-use crate::cluster::fair_queue::SendLane;
-use crate::cluster::held_calls::{HeldCalls, Release};
-use crate::cluster::message::WireMessage;
-use crate::cluster::wire::{AnswerReport, SessionId};
-use crate::cluster::{HostInput, RoomCluster};
 use crate::member::Member;
 use crate::node::NodeRooms;
 use crate::queue::QueueTicket;
