@@ -17,8 +17,8 @@ use crate::cluster::held_calls::HeldCall;
 pub(crate) enum Call {
     Value(Box<dyn Any + Send>),
     Serialized(Payload),
-    /// A serialized call that has waited for its turn on this node. It still counts among the held calls, so the room's
-    /// queue does not refuse it for its size.
+    /// A serialized call that has waited on this node for its member's earlier calls. It still counts among the held
+    /// calls, so the room's queue does not refuse it for its size.
     Held(Box<HeldCall>),
 }
 

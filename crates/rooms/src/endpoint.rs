@@ -45,7 +45,7 @@ pub trait WithRoom<A>: Sized {
     /// lease, it saves its rooms at once, and stops serving them after 8 s.
     ///
     /// Each member on another node gets its snapshot through the broker. The snapshot must arrive within the
-    /// [timeout](RoomOptions::with_timeout) of the join. Rooms take turns on the link between two nodes, so many joins
+    /// [timeout](RoomOptions::with_timeout) of the join. Rooms share the link between two nodes fairly, so many joins
     /// or a large call delay only their own room.
     #[must_use]
     fn with_room<R: Room<State = A>>(self, pattern: &str, options: RoomOptions) -> Self;

@@ -149,7 +149,7 @@ impl Search {
         if let Some(silent_owner) = silent_owner
             && let Some(cluster) = self.node.cluster.get()
         {
-            // Wait until it is this search's turn to ask the broker about that owner.
+            // Wait until this search may ask the broker about that owner.
             cluster.absent.wait(&silent_owner).await;
             self.asking_about = Some(silent_owner);
         } else {

@@ -39,8 +39,8 @@ pub struct RoomHandle<R> {
 }
 
 impl<R: Room> RoomHandle<R> {
-    /// Runs `update` as a callback of the room, in turn with its joins and calls, and returns its value. It counts as a
-    /// change, unless it calls [`RoomContext::skip_save`].
+    /// Runs `update` as a callback of the room, through the same queue as its joins and calls, and returns its value.
+    /// It counts as a change, unless it calls [`RoomContext::skip_save`].
     ///
     /// If the task is cancelled or the room has ended, `update` does not run, and this never returns: the task is
     /// dropped at this `await`. So do not pass the handle to a task that is not the room's own.

@@ -34,7 +34,7 @@ fn a_crowd_of_new_rooms_has_few_claims_under_way_and_none_for_callers_that_have_
 }
 
 #[test]
-fn the_searches_for_the_rooms_of_a_dead_node_take_turns_until_its_lease_has_ended() {
+fn the_searches_for_the_rooms_of_a_dead_node_ask_one_at_a_time_until_its_lease_has_ended() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new().with_timeout(15 * SECOND));
         let [dead, heir] = ["dead", "heir"].map(|name| Link::new(&hub, name));

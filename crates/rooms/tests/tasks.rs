@@ -219,7 +219,7 @@ fn a_timer_that_is_always_due_leaves_the_worker_to_others() {
 }
 
 #[test]
-fn a_timer_that_overruns_takes_turns_with_all_calls_that_wait() {
+fn a_timer_that_overruns_alternates_with_all_calls_that_wait() {
     alone(RoomOptions::new(), async |node, _| {
         let order = |order| call::<Job>(node.0.handle(), "job:overrun", order);
         order(Order::Wake { ms: Some(0) }).await.unwrap();

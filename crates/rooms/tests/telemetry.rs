@@ -65,10 +65,10 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
     log.take();
     a_callback_that_outlasts_the_drain_is_logged_as_a_loss(&log);
     log.take();
-    a_member_that_a_slow_room_turns_away_is_logged(&log);
+    a_member_that_a_slow_room_refuses_is_logged(&log);
 }
 
-fn a_member_that_a_slow_room_turns_away_is_logged(log: &LogBuffer) {
+fn a_member_that_a_slow_room_refuses_is_logged(log: &LogBuffer) {
     alone(RoomOptions::new(), async |node, _| {
         let members = [node.join().await.1, node.join().await.1];
         for member in &members {

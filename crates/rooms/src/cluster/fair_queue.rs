@@ -112,7 +112,7 @@ impl FairQueue {
         let has_body = piece.kind.is_some();
         let is_idempotent = match piece.message {
             // The receiver adds up these messages, so each one counts.
-            WireMessage::Taken { .. } => false,
+            WireMessage::Delivered { .. } => false,
             _ => !has_body,
         };
         let fits = match self.lanes.get(&lane) {

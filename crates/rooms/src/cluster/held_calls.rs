@@ -4,13 +4,14 @@
 //! at a time into the room's queue. For the room, such a member is therefore like a local one: it takes one place in
 //! the queue, and the timeout of a call begins only when the call gets there.
 //!
-//! Such calls are *in line*, and the one that the room has got has the *turn*.
+//! Such calls are *in line*, and the one that the room has got is the member's *running call*, even while it is in the
+//! room's queue.
 //!
 //! The next call follows when the answer to the one before has left this node. So a member's burst cannot fill the
 //! room's send queue with replies and broadcasts, which would end the channels of the other members.
 //!
-//! The *owner* is the node that runs the room, and the *guest* is the member's node. A reply is *taken* once the guest
-//! has passed it on to the client.
+//! The *owner* is the node that runs the room, and the *guest* is the member's node. A reply is *delivered* once the
+//! guest has passed it on to the client.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,10 +37,10 @@ const MAX_TOTAL_BYTES: usize = 32 << 20;
 /// A member's next call waits while replies of this total size have not been passed on to its client. A reply counts
 /// with the broadcasts and pushes of its call. Otherwise they would pile up for a client that does not read, or on a
 /// slow link to the broker: most broadcasts do not wait for the session's window.
-const MAX_UNTAKEN_BYTES: usize = 256 << 10;
+const MAX_UNDELIVERED_BYTES: usize = 256 << 10;
 
 /// A guest reports the replies that it has passed on whenever they have this total size.
-pub(crate) const TAKEN_STEP_BYTES: usize = MAX_UNTAKEN_BYTES / 4;
+pub(crate) const DELIVERED_STEP_BYTES: usize = MAX_UNDELIVERED_BYTES / 4;
 
 /// The size with which a call counts towards the limits, if its payload has `payload_bytes`.
 pub(crate) fn call_bytes(payload_bytes: usize) -> usize {
@@ -67,7 +68,7 @@ pub(crate) enum AnswerProgress {
 pub(crate) struct HeldCall {
     pub(crate) id: u64,
     pub(crate) payload: Payload,
-    /// Whether the call has arrived before its turn.
+    /// Whether the call could not go to the room when it arrived.
     pub(crate) has_waited: bool,
     charge: HeldCharge,
 }
@@ -84,33 +85,33 @@ impl Drop for HeldCharge {
     }
 }
 
-/// What the owner must do with a call that it has held.
+/// The owner's next step for a call that it has held.
 pub(crate) enum Release {
-    /// Hand the call to the room, and then call [`HeldCalls::begin_turn`].
+    /// Hand the call to the room, and then call [`HeldCalls::begin_call`].
     Run(HeldCall),
     /// Answer that the call with this id has not run.
     Miss(u64),
 }
 
-/// The calls of one member that wait for their turn.
+/// The calls of one member that the room has not got yet.
 pub(crate) struct HeldCalls {
     calls: VecDeque<HeldCall>,
     bytes: usize,
     /// The size of the held calls of all members.
     account: Arc<QueueAccount>,
     /// The size of the replies that the guest has not yet passed on to the client, as far as this node knows.
-    untaken_bytes: usize,
+    undelivered_bytes: usize,
     /// The guest drops the answers to the calls up to this id. A member's later calls have greater ids.
     given_up_to: u64,
-    turn: CallTurn,
+    state: LineState,
 }
 
 #[derive(Clone, Copy)]
-enum CallTurn {
+enum LineState {
     /// The next call may enter the room's queue.
     Free,
     /// This call is with the room. At the deadline, its caller gives up, and the next call follows without its answer.
-    Taken { call: u64, deadline: Instant },
+    Running { call: u64, deadline: Instant },
     /// This call was dropped, because this node has learnt of a logout or a kick of the client. The later calls are
     /// refused only at the deadline: a refusal makes the client join again, so it must not reach the client's node
     /// before the kick does.
@@ -121,7 +122,7 @@ enum CallTurn {
 
 impl HeldCalls {
     pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, account, untaken_bytes: 0, given_up_to: 0, turn: CallTurn::Free }
+        Self { calls: VecDeque::new(), bytes: 0, account, undelivered_bytes: 0, given_up_to: 0, state: LineState::Free }
     }
 
     /// Adds a call. If the member already has `MAX_HELD_BYTES` waiting, all its held and later calls are refused. Call
@@ -142,65 +143,65 @@ impl HeldCalls {
         if self.is_next_due() {
             return self.pop().map(Release::Run);
         }
-        match self.turn {
-            CallTurn::Stopped => self.pop().map(|call| Release::Miss(call.id)),
-            CallTurn::Free | CallTurn::Taken { .. } | CallTurn::Removed { .. } => None,
+        match self.state {
+            LineState::Stopped => self.pop().map(|call| Release::Miss(call.id)),
+            LineState::Free | LineState::Running { .. } | LineState::Removed { .. } => None,
         }
     }
 
     fn is_next_due(&self) -> bool {
-        matches!(self.turn, CallTurn::Free) && self.untaken_bytes < MAX_UNTAKEN_BYTES
+        matches!(self.state, LineState::Free) && self.undelivered_bytes < MAX_UNDELIVERED_BYTES
     }
 
     /// Records that the room has got `call`.
-    pub(crate) fn begin_turn(&mut self, call: u64, deadline: Instant) {
-        self.turn = CallTurn::Taken { call, deadline };
+    pub(crate) fn begin_call(&mut self, call: u64, deadline: Instant) {
+        self.state = LineState::Running { call, deadline };
     }
 
-    /// Whether the call `id` has the turn.
+    /// Whether the call `id` is the running call.
     pub(crate) fn awaits(&self, id: u64) -> bool {
-        matches!(self.turn, CallTurn::Taken { call, .. } | CallTurn::Removed { call, .. } if call == id)
+        matches!(self.state, LineState::Running { call, .. } | LineState::Removed { call, .. } if call == id)
     }
 
     /// Handles news of the answer to the `call` that this member [awaits](Self::awaits).
     pub(crate) fn handle_progress(&mut self, call: u64, progress: AnswerProgress) {
         match progress {
             AnswerProgress::Made(_) if call <= self.given_up_to => {}
-            AnswerProgress::Made(bytes) => self.untaken_bytes += bytes,
-            AnswerProgress::Sent => self.turn = CallTurn::Free,
+            AnswerProgress::Made(bytes) => self.undelivered_bytes += bytes,
+            AnswerProgress::Sent => self.state = LineState::Free,
             AnswerProgress::Last => self.stop(),
         }
     }
 
     /// Handles the guest's report that it has passed on replies of this size.
-    pub(crate) fn handle_taken(&mut self, bytes: usize) {
-        self.untaken_bytes = self.untaken_bytes.saturating_sub(bytes);
+    pub(crate) fn handle_delivered(&mut self, bytes: usize) {
+        self.undelivered_bytes = self.undelivered_bytes.saturating_sub(bytes);
     }
 
     /// Handles the guest's report that it waits no longer for `call`. No reply up to that call will be reported as
-    /// taken, even if the room has yet to make it.
+    /// delivered, even if the room has yet to make it.
     pub(crate) fn handle_giving_up(&mut self, call: u64) {
         self.given_up_to = call;
-        self.untaken_bytes = 0;
+        self.undelivered_bytes = 0;
     }
 
-    /// Records that `call` was dropped at its turn, because its client was logged out or kicked.
+    /// Records that `call` was dropped instead of going to the room, because its client was logged out or kicked.
     pub(crate) fn handle_removal(&mut self, call: u64, deadline: Instant) {
-        self.turn = CallTurn::Removed { call, deadline };
+        self.state = LineState::Removed { call, deadline };
     }
 
-    /// Ends a turn whose deadline has passed.
+    /// Stops waiting for the running call if its deadline has passed.
     pub(crate) fn handle_time(&mut self, now: Instant) {
-        match self.turn {
-            CallTurn::Taken { deadline, .. } if deadline <= now => self.turn = CallTurn::Free,
-            CallTurn::Removed { deadline, .. } if deadline <= now => self.stop(),
+        match self.state {
+            LineState::Running { deadline, .. } if deadline <= now => self.state = LineState::Free,
+            LineState::Removed { deadline, .. } if deadline <= now => self.stop(),
             _ => {}
         }
     }
 
     /// Refuses the held calls and all later ones.
     pub(crate) fn stop(&mut self) {
-        self.turn = CallTurn::Stopped;
+        self.state = LineState::Stopped;
     }
 
     fn pop(&mut self) -> Option<HeldCall> {
@@ -227,7 +228,7 @@ mod tests {
     fn a_guest_that_ignores_the_limit_has_all_its_calls_refused() {
         let account = Arc::new(QueueAccount::default());
         let mut held = HeldCalls::new(account.clone());
-        held.begin_turn(0, Instant::now());
+        held.begin_call(0, Instant::now());
         for id in 1..=2 {
             held.push(id, payload(MAX_AHEAD_BYTES));
             assert!(held.poll_release().is_none());

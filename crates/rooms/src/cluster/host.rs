@@ -2,7 +2,7 @@
 //! from the owners of other rooms go to `guest`.
 //!
 //! A member on another node may send calls *in line*: without waiting for the answers to its earlier calls. This task
-//! holds them (`held_calls`), and passes one at a time to the room. That call has the member's *turn*.
+//! holds them (`held_calls`), and passes one at a time to the room. That is the member's *running call*.
 //!
 //! A *session* is this node's exchange of messages with one other node. To *miss* a request is to tell its caller that
 //! it has not run.
@@ -34,8 +34,13 @@ use crate::slot::{OfferResult, RoomSlot};
 pub(crate) async fn serve(node: Arc<NodeRooms>) {
     let Some(cluster) = node.cluster.get() else { return };
     let Some(HostInput { mut inbox, mut answers }) = cluster.input.lock().take() else { return };
-    let mut host =
-        EnvelopeHandler { node: &node, cluster, members: Map::default(), turns: Map::default(), queued: Vec::new() };
+    let mut host = EnvelopeHandler {
+        node: &node,
+        cluster,
+        members: Map::default(),
+        running_calls: Map::default(),
+        queued: Vec::new(),
+    };
     let mut heartbeats = interval(ROOMS_HEARTBEAT);
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -47,11 +52,11 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
                     host.end(session);
                 }
                 host.drop_late_requests();
-                // A call that was just dropped must stop its member's calls before its turn passes to the next one.
+                // A call that was just dropped must stop its member's calls before the next one is released.
                 while let Ok(report) = answers.try_recv() {
                     host.handle_answer(&report);
                 }
-                host.end_late_turns();
+                host.end_late_calls();
                 cluster.wire.snapshots.forget_expired();
                 cluster.guest.forget_old_failures();
             }
@@ -66,8 +71,8 @@ struct EnvelopeHandler<'a> {
     cluster: &'a RoomCluster,
     /// For each session, its members by their ids. They leave their rooms when the session ends.
     members: Map<SessionId, Map<u64, HostedMember>>,
-    /// The calls that have their member's turn. The key is the session and the call's id; the value is the member's id.
-    turns: Map<(SessionId, u64), u64>,
+    /// The running call of each member. The key is the session and the call's id; the value is the member's id.
+    running_calls: Map<(SessionId, u64), u64>,
     /// The requests of other nodes that may still be in the queue of a room.
     queued: Vec<QueuedRequest>,
 }
@@ -114,9 +119,9 @@ impl EnvelopeHandler<'_> {
             ) => {
                 self.hold(session, &topic, member, id, payload);
             }
-            (WireMessage::Taken { member, bytes }, Some(session), _) => {
+            (WireMessage::Delivered { member, bytes }, Some(session), _) => {
                 if let Some(held) = self.held_calls(session, member) {
-                    held.handle_taken(bytes);
+                    held.handle_delivered(bytes);
                     self.release_calls(session, member);
                 }
             }
@@ -237,7 +242,7 @@ impl EnvelopeHandler<'_> {
     /// Cleans up after a session that has ended: its members leave their rooms on this node.
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
-        self.turns.retain(|(other, _), _| *other != session);
+        self.running_calls.retain(|(other, _), _| *other != session);
         let Some(members) = self.members.remove(&session) else { return };
         if planted!(KeepsGhosts) {
             return;
@@ -269,34 +274,35 @@ impl EnvelopeHandler<'_> {
         self.release_calls(session, member);
     }
 
-    /// Handles a report on the answer to a call. If that ends the call's turn, the member's next call may run.
+    /// Handles a report on the answer to a call. If that ends a running call, the member's next call may run.
     fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
-        let Some(&member) = self.turns.get(&(session, request)) else { return };
+        let Some(&member) = self.running_calls.get(&(session, request)) else { return };
         if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {
             held.handle_progress(request, progress);
             if held.awaits(request) {
                 return;
             }
         }
-        self.turns.remove(&(session, request));
+        self.running_calls.remove(&(session, request));
         self.release_calls(session, member);
     }
 
-    /// Ends the turns whose deadline has passed.
-    fn end_late_turns(&mut self) {
+    /// Stops waiting for the running calls whose deadline has passed.
+    fn end_late_calls(&mut self) {
         let now = Instant::now();
-        for ((session, call), member) in std::mem::take(&mut self.turns) {
+        for ((session, call), member) in std::mem::take(&mut self.running_calls) {
             let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(call)) else { continue };
             held.handle_time(now);
             if held.awaits(call) {
-                self.turns.insert((session, call), member);
+                self.running_calls.insert((session, call), member);
             } else {
                 self.release_calls(session, member);
             }
         }
     }
 
-    /// Hands the member's next call to the room if its turn has come, or refuses the calls that must not run.
+    /// Hands the member's next call to the room if no earlier call is in its way, or refuses the calls that must not
+    /// run.
     fn release_calls(&mut self, session: SessionId, member: u64) {
         let Some(hosted) = self.members.get_mut(&session).and_then(|members| members.get_mut(&member)) else { return };
         let HostedMember { topic, removal, held: Some(held) } = hosted else { return };
@@ -320,12 +326,12 @@ impl EnvelopeHandler<'_> {
                 continue;
             };
             let deadline = Instant::now() + slot.kind.options.timeout;
-            self.turns.insert((session, id), member);
+            self.running_calls.insert((session, id), member);
             if removal.as_ref().is_some_and(|removal| removal.is_removed(&self.node.endpoint, topic)) {
                 held.handle_removal(id, deadline);
                 return;
             }
-            held.begin_turn(id, deadline);
+            held.begin_call(id, deadline);
             match slot.post(request) {
                 OfferResult::Queued(ticket) => self.queued.push(QueuedRequest { deadline, slot, ticket }),
                 OfferResult::Refused if planted!(RunsCallsAfterRefusal) => {}

@@ -115,12 +115,13 @@ pub(crate) enum WireMessage<'a> {
     },
     /// Reports that the member's channel has got the answers to calls in line. `bytes` is the sum of their bodies and
     /// their `sent_bytes`.
-    Taken {
+    #[serde(rename = "taken")]
+    Delivered {
         member: u64,
         bytes: usize,
     },
     /// Reports that the member's channel has stopped waiting for this call in line, and so for all earlier ones. The
-    /// guest drops their answers, and does not report them as `Taken`.
+    /// guest drops their answers, and does not report them as `Delivered`.
     GaveUp {
         member: u64,
         call: u64,
@@ -229,7 +230,7 @@ impl WireMessage<'_> {
             Self::Call { id, ref topic, member, if_loaded, in_line } => {
                 WireMessage::Call { id, topic: own(topic), member, if_loaded, in_line }
             }
-            Self::Taken { member, bytes } => WireMessage::Taken { member, bytes },
+            Self::Delivered { member, bytes } => WireMessage::Delivered { member, bytes },
             Self::GaveUp { member, call } => WireMessage::GaveUp { member, call },
             Self::Leave { member } => WireMessage::Leave { member },
             Self::Fetch { member } => WireMessage::Fetch { member },
@@ -359,7 +360,7 @@ mod tests {
                 WireMessage::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false, in_line: true },
                 r#"{"call":{"id":1,"topic":"t","member":2,"in_line":true}}"#,
             ),
-            (WireMessage::Taken { member: 2, bytes: 5 }, r#"{"taken":{"member":2,"bytes":5}}"#),
+            (WireMessage::Delivered { member: 2, bytes: 5 }, r#"{"taken":{"member":2,"bytes":5}}"#),
             (WireMessage::GaveUp { member: 2, call: 5 }, r#"{"gave_up":{"member":2,"call":5}}"#),
             (
                 WireMessage::answer(1, Outcome::NoReply, 5).0,

@@ -3,7 +3,7 @@
 //!
 //! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
 //! (`window`), and shares that limit fairly between the rooms (`fair_queue`). The owner holds the calls that a member
-//! has sent ahead until their turn (`held_calls`).
+//! has sent ahead until the earlier ones are done (`held_calls`).
 
 mod absent;
 pub(crate) mod claims;

@@ -18,7 +18,7 @@ use wingbeat_transport::timeout;
 use super::RoomCluster;
 use super::fair_queue::SendLane;
 use super::guest::OwnerAnswer;
-use super::held_calls::{MAX_AHEAD_BYTES, TAKEN_STEP_BYTES, call_bytes};
+use super::held_calls::{DELIVERED_STEP_BYTES, MAX_AHEAD_BYTES, call_bytes};
 use super::message::WireMessage;
 use super::wire::SessionId;
 use crate::access::{CallFilter, unauthorized};
@@ -47,7 +47,7 @@ pub(crate) struct CallLine {
     /// The size of the calls whose outcome the channel does not have yet.
     sent_bytes: AtomicUsize,
     /// The size of the answers that the channel has got since the last report to the owner.
-    taken_bytes: AtomicUsize,
+    delivered_bytes: AtomicUsize,
     /// Whether `withdraw` has told the owner that the member leaves.
     is_withdrawn: AtomicBool,
 }
@@ -84,7 +84,7 @@ impl RemoteMember {
             guest.send_call(self.session, id, SendLane::of(&self.topic), &message, payload)
         };
         let Some(answer) = answer else {
-            // End the channel now, and not at the turn of this call, so that no later call is sent.
+            // End the channel now, and not when it asks for this outcome, so that no later call is sent.
             let outcome = settle(Some(RoomAnswer::MISS), &self.kind, &self.recipient);
             return Box::pin(as_task(std::future::ready(outcome)));
         };
@@ -112,14 +112,14 @@ impl RemoteMember {
     }
 
     /// Reports to the owner that the channel has got the `answer` to a `call` in line, or has stopped waiting for it.
-    fn note_taken(&self, call: u64, answer: Option<&OwnerAnswer>) {
+    fn report_delivered(&self, call: u64, answer: Option<&OwnerAnswer>) {
         let Some(answer) = answer else { return self.tell_owner(&WireMessage::GaveUp { member: self.id, call }) };
-        let bytes = answer.bytes.saturating_add(self.line.taken_bytes.swap(0, Ordering::Relaxed));
+        let bytes = answer.bytes.saturating_add(self.line.delivered_bytes.swap(0, Ordering::Relaxed));
         // Add up small answers, so that not each one costs a message to the owner.
-        if bytes < TAKEN_STEP_BYTES {
-            self.line.taken_bytes.store(bytes, Ordering::Relaxed);
+        if bytes < DELIVERED_STEP_BYTES {
+            self.line.delivered_bytes.store(bytes, Ordering::Relaxed);
         } else {
-            self.tell_owner(&WireMessage::Taken { member: self.id, bytes });
+            self.tell_owner(&WireMessage::Delivered { member: self.id, bytes });
         }
     }
 
@@ -148,7 +148,7 @@ impl SentCall {
         let answer = as_task(self.wait()).await;
         self.is_settled = true;
         if self.line_bytes.is_some() {
-            self.member.note_taken(self.id, answer.as_ref());
+            self.member.report_delivered(self.id, answer.as_ref());
         }
         settle(answer.map(|received| received.answer), &self.member.kind, &self.member.recipient)
     }

@@ -158,7 +158,7 @@ impl Wire {
         self.sessions.lock().get(&session).is_some_and(|session| session.calls_ahead != CallsAhead::Unsupported)
     }
 
-    /// Whether a call may be sent before its turn now. It may only if the window is open: in the send queue, the calls
+    /// Whether a call may be sent ahead now. It may only if the window is open: in the send queue, the calls
     /// of other members would wait behind it, and might time out or find no space.
     pub(crate) fn may_send_ahead(&self, session: SessionId) -> bool {
         self.sessions.lock().get(&session).is_some_and(|session| {
