@@ -40,7 +40,7 @@ pub trait WithRoom<A>: Sized {
     /// [leases](Adapter::leases).
     ///
     /// # Several nodes
-    /// The first node that claims a topic owns its room, until the node releases the topic or loses its lease. A node
+    /// The first node that acquires a topic owns its room, until the node releases the topic or loses its lease. A node
     /// has one lease of 10 s for all its rooms, so idle rooms cost the broker nothing. If a node cannot renew its
     /// lease, it saves its rooms at once, and stops serving them after 8 s.
     ///
@@ -95,7 +95,7 @@ impl Extension for NodeRooms {
                 turn.local::<OnceCell<RunningRooms>>().get_or_init(|| RunningRooms { node, _tasks: tasks });
             });
         }
-        if let Some(keeper) = self.cluster.get().map(|cluster| cluster.claims.keeper.clone()) {
+        if let Some(keeper) = self.cluster.get().map(|cluster| cluster.ownership.keeper.clone()) {
             // When the lease is in doubt or has ended, each room checks whether it must save or end.
             let wake_rooms = move |lease: &Lease| {
                 if !(planted!(NoSaveInDoubt) && lease.serves()) {
@@ -130,12 +130,12 @@ async fn limit_tasks_in_drain(node: Arc<NodeRooms>, workers: Workers) {
 }
 
 /// Ends the rooms in a drain. A room still serves members on other nodes while the drain closes the connections, and
-/// while the room has tasks. Then the room is saved, and another node can claim it.
+/// while the room has tasks. Then the room is saved, and another node can acquire it.
 async fn drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
     node.drain();
     if let Some(cluster) = node.cluster.get() {
-        cluster.claims.resign().await;
+        cluster.ownership.resign().await;
         cluster.wire.end_guests();
     }
 }

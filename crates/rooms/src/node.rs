@@ -14,7 +14,7 @@ use wingbeat_transport::hooks::QueueAccount;
 use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
 use crate::cluster::RoomCluster;
-use crate::cluster::claims::RoomOwnership;
+use crate::cluster::ownership::RoomOwnership;
 use crate::instance::RoomKind;
 use crate::queue::RoomQueue;
 use crate::refused::ServerRefusal;
@@ -110,7 +110,7 @@ impl NodeRooms {
     }
 
     /// Hands a join or a call to the room of `topic`, with [`RoomSlot::offer`]. If this node has no such room, this
-    /// creates the room, which then claims the topic and loads its state.
+    /// creates the room, which then acquires the topic and loads its state.
     pub(crate) fn offer(
         self: &Arc<Self>,
         topic: &Topic,
@@ -157,7 +157,7 @@ impl NodeRooms {
     pub(crate) fn release(&self, slot: &RoomSlot, tenure: &RoomOwnership, guard: &TaskGuard) {
         let Some(cluster) = self.cluster.get() else { return };
         let Some(workers) = self.endpoint.workers() else { return };
-        let release = cluster.claims.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
+        let release = cluster.ownership.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
         // If the worker has ended, the broker frees the topic when the lease ends.
         let _ = hooks::post_job(workers, slot.worker, move |_| guard.spawn(release));

@@ -61,7 +61,8 @@ pub async fn call<R: Room>(
 /// As [`call`], but only if a node has the room in memory; otherwise it returns `None`. The call does not keep the room
 /// loaded either. Use it to tell a room of a change that its next load would read anyway.
 ///
-/// In a cluster, each call for a room that is not loaded costs a claim and a release at the broker.
+/// In a cluster, each call for a room that is not loaded costs two requests to the broker: to acquire the room, and to
+/// release it.
 ///
 /// # Errors
 /// As [`call`].

@@ -94,7 +94,7 @@ impl Work {
 }
 
 impl RoomSlot {
-    /// Creates the entry of a room that is not claimed or loaded yet.
+    /// Creates the entry of a room that is not acquired or loaded yet.
     pub(crate) fn new(id: u64, topic: Topic, kind: Arc<RoomKind>, worker: WorkerId, queue: RoomQueue) -> Self {
         let state = Mutex::new(RoomSlotState { idle: None, queue, is_woken: false, has_ended: false });
         Self { id, topic, kind, worker, generation: 0.into(), is_superseded: false.into(), state }

@@ -218,7 +218,7 @@ fn an_owner_that_is_cut_off_saves_and_stops_before_another_node_has_the_room() {
 
 /// The broker may have lost the leases of other nodes, too, and those nodes serve their rooms until their next renewal.
 #[test]
-fn a_node_whose_lease_the_broker_has_lost_saves_and_claims_nothing_for_the_time_of_a_lease() {
+fn a_node_whose_lease_the_broker_has_lost_saves_and_acquires_nothing_for_the_time_of_a_lease() {
     two_nodes(RoomOptions::new().with_save_after(3600 * SECOND), async |(owner, link), _, store| {
         let (_, here) = owner.join().await;
         owner.call(Edit::Add { n: 1 }).await.unwrap();

@@ -22,14 +22,15 @@ async fn call_many(node: &Node, count: usize) -> usize {
 }
 
 #[test]
-fn a_crowd_of_new_rooms_has_few_claims_under_way_and_none_for_callers_that_have_gone() {
+fn a_crowd_of_new_rooms_has_few_acquisitions_under_way_and_none_for_callers_that_have_gone() {
     two_nodes(RoomOptions::new(), async |(owner, link), _, _| {
         let (_, quiet) = owner.join().await;
-        link.traffic().claim_time = 900 * MS;
+        link.traffic().acquisition_time = 900 * MS;
         assert_eq!(call_many(&owner, 3000).await, 5 * 256);
         refute_push!(quiet, "phx_error", within = 20 * SECOND);
         let traffic = link.traffic();
-        assert_eq!((traffic.most_claims_at_once, traffic.claims), (256, 1 + 6 * 256));
+        assert_eq!(traffic.most_acquisitions_at_once, 256);
+        assert_eq!(traffic.acquisitions, 1 + 6 * 256);
     });
 }
 
@@ -45,7 +46,7 @@ fn the_searches_for_the_rooms_of_a_dead_node_ask_one_at_a_time_until_its_lease_h
         sleep(3 * SECOND).await;
         assert_eq!(call_many(&guest, 300).await, 300);
         assert!(begun.elapsed() < 10_500 * MS, "{:?}", begun.elapsed());
-        assert!(heir.traffic().claims < 2 * 300 + 50, "{}", heir.traffic().claims);
+        assert!(heir.traffic().acquisitions < 2 * 300 + 50, "{}", heir.traffic().acquisitions);
     });
 }
 

@@ -1,4 +1,4 @@
-//! Rooms on several nodes. The broker decides which node owns a room (`claims`). Other nodes are guests
+//! Rooms on several nodes. The broker decides which node owns a room (`ownership`). Other nodes are guests
 //! (`guest`): they send joins and calls to the owner, and receive its broadcasts.
 //!
 //! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
@@ -6,13 +6,13 @@
 //! has sent ahead until the earlier ones are done (`held_calls`).
 
 mod absent;
-pub(crate) mod claims;
 pub(crate) mod fair_queue;
 pub(crate) mod guest;
 pub(crate) mod held_calls;
 pub(crate) mod host;
 mod kicks;
 pub(crate) mod message;
+pub(crate) mod ownership;
 pub(crate) mod remote;
 mod session;
 pub(crate) mod snapshots;
@@ -22,8 +22,8 @@ pub(crate) mod wire;
 use std::sync::Arc;
 
 use absent::AbsentNodes;
-use claims::RoomClaims;
 use guest::Guest;
+use ownership::OwnershipRequests;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use wingbeat_channels::hooks::{Inbox, LeaseKeeper, memory};
@@ -32,7 +32,7 @@ use wire::{AnswerReport, Wire};
 
 /// The parts with which a node shares rooms with others.
 pub(crate) struct RoomCluster {
-    pub(crate) claims: Arc<RoomClaims>,
+    pub(crate) ownership: Arc<OwnershipRequests>,
     pub(crate) wire: Arc<Wire>,
     pub(crate) guest: Guest,
     pub(crate) absent: AbsentNodes,
@@ -53,12 +53,12 @@ impl RoomCluster {
         inbox: Inbox,
         endpoint: EndpointHandle,
     ) -> Self {
-        let claims = Arc::new(RoomClaims::new(keeper));
+        let ownership = Arc::new(OwnershipRequests::new(keeper));
         let (reports, answers) = mpsc::unbounded_channel();
         let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone(), reports));
         let guest = Guest::new(wire.clone(), endpoint);
         Self {
-            claims,
+            ownership,
             wire,
             guest,
             absent: AbsentNodes::default(),

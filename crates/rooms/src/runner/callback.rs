@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::pubsub::BoxFuture;
 
-use crate::cluster::claims::RoomOwnership;
+use crate::cluster::ownership::RoomOwnership;
 use crate::node::NodeRooms;
 use crate::options::RoomOptions;
 use crate::room::RoomError;

@@ -1,6 +1,6 @@
 //! The beginning of a room, its saves, and its end.
 //!
-//! In a cluster, a node first *claims* the room at the broker, and then owns it for as long as the node's *lease*
+//! In a cluster, a node first *acquires* the room at the broker, and then owns it for as long as the node's *lease*
 //! lasts. Each load has a greater *generation* number than the one before. To *miss* a request is to tell its caller
 //! that it has not run, and may be tried again. `planted!` marks a deliberate bug that only tests can switch on.
 
@@ -14,8 +14,8 @@ use wingbeat_base::Sentence;
 use wingbeat_channels::{Refusal, hooks};
 
 use super::{RoomEnd, Runner, RunnerPhase, callback, now};
-use crate::cluster::claims::{NotGranted, RoomOwnership};
 use crate::cluster::message::Dismissal;
+use crate::cluster::ownership::{NotGranted, RoomOwnership};
 use crate::metrics;
 use crate::refused::{NOT_LOADED, ServerRefusal};
 use crate::request::RoomRequest;
@@ -75,7 +75,7 @@ impl LeaseWatch {
 }
 
 impl Runner {
-    /// Claims and loads the room, and returns `first`, the work that has started it. If that fails, this answers
+    /// Acquires and loads the room, and returns `first`, the work that has started it. If that fails, this answers
     /// `first` and all other waiting requests, and returns `None`.
     pub(super) async fn open(&mut self, mut first: Work) -> Option<Work> {
         let Err(failure) = self.try_open(&mut first).await else { return Some(first) };
@@ -92,7 +92,7 @@ impl Runner {
     }
 
     async fn try_open(&mut self, first: &mut Work) -> Result<(), NotOpened> {
-        self.claim(first).await?;
+        self.acquire(first).await?;
         let first_needs_room = matches!(first, Work::Request(request) if request.needs_room());
         if !first_needs_room && !self.slot.has_request(RoomRequest::needs_room) {
             return Err(NotOpened::NotNeeded);
@@ -135,7 +135,7 @@ impl Runner {
     }
 
     /// Makes this node the owner of the room, and sets its generation. Without a cluster, this always succeeds.
-    async fn claim(&mut self, first: &mut Work) -> Result<(), NotOpened> {
+    async fn acquire(&mut self, first: &mut Work) -> Result<(), NotOpened> {
         let Some(cluster) = self.node.cluster.get() else {
             self.instance.audience().generation = self.node.next_generation();
             return Ok(());
@@ -145,7 +145,7 @@ impl Runner {
             matches!(first, Work::Request(first) if !first.is_abandoned()) || slot.has_request(RoomRequest::has_caller)
         };
         let tenure =
-            cluster.claims.claim(&self.slot.topic, is_wanted).await.map_err(|not_granted| match not_granted {
+            cluster.ownership.acquire(&self.slot.topic, is_wanted).await.map_err(|not_granted| match not_granted {
                 NotGranted::Held(owner) => NotOpened::Elsewhere(Some(owner)),
                 NotGranted::NotYet => NotOpened::Elsewhere(None),
                 NotGranted::BrokerAway => ServerRefusal::Unavailable.into(),
@@ -318,7 +318,7 @@ impl Drop for Runner {
         if let RunnerPhase::Loaded(end) = self.phase {
             self.report(end);
         }
-        if self.phase != RunnerPhase::Claiming {
+        if self.phase != RunnerPhase::Acquiring {
             self.slot.kind.rooms.fetch_sub(1, Ordering::Relaxed);
         }
         if let Some(tenure) = &self.tenure {

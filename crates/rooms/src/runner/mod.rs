@@ -1,4 +1,4 @@
-//! Runs one room: claims and loads it, handles its requests and deadlines one at a time, and ends it.
+//! Runs one room: acquires and loads it, handles its requests and deadlines one at a time, and ends it.
 //!
 //! `requests` handles joins, calls and leaves, and `replies` decides when their replies are sent. `life` loads, saves
 //! and ends the room, and `callback` guards each call of the application. The *agenda* is the work that callbacks have
@@ -22,7 +22,7 @@ use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_transport::TaskGuard;
 
 use crate::audience::Audience;
-use crate::cluster::claims::RoomOwnership;
+use crate::cluster::ownership::RoomOwnership;
 use crate::instance::Instance;
 use crate::node::NodeRooms;
 use crate::request::{CallOrigin, RoomReply, RoomRequest, WaitingCaller};
@@ -49,7 +49,7 @@ pub(crate) struct Runner {
     slot: Arc<RoomSlot>,
     instance: Box<dyn Instance>,
     phase: RunnerPhase,
-    /// This node's ownership of the room. Set in a cluster, once the broker has granted the claim.
+    /// This node's ownership of the room. Set in a cluster, once the broker has granted it.
     tenure: Option<RoomOwnership>,
     schedule: Schedule,
     /// The time for which the room's alarm is set.
@@ -62,7 +62,7 @@ pub(crate) struct Runner {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RunnerPhase {
-    Claiming,
+    Acquiring,
     /// From this phase on, the room counts towards `max_rooms`.
     Loading,
     /// The room is loaded. If the runner is dropped now, it reports this value as the cause of the room's end.
@@ -105,7 +105,7 @@ impl Runner {
             node,
             slot,
             instance,
-            phase: RunnerPhase::Claiming,
+            phase: RunnerPhase::Acquiring,
             tenure: None,
             schedule: Schedule::default(),
             alarm: None,
@@ -135,10 +135,10 @@ impl Runner {
         }
     }
 
-    /// Does `work` and all work that waits, until the room is idle or ends. A new room is claimed and loaded first.
+    /// Does `work` and all work that waits, until the room is idle or ends. A new room is acquired and loaded first.
     async fn run(mut self: Box<Self>, mut work: Work) {
         let slot = self.slot.clone();
-        if self.phase == RunnerPhase::Claiming {
+        if self.phase == RunnerPhase::Acquiring {
             let Some(first) = Box::pin(self.open(work)).await else { return };
             work = first;
         }
@@ -332,8 +332,8 @@ impl Runner {
         self.node.is_draining() || self.tenure.as_ref().is_some_and(|tenure| tenure.lease.is_in_doubt())
     }
 
-    /// Whether this node may still answer for the room: its lease is valid, and no other node has taken the room. Once
-    /// this is false, it stays false.
+    /// Whether this node may still answer for the room: its lease is valid, and no other node has acquired the room.
+    /// Once this is false, it stays false.
     fn serves(&mut self) -> bool {
         self.instance.audience().serves() && !self.slot.is_superseded()
     }

@@ -89,7 +89,7 @@ const CASES_WITH_CALLS_AHEAD: &[&str] = &[
 pub(crate) enum PlantedBug {
     /// A node relies on its lease for longer than the broker keeps it.
     ServesPastLease,
-    /// A node claims rooms right after the broker has lost its data.
+    /// A node acquires rooms right after the broker has lost its data.
     IgnoresEpoch,
     /// A session goes on after a lost message.
     IgnoresLostMessage,

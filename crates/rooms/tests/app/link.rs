@@ -39,18 +39,18 @@ pub(crate) struct Traffic {
     /// Makes the broker lose the lease at the next renewal, without changing its epoch, which would signal a loss of
     /// data.
     pub(crate) forgets_lease: bool,
-    /// The time that each claim takes.
-    pub(crate) claim_time: Duration,
+    /// The time that each request to acquire a room takes.
+    pub(crate) acquisition_time: Duration,
     pub(crate) calls_for_leases: usize,
-    pub(crate) claims: usize,
-    pub(crate) most_claims_at_once: usize,
+    pub(crate) acquisitions: usize,
+    pub(crate) most_acquisitions_at_once: usize,
     /// The destinations to which broadcasts were sent: `all`, `topic` or the name of a node.
     pub(crate) broadcasts: HashSet<String>,
     /// The longest time that an envelope has waited for a slow link.
     pub(crate) longest_wait: Duration,
     /// If set, envelopes wait here until the next flush, with the node that each is for.
     pub(crate) held: Option<Vec<(Option<String>, Bytes)>>,
-    claims_now: usize,
+    acquisitions_now: usize,
     slow: Option<mpsc::UnboundedSender<(Instant, Option<String>, Bytes)>>,
 }
 
@@ -208,14 +208,15 @@ impl Leases for Link {
         Box::pin(async move {
             let time = {
                 let traffic = &mut *self.traffic();
-                (traffic.claims, traffic.claims_now) = (traffic.claims + 1, traffic.claims_now + 1);
-                traffic.most_claims_at_once = traffic.most_claims_at_once.max(traffic.claims_now);
-                traffic.claim_time
+                traffic.acquisitions += 1;
+                traffic.acquisitions_now += 1;
+                traffic.most_acquisitions_at_once = traffic.most_acquisitions_at_once.max(traffic.acquisitions_now);
+                traffic.acquisition_time
             };
             if !time.is_zero() {
                 sleep(time).await;
             }
-            self.traffic().claims_now -= 1;
+            self.traffic().acquisitions_now -= 1;
             self.ask(|leases| leases.claim(lease, topic)).await
         })
     }

@@ -1,8 +1,8 @@
-//! Claims and releases rooms under this node's lease. An idle room costs the broker no request.
+//! Acquires and releases rooms under this node's lease. An idle room costs the broker no request.
 //!
-//! Claims and releases use the same connection as the renewals of the lease, and must not delay them. So only a limited
-//! number run at once. The other claims and releases wait in one common queue, so that releases cannot fall behind the
-//! claims.
+//! These requests use the same connection as the renewals of the lease, and must not delay them. So only a limited
+//! number run at once. The other acquisitions and releases wait in one common queue, so that releases cannot fall
+//! behind the acquisitions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +19,11 @@ use crate::metrics;
 /// The delay after a release has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The maximum number of claims that may wait for the broker's answer at once.
-const MAX_CLAIMS: usize = 256;
+/// The maximum number of acquisitions that may wait for the broker's answer at once.
+const MAX_ACQUISITIONS: usize = 256;
 
-/// A release counts as this many claims towards `MAX_CLAIMS`. A draining node then leaves most of the broker's capacity
-/// to the nodes that claim its rooms.
+/// A release counts as this many acquisitions towards `MAX_ACQUISITIONS`. A draining node then leaves most of the
+/// broker's capacity to the nodes that acquire its rooms.
 const RELEASE_WEIGHT: u32 = 4;
 
 /// How long a draining node keeps running after its lease has ended. The broker may have just named this node as the
@@ -31,7 +31,7 @@ const RELEASE_WEIGHT: u32 = 4;
 const LINGER: Duration = Duration::from_millis(250);
 
 /// The requests of this node to own rooms, and to give them up.
-pub(crate) struct RoomClaims {
+pub(crate) struct OwnershipRequests {
     pub(crate) keeper: Arc<LeaseKeeper>,
     request_permits: Semaphore,
     log: LogThrottle,
@@ -53,9 +53,9 @@ pub(crate) enum NotGranted {
     BrokerAway,
 }
 
-impl RoomClaims {
+impl OwnershipRequests {
     pub(super) fn new(keeper: Arc<LeaseKeeper>) -> Self {
-        Self { keeper, request_permits: Semaphore::new(MAX_CLAIMS), log: LogThrottle::default() }
+        Self { keeper, request_permits: Semaphore::new(MAX_ACQUISITIONS), log: LogThrottle::default() }
     }
 
     /// Ends the lease in a drain, after the last room has ended. The broker then also frees the topics whose releases
@@ -66,9 +66,9 @@ impl RoomClaims {
         }
     }
 
-    /// Asks the broker to make this node the owner of `topic`. The claim first waits in the queue, and is skipped if
+    /// Asks the broker to make this node the owner of `topic`. The request first waits in the queue, and is skipped if
     /// `is_wanted` then returns `false`.
-    pub(crate) async fn claim(
+    pub(crate) async fn acquire(
         &self,
         topic: &str,
         is_wanted: impl FnOnce() -> bool,
@@ -80,11 +80,11 @@ impl RoomClaims {
             LeaseState::BrokerAway => return Err(NotGranted::BrokerAway),
         };
         let counted = lease.count_room();
-        let may_claim = if planted!(IgnoresEpoch) { lease.serves() } else { lease.may_claim() };
-        if !may_claim || !is_wanted() {
+        let may_acquire = if planted!(IgnoresEpoch) { lease.serves() } else { lease.may_claim() };
+        if !may_acquire || !is_wanted() {
             return Err(NotGranted::NotYet);
         }
-        let (result, claimed) = match self.keeper.claim(&lease, topic).await {
+        let (result, acquired) = match self.keeper.claim(&lease, topic).await {
             Ok(Claim::Granted { generation }) => {
                 ("granted", Ok(RoomOwnership { lease, generation, _counted: counted }))
             }
@@ -97,7 +97,7 @@ impl RoomClaims {
             }
         };
         metrics::count("wingbeat_rooms_claims_total", "result", result);
-        claimed
+        acquired
     }
 
     /// Asks the broker to release `topic`, and retries until that succeeds. Stops if `lease` is no longer valid,
@@ -118,8 +118,8 @@ impl RoomClaims {
         }
     }
 
-    /// Logs a failed claim or release. These can fail while renewals succeed, for example if the broker is full. No
-    /// other log line then names the cause.
+    /// Logs a failed `request`, which names a method of `Leases`. Requests can fail while renewals succeed, for example
+    /// if the broker is full. No other log line then names the cause.
     fn log_failure(&self, request: &str, topic: &str, error: &str) {
         if let Some(suppressed) = self.log.admit() {
             tracing::warn!(topic, error, suppressed, "the {request} of a room has failed at the broker");
