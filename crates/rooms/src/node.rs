@@ -28,7 +28,7 @@ use crate::{Map, random_id};
 /// The shortest time between two searches for rooms without members. Each search looks at all rooms.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The memory of a room beside its topic. The server cannot know the size of the application's state.
+/// A room's memory, excluding its topic. The server cannot know the size of the application's state.
 const ROOM_BYTES: usize = 768;
 
 /// The rooms of one endpoint.

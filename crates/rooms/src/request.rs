@@ -48,7 +48,7 @@ pub(crate) enum TaskEnd {
     LeaseLost,
 }
 
-/// Who makes a call.
+/// The kind of caller that makes a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallOrigin {
     Member(u64),

@@ -143,7 +143,7 @@ impl RoomSlot {
         }
     }
 
-    /// Takes the runner if it is idle. Otherwise leaves a note, so that the busy runner does `Work::Wake` next.
+    /// Takes the runner if it is idle. Otherwise sets a flag, so that the busy runner does `Work::Wake` next.
     fn take_or_note_wake(&self) -> Option<Box<Runner>> {
         let mut state = self.state.lock();
         state.is_woken = state.idle.is_none();

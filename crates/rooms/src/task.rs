@@ -104,17 +104,17 @@ where
     let address = audience.address.clone();
     let is_cancelled = Arc::<AtomicBool>::default();
     let task = task(RoomHandle { address: address.clone(), is_cancelled: is_cancelled.clone(), room: PhantomData });
-    let notice = EndNotice { address, id, end: TaskEnd::Normal };
+    let guard = TaskEndGuard { address, id, end: TaskEnd::Normal };
     let lease = audience.cluster.as_ref().map(|(lease, _)| lease.clone());
     let running = tokio::spawn(OwnTask::new(async move {
         // Move the whole guard into the task, so that it is dropped when the task ends.
-        let mut notice = notice;
+        let mut guard = guard;
         let Some(lease) = lease else { return task.await };
         // The task watches the lease itself. The runner cannot cancel the task while the runner waits for `load` or
         // `save`, and these may take longer than the lease lasts.
         tokio::select! {
             biased;
-            () = lease.lost() => notice.end = TaskEnd::LeaseLost,
+            () = lease.lost() => guard.end = TaskEnd::LeaseLost,
             () = task => {}
         }
     }));
@@ -123,13 +123,13 @@ where
 }
 
 /// A guard that sends `RoomRequest::TaskEnd` to the room when a task has finished, was cancelled or has panicked.
-struct EndNotice {
+struct TaskEndGuard {
     address: Arc<dyn RoomAddress>,
     id: u64,
     end: TaskEnd,
 }
 
-impl Drop for EndNotice {
+impl Drop for TaskEndGuard {
     fn drop(&mut self) {
         let end = if std::thread::panicking() { TaskEnd::Panic } else { self.end };
         self.address.send(RoomRequest::TaskEnd(self.id, end));

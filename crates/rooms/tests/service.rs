@@ -32,17 +32,17 @@ use wingbeat_transport::{CloseCode, Drain, Server, WebSocketUpgrade, Workers};
 /// Only one test at a time may wait for a signal.
 static SIGNALS: Mutex<()> = Mutex::new(());
 
-/// What has happened, in order.
+/// The events of a test, in order.
 #[derive(Clone, Default)]
 struct Events(Arc<Mutex<Vec<String>>>);
 
 impl Events {
-    fn note(&self, event: &str) {
+    fn record(&self, event: &str) {
         self.0.lock().push(event.to_owned());
     }
 
     fn last(&self, event: &str) -> Option<usize> {
-        self.0.lock().iter().rposition(|noted| noted == event)
+        self.0.lock().iter().rposition(|recorded| recorded == event)
     }
 
     #[track_caller]
@@ -50,10 +50,10 @@ impl Events {
         eventually(event, || self.last(event))
     }
 
-    /// Never finishes. Notes `NAME begins` now, and `NAME ends` when it is dropped.
+    /// Never finishes. Records `NAME begins` now, and `NAME ends` when it is dropped.
     fn hang(&self, name: &'static str) -> impl Future<Output = ()> + use<> {
-        self.note(&format!("{name} begins"));
-        let end = NoteEnd(self.clone(), name);
+        self.record(&format!("{name} begins"));
+        let end = EndGuard(self.clone(), name);
         async move {
             let _end = end;
             pending::<()>().await;
@@ -61,17 +61,17 @@ impl Events {
     }
 }
 
-struct NoteEnd(Events, &'static str);
+struct EndGuard(Events, &'static str);
 
-impl Drop for NoteEnd {
+impl Drop for EndGuard {
     fn drop(&mut self) {
-        self.0.note(&format!("{} ends", self.1));
+        self.0.record(&format!("{} ends", self.1));
     }
 }
 
-struct NotingAdapter(HubNode, Events);
+struct RecordingAdapter(HubNode, Events);
 
-impl Adapter for NotingAdapter {
+impl Adapter for RecordingAdapter {
     fn node_name(&self) -> &str {
         self.0.node_name()
     }
@@ -93,12 +93,12 @@ impl Adapter for NotingAdapter {
     }
 
     fn flush(&self) -> BoxFuture<'_, ()> {
-        self.1.note("flush");
+        self.1.record("flush");
         self.0.flush()
     }
 
     fn shutdown(&self) {
-        self.1.note("adapter ends");
+        self.1.record("adapter ends");
         self.0.shutdown();
     }
 }
@@ -161,7 +161,7 @@ impl Room for Board {
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
-        cx.state().note("save");
+        cx.state().record("save");
         Ok(())
     }
 }
@@ -169,7 +169,7 @@ impl Room for Board {
 fn endpoint(events: &Events) -> Endpoint<Events> {
     Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2))
         .with_state(events.clone())
-        .with_adapter(NotingAdapter(Hub::new().node("one"), events.clone()))
+        .with_adapter(RecordingAdapter(Hub::new().node("one"), events.clone()))
         .with_api(wingbeat_channels::ApiOptions::new().with_key("4f1c9a7be02d48c6a35b9e17d08f62ca"))
         .with_room::<Board>("board", RoomOptions::new())
         .socket::<User>("/socket")
@@ -215,8 +215,8 @@ fn after_a_signal_only_the_tasks_of_the_application_are_left_at_the_last_broadca
     let runtime = Runtime::new().unwrap();
     let (mounted, running) = endpoint(&events).into_service().unwrap();
     let runtimes = runtimes_of(running.workers());
-    let noted = events.clone();
-    let handler = async move |upgrade: WebSocketUpgrade| upgrade.on_upgrade(move |_| noted.hang("loop"));
+    let recorded = events.clone();
+    let handler = async move |upgrade: WebSocketUpgrade| upgrade.on_upgrade(move |_| recorded.hang("loop"));
     let address = serve(&runtime, mounted.attach(mounted.router().route("/loop", any(handler))));
     let _peer = Peer::open(address, "/loop");
     let mut client = join(address);
@@ -266,11 +266,11 @@ fn after_a_signal_sockets_and_tasks_work_until_the_runtime_of_the_application_en
         block_on(pooled.write_u8(1)).unwrap();
         assert_eq!(block_on(pooled.read_u8()).unwrap(), 2);
 
-        let noted = events.clone();
+        let recorded = events.clone();
         worker.spawn_blocking(move || {
-            noted.note("blocking task begins");
-            noted.wait_for("spawned task ends");
-            noted.note("blocking task ends");
+            recorded.record("blocking task begins");
+            recorded.wait_for("spawned task ends");
+            recorded.record("blocking task ends");
         });
         events.wait_for("blocking task begins");
         drop(runtime);

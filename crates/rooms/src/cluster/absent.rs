@@ -25,7 +25,7 @@ impl AbsentNodes {
     /// Waits until the caller may ask the broker again. Call this if the broker names `node` as the owner of a room,
     /// but `node` does not answer.
     pub(crate) async fn wait(&self, node: &Arc<str>) {
-        self.note(node);
+        self.note_absent(node);
         loop {
             sleep(INTERVAL).await;
             match self.0.lock().get_mut(node) {
@@ -45,7 +45,7 @@ impl AbsentNodes {
         self.0.lock().remove(node);
     }
 
-    fn note(&self, node: &Arc<str>) {
+    fn note_absent(&self, node: &Arc<str>) {
         let mut nodes = self.0.lock();
         nodes.retain(|_, asked_at| asked_at.elapsed() < FORGET_AFTER);
         nodes.entry(node.clone()).or_insert_with(Instant::now);

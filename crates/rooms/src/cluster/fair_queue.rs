@@ -18,7 +18,7 @@ use super::message::{BodyKind, WireMessage};
 /// The most memory of one room's queue (a lane), in bytes. A server that is short of memory allows less.
 const MAX_LANE_BYTES: usize = 64 << 20;
 
-/// The memory that a message takes beside its body.
+/// A message's memory, excluding its body.
 const MESSAGE_BYTES: usize = 256;
 
 /// The number of long messages whose parts are sent alternately. Further long messages wait.
@@ -133,8 +133,8 @@ impl FairQueue {
         true
     }
 
-    /// Beside its first message, a lane may take half of the queue. It may always take the size of one part, so that the
-    /// members of a quiet room need not join again when other rooms fill the queue.
+    /// In addition to its first message, a lane may take half of the queue. It may always take the size of one part, so
+    /// that the members of a quiet room need not join again when other rooms fill the queue.
     fn has_space_in(&self, queue: &LaneQueue, bytes: usize) -> bool {
         let waiting_bytes = queue.bytes - queue.pieces.front().map_or(0, MessagePiece::bytes);
         let has_memory = !self.account.is_full() && waiting_bytes < self.account.max_bytes() / 2;

@@ -24,7 +24,7 @@ use wingbeat_transport::hooks::QueueAccount;
 /// releases must use the same size.
 pub(crate) const MAX_AHEAD_BYTES: usize = 256 << 10;
 
-/// The memory of a call that is under way, beside its payload.
+/// The memory of a call that is under way, excluding its payload.
 const CALL_BYTES: usize = 512;
 
 /// The most memory of one member's held calls. It is above what a guest sends, because a guest no longer counts a call

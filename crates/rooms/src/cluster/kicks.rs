@@ -27,7 +27,7 @@ const ARRIVED_AFTER: Duration = Duration::from_secs(30);
 /// The most kicks that an owner remembers, which take 2 MiB. Beyond this, it forgets the oldest.
 const MAX_KICKS: usize = 1 << 16;
 
-/// The memory in which a guest remembers a member whose channel has ended with `phx_error`, beside its topic.
+/// The memory in which a guest remembers a member whose channel has ended with `phx_error`, excluding its topic.
 const FAILED_MEMBER_BYTES: usize = 256;
 
 /// The recent kicks of members on other nodes, the oldest first.

@@ -263,7 +263,7 @@ fn a_hole_in_the_calls_of_a_member_is_noticed() {
 
 #[test]
 #[ignore = "searches for a rare schedule"]
-fn what_stays_for_ever_is_noticed() {
+fn a_member_or_room_that_stays_for_ever_is_noticed() {
     assert_noticed(PlantedBug::KeepsGhosts, RoomRule::Recovery);
     assert_noticed(PlantedBug::GivesUpRelease, RoomRule::Recovery);
     assert_noticed(PlantedBug::WaitsForCallback, RoomRule::Recovery);

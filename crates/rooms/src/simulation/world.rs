@@ -97,7 +97,7 @@ pub(super) enum NodeInput {
     Answer(Box<dyn FnOnce()>),
 }
 
-/// What happens to a request for the broker or the store: when it takes effect, and when it is answered. The times
+/// The course of a request to the broker or the store: when it takes effect, and when it is answered. The times
 /// count from the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RequestFate {
