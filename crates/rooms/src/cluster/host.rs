@@ -2,7 +2,7 @@
 //! from the owners of other rooms go to `guest`.
 //!
 //! A member on another node may send calls *in line*: without waiting for the answers to its earlier calls. This task
-//! holds them (`held_calls`), and passes one at a time to the room. That is the member's *running call*.
+//! holds them (`held_calls`), and passes one at a time to the room (`running_calls`).
 //!
 //! A *session* is this node's exchange of messages with one other node. To *miss* a request is to tell its caller that
 //! it has not run.
@@ -15,9 +15,10 @@ use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Payload, Topic};
 
 use super::fair_queue::SendLane;
-use super::held_calls::{HeldCalls, Release};
+use super::held_calls::HeldCalls;
 use super::message::WireMessage;
-use super::wire::{AnswerReport, SessionId};
+use super::running_calls::RunningCalls;
+use super::wire::SessionId;
 use super::{HostInput, RoomCluster};
 use crate::Map;
 use crate::call::Call;
@@ -38,7 +39,7 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
         node: &node,
         cluster,
         members: Map::default(),
-        running_calls: Map::default(),
+        running_calls: RunningCalls::default(),
         queued: Vec::new(),
     };
     let mut heartbeats = interval(ROOMS_HEARTBEAT);
@@ -66,32 +67,31 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
     }
 }
 
-struct EnvelopeHandler<'a> {
-    node: &'a Arc<NodeRooms>,
-    cluster: &'a RoomCluster,
+pub(super) struct EnvelopeHandler<'a> {
+    pub(super) node: &'a Arc<NodeRooms>,
+    pub(super) cluster: &'a RoomCluster,
     /// For each session, its members by their ids. They leave their rooms when the session ends.
-    members: Map<SessionId, Map<u64, HostedMember>>,
-    /// The running call of each member. The key is the session and the call's id; the value is the member's id.
-    running_calls: Map<(SessionId, u64), u64>,
+    pub(super) members: Map<SessionId, Map<u64, HostedMember>>,
+    pub(super) running_calls: RunningCalls,
     /// The requests of other nodes that may still be in the queue of a room.
-    queued: Vec<QueuedRequest>,
+    pub(super) queued: Vec<QueuedRequest>,
 }
 
 /// A request of another node that was put into the queue of a room.
-struct QueuedRequest {
+pub(super) struct QueuedRequest {
     /// When its caller gives up.
-    deadline: Instant,
-    slot: Arc<RoomSlot>,
-    ticket: QueueTicket,
+    pub(super) deadline: Instant,
+    pub(super) slot: Arc<RoomSlot>,
+    pub(super) ticket: QueueTicket,
 }
 
 /// A member on another node, of a room on this one.
-struct HostedMember {
-    topic: Topic,
+pub(super) struct HostedMember {
+    pub(super) topic: Topic,
     /// `None` if the client's socket has no id, so that it cannot be logged out or kicked.
-    removal: Option<RemovalCheck>,
+    pub(super) removal: Option<RemovalCheck>,
     /// `None` until the member sends a call in line.
-    held: Option<Box<HeldCalls>>,
+    pub(super) held: Option<Box<HeldCalls>>,
 }
 
 impl EnvelopeHandler<'_> {
@@ -120,16 +120,10 @@ impl EnvelopeHandler<'_> {
                 self.hold(session, &topic, member, id, payload);
             }
             (WireMessage::Delivered { member, bytes }, Some(session), _) => {
-                if let Some(held) = self.held_calls(session, member) {
-                    held.handle_delivered(bytes);
-                    self.release_calls(session, member);
-                }
+                self.handle_delivered(session, member, bytes);
             }
             (WireMessage::GaveUp { member, call }, Some(session), _) => {
-                if let Some(held) = self.held_calls(session, member) {
-                    held.handle_giving_up(call);
-                    self.release_calls(session, member);
-                }
+                self.handle_giving_up(session, member, call);
             }
             (WireMessage::Call { id, topic, member, if_loaded, .. }, Some(session), Some(call)) => {
                 let origin = match member {
@@ -155,10 +149,7 @@ impl EnvelopeHandler<'_> {
     }
 
     fn handle_leave(&mut self, session: SessionId, member: u64) {
-        if let Some(held) = self.held_calls(session, member) {
-            held.stop();
-            self.release_calls(session, member);
-        }
+        self.refuse_held_calls(session, member);
         if let Some(members) = self.members.get_mut(&session)
             && let Some(HostedMember { topic, .. }) = members.remove(&member)
         {
@@ -242,103 +233,13 @@ impl EnvelopeHandler<'_> {
     /// Cleans up after a session that has ended: its members leave their rooms on this node.
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
-        self.running_calls.retain(|(other, _), _| *other != session);
+        self.running_calls.end_session(session);
         let Some(members) = self.members.remove(&session) else { return };
         if planted!(KeepsGhosts) {
             return;
         }
         for (member, hosted) in members {
             self.leave(&hosted.topic, member);
-        }
-    }
-}
-
-/// The methods that pass the calls in line to their rooms, one of each member at a time.
-impl EnvelopeHandler<'_> {
-    fn hosted(&mut self, session: SessionId, member: u64) -> Option<&mut HostedMember> {
-        self.members.get_mut(&session)?.get_mut(&member)
-    }
-
-    fn held_calls(&mut self, session: SessionId, member: u64) -> Option<&mut HeldCalls> {
-        self.hosted(session, member)?.held.as_deref_mut()
-    }
-
-    /// Adds a call to its member's line. It goes to the room at once if no earlier call is in its way.
-    fn hold(&mut self, session: SessionId, topic: &str, member: u64, id: u64, payload: Payload) {
-        let wire = &self.cluster.wire;
-        let Some(hosted) = self.hosted(session, member) else {
-            wire.send(session, SendLane::of(topic), &WireMessage::Miss { id }, None);
-            return;
-        };
-        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(wire.held_bytes.clone()))).push(id, payload);
-        self.release_calls(session, member);
-    }
-
-    /// Handles a report on the answer to a call. If that ends a running call, the member's next call may run.
-    fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
-        let Some(&member) = self.running_calls.get(&(session, request)) else { return };
-        if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {
-            held.handle_progress(request, progress);
-            if held.awaits(request) {
-                return;
-            }
-        }
-        self.running_calls.remove(&(session, request));
-        self.release_calls(session, member);
-    }
-
-    /// Stops waiting for the running calls whose deadline has passed.
-    fn end_late_calls(&mut self) {
-        let now = Instant::now();
-        for ((session, call), member) in std::mem::take(&mut self.running_calls) {
-            let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(call)) else { continue };
-            held.handle_time(now);
-            if held.awaits(call) {
-                self.running_calls.insert((session, call), member);
-            } else {
-                self.release_calls(session, member);
-            }
-        }
-    }
-
-    /// Hands the member's next call to the room if no earlier call is in its way, or refuses the calls that must not
-    /// run.
-    fn release_calls(&mut self, session: SessionId, member: u64) {
-        let Some(hosted) = self.members.get_mut(&session).and_then(|members| members.get_mut(&member)) else { return };
-        let HostedMember { topic, removal, held: Some(held) } = hosted else { return };
-        let wire = &self.cluster.wire;
-        let lane = SendLane::of(topic);
-        while let Some(release) = held.poll_release() {
-            let call = match release {
-                Release::Run(call) => call,
-                Release::Miss(id) => {
-                    wire.send(session, lane, &WireMessage::Miss { id }, None);
-                    continue;
-                }
-            };
-            let id = call.id;
-            let call = if call.has_waited { Call::Held(Box::new(call)) } else { Call::Serialized(call.payload) };
-            let caller = WaitingCaller::Guest { wire: wire.clone(), session, lane, id };
-            let request = RoomRequest::Call(CallOrigin::Member(member), call, caller);
-            let Some(slot) = self.node.find(topic) else {
-                request.miss(None);
-                held.stop();
-                continue;
-            };
-            let deadline = Instant::now() + slot.kind.options.timeout;
-            self.running_calls.insert((session, id), member);
-            if removal.as_ref().is_some_and(|removal| removal.is_removed(&self.node.endpoint, topic)) {
-                held.handle_removal(id, deadline);
-                return;
-            }
-            held.begin_call(id, deadline);
-            match slot.post(request) {
-                OfferResult::Queued(ticket) => self.queued.push(QueuedRequest { deadline, slot, ticket }),
-                OfferResult::Refused if planted!(RunsCallsAfterRefusal) => {}
-                // No later call may run after a skipped one, unless the application has set its own limit for calls.
-                OfferResult::Refused if !slot.kind.options.has_own_call_limit => held.stop(),
-                OfferResult::Started | OfferResult::Refused => {}
-            }
         }
     }
 }

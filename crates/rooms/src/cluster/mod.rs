@@ -14,6 +14,7 @@ mod kicks;
 pub(crate) mod message;
 pub(crate) mod ownership;
 pub(crate) mod remote;
+mod running_calls;
 mod session;
 pub(crate) mod snapshots;
 mod window;
