@@ -22,20 +22,27 @@ const MAX_STREAMS: usize = 8;
 
 pub(super) struct WireSession {
     pub(super) node: Arc<str>,
-    /// Whether this node is the guest, which has opened the session.
-    pub(super) is_guest: bool,
+    pub(super) role: Role,
     pub(super) sent: u64,
     pub(super) received: u64,
     pub(super) received_at: Instant,
     /// The session's flow control. `None` unless the other node acknowledges messages. An early build of 0.1.0
     /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
-    /// For a guest: what the owner has last said about calls that are sent ahead.
-    pub(super) calls_ahead: CallsAhead,
     /// The parts of split bodies that have arrived so far, by the `stream` id of each body.
     parts: BTreeMap<Option<u64>, Vec<u8>>,
 }
 
+/// This node's side of a session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// This node has opened the session, to use the rooms of the other node.
+    Guest { calls_ahead: CallsAhead },
+    /// This node runs the rooms.
+    Owner,
+}
+
+/// The owner's latest announcement about calls that are sent ahead.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallsAhead {
     /// The owner has not announced that it holds calls, for example because it runs a release up to 0.1.2.
@@ -63,17 +70,12 @@ pub(super) struct Pacing {
 }
 
 impl WireSession {
-    pub(super) fn new(node: Arc<str>, is_guest: bool) -> Self {
-        Self {
-            node,
-            is_guest,
-            sent: 0,
-            received: 0,
-            received_at: Instant::now(),
-            pacing: None,
-            calls_ahead: CallsAhead::Unsupported,
-            parts: BTreeMap::new(),
-        }
+    pub(super) fn new(node: Arc<str>, role: Role) -> Self {
+        Self { node, role, sent: 0, received: 0, received_at: Instant::now(), pacing: None, parts: BTreeMap::new() }
+    }
+
+    pub(super) fn is_guest(&self) -> bool {
+        matches!(self.role, Role::Guest { .. })
     }
 
     pub(super) fn is_silent(&self) -> bool {

@@ -32,7 +32,7 @@ use super::fair_queue::{FairQueue, MessagePiece, SendLane};
 use super::held_calls::{self, AnswerProgress};
 use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
-use super::session::{CallsAhead, Pacing, SequenceCheck, WireSession};
+use super::session::{CallsAhead, Pacing, Role, SequenceCheck, WireSession};
 use super::snapshots::Snapshots;
 use super::window::SendWindow;
 use crate::random_id;
@@ -126,7 +126,7 @@ impl Wire {
     /// has stopped answering, or if the adapter refuses the first message.
     pub(crate) fn session_with(&self, node: &Arc<str>) -> Option<SessionId> {
         let mut sessions = self.sessions.lock();
-        if let Some((id, session)) = sessions.iter().find(|(_, session)| session.is_guest && session.node == *node) {
+        if let Some((id, session)) = sessions.iter().find(|(_, session)| session.is_guest() && session.node == *node) {
             return (!session.is_silent()).then_some(*id);
         }
         let id = random_id();
@@ -134,8 +134,8 @@ impl Wire {
         if !self.transmit(EnvelopeTarget::Node(node), &head, &[]) {
             return None;
         }
-        let is_guest = true;
-        sessions.insert(id, WireSession::new(node.clone(), is_guest));
+        let role = Role::Guest { calls_ahead: CallsAhead::Unsupported };
+        sessions.insert(id, WireSession::new(node.clone(), role));
         Some(id)
     }
 
@@ -155,7 +155,9 @@ impl Wire {
 
     /// Whether the owner has announced that it holds the calls that are sent in line.
     pub(crate) fn holds_calls(&self, session: SessionId) -> bool {
-        self.sessions.lock().get(&session).is_some_and(|session| session.calls_ahead != CallsAhead::Unsupported)
+        self.sessions.lock().get(&session).is_some_and(|session| {
+            matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Welcome | CallsAhead::Paused })
+        })
     }
 
     /// Whether a call may be sent ahead now. It may only if the window is open: in the send queue, the calls
@@ -163,7 +165,7 @@ impl Wire {
     pub(crate) fn may_send_ahead(&self, session: SessionId) -> bool {
         self.sessions.lock().get(&session).is_some_and(|session| {
             let is_open = session.pacing.as_ref().is_some_and(|pacing| pacing.window.is_open());
-            is_open && session.calls_ahead == CallsAhead::Welcome && !session.is_silent()
+            is_open && matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Welcome }) && !session.is_silent()
         })
     }
 
@@ -406,7 +408,7 @@ impl Wire {
             // space for calls again. And if the other node has restarted under the same name, that node answers with a
             // `Reset`, while it ignores the heartbeat to all nodes.
             let awaits_ack = session.pacing.as_ref().is_some_and(|pacing| pacing.window.awaits_ack());
-            let ack = awaits_ack || session.calls_ahead == CallsAhead::Paused;
+            let ack = awaits_ack || matches!(session.role, Role::Guest { calls_ahead: CallsAhead::Paused });
             if ack || session.received_at.elapsed() > HEARTBEAT_OVERDUE {
                 let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };
                 self.transmit(EnvelopeTarget::Node(&session.node), &head, &[]);
@@ -426,11 +428,11 @@ impl Wire {
     pub(crate) fn end_guests(&self) {
         let mut sessions = self.sessions.lock();
         for (id, session) in &*sessions {
-            if !session.is_guest {
+            if session.role == Role::Owner {
                 self.reset(&session.node, *id);
             }
         }
-        sessions.retain(|_, session| session.is_guest);
+        sessions.retain(|_, session| session.is_guest());
         self.repeat_kicks(&sessions);
     }
 
@@ -528,8 +530,7 @@ impl Wire {
                     received.ended.push(earlier);
                 }
                 // The node that opens a session is its guest, so this node is the owner.
-                let is_guest = false;
-                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), is_guest));
+                let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), Role::Owner));
                 self.handle_acks(id, session, head);
                 continue;
             }
@@ -577,8 +578,9 @@ impl Wire {
     /// Ends the earlier session of a guest that opens the session `id`, and returns the earlier id. The members of the
     /// earlier session must leave, and their kicks must arrive, before their clients join again.
     fn end_earlier_session(&self, sessions: &mut WireSessions, node: &str, id: SessionId) -> Option<SessionId> {
-        let earlier =
-            sessions.iter().find(|(other, session)| **other != id && !session.is_guest && *session.node == *node);
+        let earlier = sessions
+            .iter()
+            .find(|(other, session)| **other != id && session.role == Role::Owner && *session.node == *node);
         let earlier = earlier.map(|(earlier, _)| *earlier);
         if let Some(earlier) = earlier {
             sessions.remove(&earlier);
@@ -597,13 +599,15 @@ impl Wire {
         if head.ack {
             let ack = WireHead {
                 got: Some(session.received),
-                ahead: (!session.is_guest).then(|| held_calls::has_space(&self.held_bytes)),
+                ahead: (session.role == Role::Owner).then(|| held_calls::has_space(&self.held_bytes)),
                 ..WireHead::new(vec![(id, session.sent)], &WireMessage::Heartbeat)
             };
             self.transmit(EnvelopeTarget::Node(&session.node), &ack, &[]);
         }
-        if let Some(has_space) = head.ahead {
-            session.calls_ahead = if has_space { CallsAhead::Welcome } else { CallsAhead::Paused };
+        if let Some(has_space) = head.ahead
+            && let Role::Guest { calls_ahead } = &mut session.role
+        {
+            *calls_ahead = if has_space { CallsAhead::Welcome } else { CallsAhead::Paused };
         }
         // The other node uses acknowledgements, so the session has flow control from now on.
         let new = || Pacing {
