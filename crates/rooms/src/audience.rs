@@ -13,8 +13,9 @@ use crate::Map;
 use crate::agenda::Agenda;
 use crate::cluster::fair_queue::SendLane;
 use crate::cluster::message::{Dismissal, WireMessage};
+use crate::cluster::owner::Owner;
 use crate::cluster::snapshots::Snapshots;
-use crate::cluster::wire::{SessionId, Wire};
+use crate::cluster::wire::SessionId;
 use crate::member::Member;
 use crate::refused::ServerRefusal;
 use crate::request::{ChannelLocation, LocatedMember, RoomAddress, RoomReply};
@@ -29,8 +30,8 @@ pub(crate) struct Audience {
     /// The number of failed saves. The store gets the generation plus this number, so that it can refuse a failed save
     /// that arrives after its retry. Generations are times in microseconds, so the next load still gets a greater one.
     pub(crate) failed_saves: u32,
-    /// In a cluster: the lease under which this node owns the room, and the sessions with other nodes.
-    pub(crate) cluster: Option<(Arc<hooks::Lease>, Arc<Wire>)>,
+    /// In a cluster: the lease under which this node owns the room, and the node's state for its guests.
+    pub(crate) cluster: Option<(Arc<hooks::Lease>, Arc<Owner>)>,
     /// Whether a `handle_*` callback may have changed the room. It is set while such a callback runs, and after one was
     /// cancelled, unless the callback has called `skip_save`.
     pub(crate) is_changing: bool,
@@ -155,9 +156,9 @@ impl Audience {
             ChannelLocation::Guest(session) => {
                 self.end_members_in(*session, Some(id), stop);
                 if stop.is_some()
-                    && let Some((_, wire)) = &self.cluster
+                    && let Some((_, owner)) = &self.cluster
                 {
-                    wire.note_kick(*session, id);
+                    owner.wire.note_kick(*session, id);
                 }
             }
         }
@@ -170,12 +171,12 @@ impl Audience {
         }
         self.note_sent(&payload);
         hooks::note_broadcast(&self.endpoint, self.address.topic(), event, &payload);
-        if let Some((_, wire)) = &self.cluster {
+        if let Some((_, owner)) = &self.cluster {
             let topic = self.address.topic().as_str().into();
             let event = event.into();
             let generation = self.generation;
             let message = WireMessage::Broadcast { topic, generation, event, except };
-            let missed = wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
+            let missed = owner.wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
             // These guests have not got the broadcast. End their members' channels, so that they join again.
             for session in missed {
                 self.end_members_in(session, None, None);
@@ -238,7 +239,7 @@ impl Audience {
     }
 
     fn snapshots(&self) -> Option<&Snapshots> {
-        self.cluster.as_ref().map(|(_, wire)| &wire.snapshots)
+        self.cluster.as_ref().map(|(_, owner)| &owner.snapshots)
     }
 
     fn forget_snapshot(&self, member: u64, stop: Option<Dismissal>) {
@@ -263,6 +264,6 @@ impl Audience {
     fn send(&self, session: SessionId, message: &WireMessage<'_>, body: Option<&Payload>) -> bool {
         self.cluster
             .as_ref()
-            .is_some_and(|(_, wire)| wire.send(session, SendLane::of(self.address.topic()), message, body))
+            .is_some_and(|(_, owner)| owner.wire.send(session, SendLane::of(self.address.topic()), message, body))
     }
 }

@@ -13,8 +13,9 @@ use wingbeat_channels::{Outcome, Payload, Topic};
 use crate::call::Call;
 use crate::cluster::fair_queue::SendLane;
 use crate::cluster::message::{BodyKind, WireMessage};
+use crate::cluster::owner::Owner;
 use crate::cluster::snapshots::PART_BYTES;
-use crate::cluster::wire::{SessionId, Wire};
+use crate::cluster::wire::SessionId;
 use crate::member::Member;
 use crate::refused::ServerRefusal;
 
@@ -85,7 +86,7 @@ pub(crate) enum ChannelLocation {
 /// The caller that waits for the answer.
 pub(crate) enum WaitingCaller {
     Here(oneshot::Sender<RoomAnswer>),
-    Guest { wire: Arc<Wire>, session: SessionId, lane: SendLane, id: u64 },
+    Guest { owner: Arc<Owner>, session: SessionId, lane: SendLane, id: u64 },
 }
 
 /// A room's answer to a caller. It may have to wait for a save.
@@ -127,7 +128,7 @@ impl RoomRequest {
     }
 
     /// Answers that this node cannot run the request, so that the caller looks for the room again.
-    pub(crate) fn miss(self, owner: Option<Arc<str>>) {
+    pub(crate) fn miss(self, next_node: Option<Arc<str>>) {
         let (caller, call) = match self {
             Self::Join(_, caller) => (caller, None),
             Self::Call(_, call, caller) => (caller, Some(call)),
@@ -135,10 +136,10 @@ impl RoomRequest {
         };
         match caller {
             WaitingCaller::Here(sender) => {
-                let _ = sender.send(RoomAnswer::Miss { owner, call });
+                let _ = sender.send(RoomAnswer::Miss { owner: next_node, call });
             }
-            WaitingCaller::Guest { wire, session, lane, id } => {
-                wire.send(session, lane, &WireMessage::Miss { id }, None);
+            WaitingCaller::Guest { owner, session, lane, id } => {
+                owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
             }
         }
     }
@@ -190,9 +191,9 @@ impl WaitingCaller {
             Self::Here(sender) => {
                 let _ = sender.send(RoomAnswer::Outcome(outcome));
             }
-            Self::Guest { wire, session, lane, id } => {
+            Self::Guest { owner, session, lane, id } => {
                 let (message, body) = WireMessage::answer(id, outcome, sent_bytes);
-                wire.send(session, lane, &message, body.as_ref());
+                owner.wire.send(session, lane, &message, body.as_ref());
             }
         }
     }
@@ -200,14 +201,14 @@ impl WaitingCaller {
     /// Sends `reply`, or the `refusal` in its place.
     pub(crate) fn reply(self, reply: RoomReply, refusal: Option<ServerRefusal>) {
         match (reply, refusal, &self) {
-            (RoomReply::HeldSnapshot, Some(refusal), Self::Guest { wire, id, .. }) => {
-                wire.snapshots.forget(*id);
+            (RoomReply::HeldSnapshot, Some(refusal), Self::Guest { owner, id, .. }) => {
+                owner.snapshots.forget(*id);
                 self.answer(refusal);
             }
             (_, Some(refusal), _) => self.answer(refusal),
             (RoomReply::Outcome(outcome), None, _) => self.answer(outcome),
             (RoomReply::OfCall { outcome, sent_bytes }, None, _) => self.send_outcome(outcome, sent_bytes),
-            (RoomReply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
+            (RoomReply::HeldSnapshot, None, Self::Guest { owner, id, .. }) if owner.snapshots.release(*id) => {
                 self.send_snapshot();
             }
             // The guest has not asked for the snapshot yet. Its fetch will be answered when it arrives.
@@ -217,16 +218,16 @@ impl WaitingCaller {
 
     /// Answers a guest that fetches its snapshot. A session without flow control gets only the next part.
     pub(crate) fn send_snapshot(self) {
-        let Self::Guest { wire, session, lane, id } = self else { return };
+        let Self::Guest { owner, session, lane, id } = self else { return };
         let lane = lane.for_snapshots();
-        let max_bytes = if wire.is_paced(session) { usize::MAX } else { PART_BYTES };
-        let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
+        let max_bytes = if owner.wire.is_paced(session) { usize::MAX } else { PART_BYTES };
+        let is_sent = owner.snapshots.take(id, max_bytes).is_some_and(|part| {
             let sent_bytes = 0;
             let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), sent_bytes);
-            wire.send(session, lane, &answer, body.as_ref())
+            owner.wire.send(session, lane, &answer, body.as_ref())
         });
         if !is_sent {
-            wire.send(session, lane, &WireMessage::Miss { id }, None);
+            owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
         }
     }
 }

@@ -58,7 +58,7 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
                     host.handle_answer(&report);
                 }
                 host.end_late_calls();
-                cluster.wire.snapshots.forget_expired();
+                cluster.owner.snapshots.forget_expired();
                 cluster.guest.forget_old_failures();
             }
             Some(report) = answers.recv() => host.handle_answer(&report),
@@ -96,7 +96,7 @@ pub(super) struct HostedMember {
 
 impl EnvelopeHandler<'_> {
     fn handle_envelope(&mut self, envelope: &Envelope) {
-        let received = self.cluster.wire.receive(envelope);
+        let received = self.cluster.wire.receive(envelope, &|| self.cluster.owner.has_space_for_calls());
         for session in received.ended {
             self.end(session);
         }
@@ -153,7 +153,7 @@ impl EnvelopeHandler<'_> {
         if let Some(members) = self.members.get_mut(&session)
             && let Some(HostedMember { topic, .. }) = members.remove(&member)
         {
-            self.cluster.wire.cancel_snapshot(session, SendLane::of(&topic), member);
+            self.cluster.wire.cancel_answer(session, SendLane::of(&topic).for_snapshots(), member);
             self.leave(&topic, member);
         }
     }
@@ -170,7 +170,7 @@ impl EnvelopeHandler<'_> {
     }
 
     fn handle_fetch(&self, session: SessionId, member: u64) {
-        if self.cluster.wire.snapshots.ask(member) {
+        if self.cluster.owner.snapshots.ask(member) {
             let hosted = self.members.get(&session).and_then(|members| members.get(&member));
             self.caller(session, SendLane::of(hosted.map_or("", |hosted| &hosted.topic)), member).send_snapshot();
         }
@@ -221,7 +221,7 @@ impl EnvelopeHandler<'_> {
     }
 
     fn caller(&self, session: SessionId, lane: SendLane, id: u64) -> WaitingCaller {
-        WaitingCaller::Guest { wire: self.cluster.wire.clone(), session, lane, id }
+        WaitingCaller::Guest { owner: self.cluster.owner.clone(), session, lane, id }
     }
 
     fn leave(&self, topic: &str, member: u64) {

@@ -12,6 +12,7 @@ pub(crate) mod held_calls;
 pub(crate) mod host;
 mod kicks;
 pub(crate) mod message;
+pub(crate) mod owner;
 pub(crate) mod ownership;
 pub(crate) mod remote;
 mod running_calls;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 
 use absent::AbsentNodes;
 use guest::Guest;
+use owner::Owner;
 use ownership::OwnershipRequests;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -35,6 +37,7 @@ use wire::{AnswerReport, Wire};
 pub(crate) struct RoomCluster {
     pub(crate) ownership: Arc<OwnershipRequests>,
     pub(crate) wire: Arc<Wire>,
+    pub(crate) owner: Arc<Owner>,
     pub(crate) guest: Guest,
     pub(crate) absent: AbsentNodes,
     /// The input of the task that handles other nodes, until that task starts.
@@ -57,10 +60,12 @@ impl RoomCluster {
         let ownership = Arc::new(OwnershipRequests::new(keeper));
         let (reports, answers) = mpsc::unbounded_channel();
         let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone(), reports));
+        let owner = Arc::new(Owner::new(wire.clone(), memory(&endpoint)));
         let guest = Guest::new(wire.clone(), endpoint);
         Self {
             ownership,
             wire,
+            owner,
             guest,
             absent: AbsentNodes::default(),
             input: Mutex::new(Some(HostInput { inbox, answers })),

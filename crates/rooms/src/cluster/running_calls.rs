@@ -38,12 +38,12 @@ impl EnvelopeHandler<'_> {
 
     /// Adds a call to its member's line. It goes to the room at once if no earlier call is in its way.
     pub(super) fn hold(&mut self, session: SessionId, topic: &str, member: u64, id: u64, payload: Payload) {
-        let wire = &self.cluster.wire;
+        let owner = &self.cluster.owner;
         let Some(hosted) = self.hosted(session, member) else {
-            wire.send(session, SendLane::of(topic), &WireMessage::Miss { id }, None);
+            owner.wire.send(session, SendLane::of(topic), &WireMessage::Miss { id }, None);
             return;
         };
-        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(wire.held_bytes.clone()))).push(id, payload);
+        hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(owner.held_bytes.clone()))).push(id, payload);
         self.release_calls(session, member);
     }
 
@@ -103,19 +103,19 @@ impl EnvelopeHandler<'_> {
     fn release_calls(&mut self, session: SessionId, member: u64) {
         let Some(hosted) = self.members.get_mut(&session).and_then(|members| members.get_mut(&member)) else { return };
         let HostedMember { topic, removal, held: Some(held) } = hosted else { return };
-        let wire = &self.cluster.wire;
+        let owner = &self.cluster.owner;
         let lane = SendLane::of(topic);
         while let Some(release) = held.poll_release() {
             let call = match release {
                 Release::Run(call) => call,
                 Release::Miss(id) => {
-                    wire.send(session, lane, &WireMessage::Miss { id }, None);
+                    owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
                     continue;
                 }
             };
             let id = call.id;
             let call = if call.has_waited { Call::Held(Box::new(call)) } else { Call::Serialized(call.payload) };
-            let caller = WaitingCaller::Guest { wire: wire.clone(), session, lane, id };
+            let caller = WaitingCaller::Guest { owner: owner.clone(), session, lane, id };
             let request = RoomRequest::Call(CallOrigin::Member(member), call, caller);
             let Some(slot) = self.node.find(topic) else {
                 request.miss(None);

@@ -26,14 +26,13 @@ use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEA
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
-use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::fair_queue::{FairQueue, MessagePiece, SendLane};
-use super::held_calls::{self, AnswerProgress};
+use super::held_calls::AnswerProgress;
 use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
 use super::session::{CallsAhead, Pacing, Role, SequenceCheck, WireSession};
-use super::snapshots::Snapshots;
 use super::window::SendWindow;
 use crate::random_id;
 
@@ -61,11 +60,8 @@ pub(crate) struct Wire {
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
     /// gets the messages in the order of their numbers.
     sessions: Mutex<WireSessions>,
-    pub(crate) snapshots: Snapshots,
     /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
-    /// The size of the calls that this node holds for members on other nodes.
-    pub(crate) held_bytes: Arc<QueueAccount>,
     /// Reports the answers to the task that holds these calls. Each request causes at most two reports.
     answers: mpsc::UnboundedSender<AnswerReport>,
     log: LogThrottle,
@@ -113,9 +109,7 @@ impl Wire {
             adapter,
             topic: format!("{:x}", random_id()),
             sessions: Mutex::default(),
-            snapshots: Snapshots::new(memory.queue()),
             kicks: Mutex::default(),
-            held_bytes: Arc::new(memory.queue()),
             answers,
             log: LogThrottle::default(),
             memory,
@@ -197,10 +191,10 @@ impl Wire {
         let _ = self.answers.send(AnswerReport { session, request, progress });
     }
 
-    /// Drops the unsent part of the snapshot of `member`. Call this when the member has left.
-    pub(crate) fn cancel_snapshot(&self, id: SessionId, lane: SendLane, member: u64) {
+    /// Drops the unsent part of the body of the queued answer to `request`.
+    pub(crate) fn cancel_answer(&self, id: SessionId, lane: SendLane, request: u64) {
         if let Some(pacing) = self.sessions.lock().get_mut(&id).and_then(|session| session.pacing.as_mut()) {
-            pacing.queue.cut_answer(lane.for_snapshots(), member);
+            pacing.queue.cut_answer(lane, request);
         }
     }
 
@@ -482,8 +476,9 @@ fn take_next_numbers(sessions: &mut WireSessions, ids: &[SessionId]) -> Vec<(Ses
 
 /// The methods that receive messages from other nodes.
 impl Wire {
-    /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
-    pub(crate) fn receive(&self, envelope: &Envelope) -> DecodedEnvelope {
+    /// Decodes an envelope, checks its sequence numbers, and reassembles a split body. If a guest asks for an
+    /// acknowledgement, that also tells it whether this node `has_space` for calls that are sent ahead.
+    pub(crate) fn receive(&self, envelope: &Envelope, has_space: &dyn Fn() -> bool) -> DecodedEnvelope {
         let node = envelope.origin();
         let mut received = DecodedEnvelope::default();
         let Some((mut head, body)) = decode_or_warn(envelope) else { return received };
@@ -493,7 +488,7 @@ impl Wire {
         if head.apart.iter().any(|id| sessions.contains_key(id)) {
             return received;
         }
-        self.update_sessions(&mut sessions, node, &head, body, &mut received);
+        self.update_sessions(&mut sessions, node, &head, body, has_space, &mut received);
         let Some(body) = whole_body(&mut sessions, received.session, &head, body) else { return received };
         drop(sessions);
 
@@ -522,6 +517,7 @@ impl Wire {
         node: &str,
         head: &WireHead<WireMessage<'_>>,
         body: &[u8],
+        has_space: &dyn Fn() -> bool,
         received: &mut DecodedEnvelope,
     ) {
         for &(id, number) in &head.to {
@@ -531,7 +527,7 @@ impl Wire {
                 }
                 // The node that opens a session is its guest, so this node is the owner.
                 let session = sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), Role::Owner));
-                self.handle_acks(id, session, head);
+                self.handle_acks(id, session, head, has_space);
                 continue;
             }
             let Some(session) = sessions.get_mut(&id).filter(|session| *session.node == *node) else {
@@ -541,11 +537,11 @@ impl Wire {
             match session.accept(head, number, body) {
                 SequenceCheck::Next => {
                     received.session = Some(id);
-                    self.handle_acks(id, session, head);
+                    self.handle_acks(id, session, head, has_space);
                 }
                 SequenceCheck::Seen => {
                     received.session = None;
-                    self.handle_acks(id, session, head);
+                    self.handle_acks(id, session, head, has_space);
                 }
                 SequenceCheck::MustEnd => {
                     sessions.remove(&id);
@@ -592,22 +588,28 @@ impl Wire {
 
     /// Sends an acknowledgement if a received message asks for one. If the message contains an acknowledgement, frees
     /// that space in the window, and sends queued messages.
-    fn handle_acks(&self, id: SessionId, session: &mut WireSession, head: &WireHead<WireMessage<'_>>) {
+    fn handle_acks(
+        &self,
+        id: SessionId,
+        session: &mut WireSession,
+        head: &WireHead<WireMessage<'_>>,
+        has_space: &dyn Fn() -> bool,
+    ) {
         if !head.ack && head.got.is_none() {
             return;
         }
         if head.ack {
             let ack = WireHead {
                 got: Some(session.received),
-                ahead: (session.role == Role::Owner).then(|| held_calls::has_space(&self.held_bytes)),
+                ahead: (session.role == Role::Owner).then(has_space),
                 ..WireHead::new(vec![(id, session.sent)], &WireMessage::Heartbeat)
             };
             self.transmit(EnvelopeTarget::Node(&session.node), &ack, &[]);
         }
-        if let Some(has_space) = head.ahead
+        if let Some(is_welcome) = head.ahead
             && let Role::Guest { calls_ahead } = &mut session.role
         {
-            *calls_ahead = if has_space { CallsAhead::Welcome } else { CallsAhead::Paused };
+            *calls_ahead = if is_welcome { CallsAhead::Welcome } else { CallsAhead::Paused };
         }
         // The other node uses acknowledgements, so the session has flow control from now on.
         let new = || Pacing {

@@ -156,7 +156,7 @@ impl Runner {
         cluster.guest.end_mirror(&self.slot.topic, |_| true);
         let audience = self.instance.audience();
         audience.generation = tenure.generation;
-        audience.cluster = Some((tenure.lease.clone(), cluster.wire.clone()));
+        audience.cluster = Some((tenure.lease.clone(), cluster.owner.clone()));
         self.tenure = Some(tenure);
         Ok(())
     }
