@@ -8,13 +8,11 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use wingbeat_channels::hooks::Recipient;
-use wingbeat_channels::{Outcome, Payload, Topic};
+use wingbeat_channels::{Outcome, Topic};
 
 use crate::call::Call;
-use crate::cluster::fair_queue::SendLane;
-use crate::cluster::message::{BodyKind, WireMessage};
-use crate::cluster::owner::Owner;
-use crate::cluster::snapshots::PART_BYTES;
+use crate::cluster::caller::GuestCaller;
+use crate::cluster::message::BodyKind;
 use crate::cluster::wire::SessionId;
 use crate::member::Member;
 use crate::refused::ServerRefusal;
@@ -86,7 +84,7 @@ pub(crate) enum ChannelLocation {
 /// The caller that waits for the answer.
 pub(crate) enum WaitingCaller {
     Here(oneshot::Sender<RoomAnswer>),
-    Guest { owner: Arc<Owner>, session: SessionId, lane: SendLane, id: u64 },
+    Guest(GuestCaller),
 }
 
 /// A room's answer to a caller. It may have to wait for a save.
@@ -128,7 +126,7 @@ impl RoomRequest {
     }
 
     /// Answers that this node cannot run the request, so that the caller looks for the room again.
-    pub(crate) fn miss(self, next_node: Option<Arc<str>>) {
+    pub(crate) fn miss(self, owner: Option<Arc<str>>) {
         let (caller, call) = match self {
             Self::Join(_, caller) => (caller, None),
             Self::Call(_, call, caller) => (caller, Some(call)),
@@ -136,11 +134,9 @@ impl RoomRequest {
         };
         match caller {
             WaitingCaller::Here(sender) => {
-                let _ = sender.send(RoomAnswer::Miss { owner: next_node, call });
+                let _ = sender.send(RoomAnswer::Miss { owner, call });
             }
-            WaitingCaller::Guest { owner, session, lane, id } => {
-                owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
-            }
+            WaitingCaller::Guest(caller) => caller.miss(),
         }
     }
 
@@ -162,8 +158,8 @@ impl RoomRequest {
     /// The size of the payload in bytes, if another node has sent the request and no other limit counts it. Otherwise 0.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Self::Join(attendee, WaitingCaller::Guest { .. }) => attendee.member.meta.borrow().len(),
-            Self::Call(_, Call::Serialized(call), WaitingCaller::Guest { .. }) => call.borrow().len(),
+            Self::Join(attendee, WaitingCaller::Guest(_)) => attendee.member.meta.borrow().len(),
+            Self::Call(_, Call::Serialized(call), WaitingCaller::Guest(_)) => call.borrow().len(),
             _ => 0,
         }
     }
@@ -191,43 +187,28 @@ impl WaitingCaller {
             Self::Here(sender) => {
                 let _ = sender.send(RoomAnswer::Outcome(outcome));
             }
-            Self::Guest { owner, session, lane, id } => {
-                let (message, body) = WireMessage::answer(id, outcome, sent_bytes);
-                owner.wire.send(session, lane, &message, body.as_ref());
+            Self::Guest(caller) => {
+                caller.answer(outcome, sent_bytes);
             }
         }
     }
 
     /// Sends `reply`, or the `refusal` in its place.
     pub(crate) fn reply(self, reply: RoomReply, refusal: Option<ServerRefusal>) {
-        match (reply, refusal, &self) {
-            (RoomReply::HeldSnapshot, Some(refusal), Self::Guest { owner, id, .. }) => {
-                owner.snapshots.forget(*id);
-                self.answer(refusal);
+        if let Some(refusal) = refusal {
+            if let (RoomReply::HeldSnapshot, Self::Guest(caller)) = (&reply, &self) {
+                caller.forget_snapshot();
             }
-            (_, Some(refusal), _) => self.answer(refusal),
-            (RoomReply::Outcome(outcome), None, _) => self.answer(outcome),
-            (RoomReply::OfCall { outcome, sent_bytes }, None, _) => self.send_outcome(outcome, sent_bytes),
-            (RoomReply::HeldSnapshot, None, Self::Guest { owner, id, .. }) if owner.snapshots.release(*id) => {
-                self.send_snapshot();
-            }
-            // The guest has not asked for the snapshot yet. Its fetch will be answered when it arrives.
-            (RoomReply::HeldSnapshot, None, _) => {}
+            return self.answer(refusal);
         }
-    }
-
-    /// Answers a guest that fetches its snapshot. A session without flow control gets only the next part.
-    pub(crate) fn send_snapshot(self) {
-        let Self::Guest { owner, session, lane, id } = self else { return };
-        let lane = lane.for_snapshots();
-        let max_bytes = if owner.wire.is_paced(session) { usize::MAX } else { PART_BYTES };
-        let is_sent = owner.snapshots.take(id, max_bytes).is_some_and(|part| {
-            let sent_bytes = 0;
-            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)), sent_bytes);
-            owner.wire.send(session, lane, &answer, body.as_ref())
-        });
-        if !is_sent {
-            owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
+        match reply {
+            RoomReply::Outcome(outcome) => self.answer(outcome),
+            RoomReply::OfCall { outcome, sent_bytes } => self.send_outcome(outcome, sent_bytes),
+            RoomReply::HeldSnapshot => {
+                if let Self::Guest(caller) = self {
+                    caller.release_snapshot();
+                }
+            }
         }
     }
 }

@@ -44,6 +44,10 @@ impl SendLane {
     }
 }
 
+/// A number that a sender attaches to a message, and gets back once the message has left this node.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Receipt(pub(super) u64);
+
 /// A message, or a part of its body.
 #[derive(Debug, PartialEq)]
 pub(super) struct MessagePiece {
@@ -52,6 +56,8 @@ pub(super) struct MessagePiece {
     pub(super) body: Bytes,
     /// An id that all pieces of one split body share. `None` if the body is not split.
     pub(super) stream: Option<u64>,
+    /// Only the last piece of a message has its receipt.
+    pub(super) receipt: Option<Receipt>,
 }
 
 /// The messages that wait to be sent to one other node. Each room has its own queue, and these queues are served round
@@ -172,7 +178,7 @@ impl FairQueue {
             Some(member) => WireMessage::Leave { member },
             None => WireMessage::Miss { id },
         };
-        *piece = MessagePiece { message, kind: None, body: Bytes::new(), stream: None };
+        *piece = MessagePiece { message, kind: None, body: Bytes::new(), stream: None, receipt: None };
         true
     }
 
@@ -192,7 +198,7 @@ impl FairQueue {
             // The lane goes back behind the other long messages that are being sent, but before those that wait.
             self.long.insert(self.long.len().min(SIDE_BY_SIDE - 1), lane);
             let body = first.body.split_to(self.part_bytes);
-            (MessagePiece { message: WireMessage::Part, kind: None, body, stream }, self.part_bytes)
+            (MessagePiece { message: WireMessage::Part, kind: None, body, stream, receipt: None }, self.part_bytes)
         } else {
             let piece = queue.pieces.pop_front()?;
             let bytes = piece.bytes();
@@ -230,7 +236,13 @@ mod tests {
 
     fn answer(id: u64, bytes: usize) -> MessagePiece {
         let message = WireMessage::Answer { id, status: None, stop: None, sent_bytes: 0 };
-        MessagePiece { message, kind: Some(BodyKind::Binary), body: vec![id as u8; bytes].into(), stream: None }
+        MessagePiece {
+            message,
+            kind: Some(BodyKind::Binary),
+            body: vec![id as u8; bytes].into(),
+            stream: None,
+            receipt: None,
+        }
     }
 
     /// Pops all pieces. Returns the id of each answer in the order of completion, with the total bytes of bodies that
@@ -255,6 +267,14 @@ mod tests {
             assert!(queue.push(SendLane::of(topic), answer(id, bytes)));
         }
         assert_eq!(send_all(&mut queue), [(3, 1), (4, 6 * PART + 1), (1, 103 * PART + 1), (2, 103 * PART + 2)]);
+    }
+
+    #[test]
+    fn a_receipt_leaves_with_the_last_piece_of_its_message() {
+        let mut queue = FairQueue::new(PART, QueueAccount::default());
+        assert!(queue.push(SendLane::of("a"), MessagePiece { receipt: Some(Receipt(7)), ..answer(1, 3 * PART) }));
+        let receipts: Vec<_> = std::iter::from_fn(|| queue.pop()).map(|piece| piece.receipt).collect();
+        assert_eq!(receipts, [None, None, Some(Receipt(7))]);
     }
 
     #[test]

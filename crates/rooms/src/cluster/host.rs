@@ -14,6 +14,7 @@ use wingbeat_channels::hooks::{ROOMS_HEARTBEAT, RemovalCheck};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Payload, Topic};
 
+use super::caller::GuestCaller;
 use super::fair_queue::SendLane;
 use super::held_calls::HeldCalls;
 use super::message::WireMessage;
@@ -143,7 +144,8 @@ impl EnvelopeHandler<'_> {
         let id = member.id;
         let removal = member.socket_id().map(|socket_id| RemovalCheck::new(&self.node.endpoint, socket_id));
         let attendee = LocatedMember::new(member, ChannelLocation::Guest(session));
-        if self.open(&topic, RoomRequest::Join(attendee, self.caller(session, SendLane::of(&topic), id))) {
+        let caller = WaitingCaller::Guest(self.caller(session, SendLane::of(&topic), id));
+        if self.open(&topic, RoomRequest::Join(attendee, caller)) {
             self.members.entry(session).or_default().insert(id, HostedMember { topic, removal, held: None });
         }
     }
@@ -159,7 +161,8 @@ impl EnvelopeHandler<'_> {
     }
 
     fn handle_call(&mut self, session: SessionId, id: u64, topic: &str, origin: CallOrigin, call: Payload) {
-        let request = RoomRequest::Call(origin, Call::Serialized(call), self.caller(session, SendLane::of(topic), id));
+        let caller = WaitingCaller::Guest(self.caller(session, SendLane::of(topic), id));
+        let request = RoomRequest::Call(origin, Call::Serialized(call), caller);
         if origin.member().is_none() {
             self.open(&topic.into(), request);
         } else if let Some(slot) = self.node.find(topic) {
@@ -220,8 +223,8 @@ impl EnvelopeHandler<'_> {
         self.queued.shrink_to(2 * self.queued.len());
     }
 
-    fn caller(&self, session: SessionId, lane: SendLane, id: u64) -> WaitingCaller {
-        WaitingCaller::Guest { owner: self.cluster.owner.clone(), session, lane, id }
+    pub(super) fn caller(&self, session: SessionId, lane: SendLane, id: u64) -> GuestCaller {
+        GuestCaller { owner: self.cluster.owner.clone(), session, lane, id }
     }
 
     fn leave(&self, topic: &str, member: u64) {

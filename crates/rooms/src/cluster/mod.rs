@@ -4,8 +4,19 @@
 //! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
 //! (`window`), and shares that limit fairly between the rooms (`fair_queue`). The owner holds the calls that a member
 //! has sent ahead until the earlier ones are done (`held_calls`).
+//!
+//! The call of a member on a guest passes through these modules:
+//!
+//! ```text
+//! remote          the guest sends the call
+//! host            the owner receives it
+//! running_calls   the call goes to the room, once `held_calls` allows that
+//! caller          the owner sends the answer and reports it, so that the member's next call can run
+//! guest           the answer reaches the member's channel
+//! ```
 
 mod absent;
+pub(crate) mod caller;
 pub(crate) mod fair_queue;
 pub(crate) mod guest;
 pub(crate) mod held_calls;
@@ -24,6 +35,7 @@ pub(crate) mod wire;
 use std::sync::Arc;
 
 use absent::AbsentNodes;
+use caller::{AnswerReport, AnswerReporter};
 use guest::Guest;
 use owner::Owner;
 use ownership::OwnershipRequests;
@@ -31,7 +43,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use wingbeat_channels::hooks::{Inbox, LeaseKeeper, memory};
 use wingbeat_channels::{Adapter, EndpointHandle};
-use wire::{AnswerReport, Wire};
+use wire::Wire;
 
 /// The parts with which a node shares rooms with others.
 pub(crate) struct RoomCluster {
@@ -59,8 +71,11 @@ impl RoomCluster {
     ) -> Self {
         let ownership = Arc::new(OwnershipRequests::new(keeper));
         let (reports, answers) = mpsc::unbounded_channel();
-        let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone(), reports));
-        let owner = Arc::new(Owner::new(wire.clone(), memory(&endpoint)));
+        let reporter = AnswerReporter(reports);
+        let receipts = reporter.clone();
+        let return_receipt = Box::new(move |session, receipt| receipts.handle_receipt(session, receipt));
+        let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone(), return_receipt));
+        let owner = Arc::new(Owner::new(wire.clone(), memory(&endpoint), reporter));
         let guest = Guest::new(wire.clone(), endpoint);
         Self {
             ownership,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 
+use super::caller::AnswerReporter;
 use super::held_calls;
 use super::snapshots::Snapshots;
 use super::wire::Wire;
@@ -16,11 +17,12 @@ pub(crate) struct Owner {
     pub(crate) snapshots: Snapshots,
     /// The size of the calls that this node holds for members on other nodes.
     pub(super) held_bytes: Arc<QueueAccount>,
+    pub(super) reporter: AnswerReporter,
 }
 
 impl Owner {
-    pub(super) fn new(wire: Arc<Wire>, memory: &ServerMemory) -> Self {
-        Self { wire, snapshots: Snapshots::new(memory.queue()), held_bytes: Arc::new(memory.queue()) }
+    pub(super) fn new(wire: Arc<Wire>, memory: &ServerMemory, reporter: AnswerReporter) -> Self {
+        Self { wire, snapshots: Snapshots::new(memory.queue()), held_bytes: Arc::new(memory.queue()), reporter }
     }
 
     /// Whether guests may send more calls ahead.

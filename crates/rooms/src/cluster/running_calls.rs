@@ -6,11 +6,11 @@
 use tokio::time::Instant;
 use wingbeat_channels::Payload;
 
+use super::caller::{AnswerReport, GuestCaller};
 use super::fair_queue::SendLane;
 use super::held_calls::{HeldCalls, Release};
 use super::host::{EnvelopeHandler, HostedMember, QueuedRequest};
-use super::message::WireMessage;
-use super::wire::{AnswerReport, SessionId};
+use super::wire::SessionId;
 use crate::Map;
 use crate::call::Call;
 use crate::request::{CallOrigin, RoomRequest, WaitingCaller};
@@ -40,7 +40,7 @@ impl EnvelopeHandler<'_> {
     pub(super) fn hold(&mut self, session: SessionId, topic: &str, member: u64, id: u64, payload: Payload) {
         let owner = &self.cluster.owner;
         let Some(hosted) = self.hosted(session, member) else {
-            owner.wire.send(session, SendLane::of(topic), &WireMessage::Miss { id }, None);
+            self.caller(session, SendLane::of(topic), id).miss();
             return;
         };
         hosted.held.get_or_insert_with(|| Box::new(HeldCalls::new(owner.held_bytes.clone()))).push(id, payload);
@@ -105,18 +105,18 @@ impl EnvelopeHandler<'_> {
         let HostedMember { topic, removal, held: Some(held) } = hosted else { return };
         let owner = &self.cluster.owner;
         let lane = SendLane::of(topic);
+        let caller = |id| GuestCaller { owner: owner.clone(), session, lane, id };
         while let Some(release) = held.poll_release() {
             let call = match release {
                 Release::Run(call) => call,
                 Release::Miss(id) => {
-                    owner.wire.send(session, lane, &WireMessage::Miss { id }, None);
+                    caller(id).miss();
                     continue;
                 }
             };
             let id = call.id;
             let call = if call.has_waited { Call::Held(Box::new(call)) } else { Call::Serialized(call.payload) };
-            let caller = WaitingCaller::Guest { owner: owner.clone(), session, lane, id };
-            let request = RoomRequest::Call(CallOrigin::Member(member), call, caller);
+            let request = RoomRequest::Call(CallOrigin::Member(member), call, WaitingCaller::Guest(caller(id)));
             let Some(slot) = self.node.find(topic) else {
                 request.miss(None);
                 held.stop();

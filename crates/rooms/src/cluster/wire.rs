@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use wingbeat_base::{LogThrottle, warn_throttled};
 use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
@@ -28,8 +27,7 @@ use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::hooks::ServerMemory;
 
-use super::fair_queue::{FairQueue, MessagePiece, SendLane};
-use super::held_calls::AnswerProgress;
+use super::fair_queue::{FairQueue, MessagePiece, Receipt, SendLane};
 use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
 use super::session::{CallsAhead, Pacing, Role, SequenceCheck, WireSession};
@@ -62,18 +60,13 @@ pub(crate) struct Wire {
     sessions: Mutex<WireSessions>,
     /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
-    /// Reports the answers to the task that holds these calls. Each request causes at most two reports.
-    answers: mpsc::UnboundedSender<AnswerReport>,
+    return_receipt: ReturnReceipt,
     log: LogThrottle,
     memory: ServerMemory,
 }
 
-/// News of the answer to one request of a guest.
-pub(crate) struct AnswerReport {
-    pub(crate) session: SessionId,
-    pub(crate) request: u64,
-    pub(crate) progress: AnswerProgress,
-}
+/// Gets the receipt of each message that has left. It runs while the sessions are locked, so it must not call the wire.
+type ReturnReceipt = Box<dyn Fn(SessionId, Receipt) + Send + Sync>;
 
 type WireSessions = BTreeMap<SessionId, WireSession>;
 
@@ -100,17 +93,13 @@ enum EnvelopeTarget<'a> {
 
 /// The methods that send messages to other nodes.
 impl Wire {
-    pub(super) fn new(
-        adapter: Arc<dyn Adapter>,
-        memory: ServerMemory,
-        answers: mpsc::UnboundedSender<AnswerReport>,
-    ) -> Self {
+    pub(super) fn new(adapter: Arc<dyn Adapter>, memory: ServerMemory, return_receipt: ReturnReceipt) -> Self {
         Self {
             adapter,
             topic: format!("{:x}", random_id()),
             sessions: Mutex::default(),
             kicks: Mutex::default(),
-            answers,
+            return_receipt,
             log: LogThrottle::default(),
             memory,
         }
@@ -172,23 +161,22 @@ impl Wire {
         message: &WireMessage<'_>,
         body: Option<&Payload>,
     ) -> bool {
-        // Report each answer to the task in `host.rs`, which decides by it when the member's next call may run.
-        match *message {
-            WireMessage::Answer { id: request, stop: None, sent_bytes, .. } => {
-                let bytes = sent_bytes.saturating_add(message::body(body).1.len());
-                self.report_answer(id, request, AnswerProgress::Made(bytes));
-            }
-            WireMessage::Answer { id: request, .. } | WireMessage::Miss { id: request } => {
-                self.report_answer(id, request, AnswerProgress::Last);
-            }
-            _ => {}
-        }
-        self.sessions.lock().get_mut(&id).is_some_and(|session| self.send_in(id, session, lane, message, body))
+        self.send_with_receipt(id, lane, message, body, None)
     }
 
-    fn report_answer(&self, session: SessionId, request: u64, progress: AnswerProgress) {
-        // An error only means that the workers have ended.
-        let _ = self.answers.send(AnswerReport { session, request, progress });
+    /// As [`send`](Self::send), and returns the `receipt` once the message has left: when its last envelope goes to the
+    /// adapter, even if the adapter refuses it. If the message is dropped before that, so is its receipt.
+    pub(super) fn send_with_receipt(
+        &self,
+        id: SessionId,
+        lane: SendLane,
+        message: &WireMessage<'_>,
+        body: Option<&Payload>,
+        receipt: Option<Receipt>,
+    ) -> bool {
+        let mut sessions = self.sessions.lock();
+        let Some(session) = sessions.get_mut(&id) else { return false };
+        self.send_in(id, session, lane, message, body, receipt)
     }
 
     /// Drops the unsent part of the body of the queued answer to `request`.
@@ -238,7 +226,7 @@ impl Wire {
             };
             if needs_own_message {
                 apart.push(id);
-                let is_sent = self.send_in(id, session, *lane, message, Some(body));
+                let is_sent = self.send_in(id, session, *lane, message, Some(body), None);
                 if !is_sent {
                     missed.push(id);
                 }
@@ -269,13 +257,15 @@ impl Wire {
         lane: SendLane,
         message: &WireMessage<'_>,
         body: Option<&Payload>,
+        receipt: Option<Receipt>,
     ) -> bool {
         let (kind, bytes) = message::body(body);
         if let Some(Pacing { window, queue }) = &mut session.pacing
             && (!window.is_open() || bytes.len() > self.part_bytes())
         {
             let body = body.and_then(Payload::as_binary).cloned().unwrap_or_else(|| Bytes::copy_from_slice(bytes));
-            let is_queued = queue.push(lane, MessagePiece { message: message.to_static(), kind, body, stream: None });
+            let piece = MessagePiece { message: message.to_static(), kind, body, stream: None, receipt };
+            let is_queued = queue.push(lane, piece);
             if !is_queued {
                 warn_throttled!(node = &*session.node, "a message of a room is dropped: the queue to a node is full");
             }
@@ -284,7 +274,10 @@ impl Wire {
         }
 
         let sent_before = session.sent;
-        let is_sent = self.split(message, body, |head, body| self.transmit_next(id, session, head, body));
+        let is_sent = self.split(message, body, |head, body| {
+            let receipt = if *head.message == WireMessage::Part { None } else { receipt };
+            self.transmit_next(id, session, head, body, receipt)
+        });
         // If no part of a join or a call was sent, its sequence number is used again. The caller gets the failure as
         // the result, so the session need not end, as it would after a missing number.
         let is_request = matches!(message, WireMessage::Join { .. } | WireMessage::Call { .. });
@@ -297,11 +290,11 @@ impl Wire {
     /// Sends the queued messages of a session, until none is left or the window is full.
     fn send_queued(&self, id: SessionId, session: &mut WireSession) {
         while let Some(Pacing { queue, .. }) = session.pacing.as_mut().filter(|pacing| pacing.window.is_open())
-            && let Some(MessagePiece { message, kind, body, stream }) = queue.pop()
+            && let Some(MessagePiece { message, kind, body, stream, receipt }) = queue.pop()
         {
             let split = stream.is_some() && message != WireMessage::Part;
             let head = WireHead { split, body: kind, stream, ..WireHead::new(Vec::new(), &message) };
-            self.transmit_next(id, session, head, &body);
+            self.transmit_next(id, session, head, &body, receipt);
         }
     }
 
@@ -333,6 +326,7 @@ impl Wire {
         session: &mut WireSession,
         head: WireHead<&WireMessage<'_>>,
         body: &[u8],
+        receipt: Option<Receipt>,
     ) -> bool {
         session.sent += 1;
         let window = session.pacing.as_mut().map(|pacing| &mut pacing.window);
@@ -343,8 +337,8 @@ impl Wire {
         if is_sent && let Some(window) = window {
             window.handle_sent(session.sent, bytes, || Instant::now().into_std());
         }
-        if let WireMessage::Answer { id: request, stop: None, .. } = *head.message {
-            self.report_answer(id, request, AnswerProgress::Sent);
+        if let Some(receipt) = receipt {
+            (self.return_receipt)(id, receipt);
         }
         is_sent
     }

@@ -20,7 +20,7 @@ impl Runner {
         match request {
             request if request.is_abandoned() => {}
             RoomRequest::Call(origin, call, caller) => self.handle_call(origin.member(), call, caller).await?,
-            request @ RoomRequest::Join(_, WaitingCaller::Guest { .. }) if self.must_leave_node() => request.miss(None),
+            request @ RoomRequest::Join(_, WaitingCaller::Guest(_)) if self.must_leave_node() => request.miss(None),
             RoomRequest::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
             // A member's call was dropped from the queue, so the member must join again. Its later calls may depend on
             // the dropped call, and its client must learn that the call has not run.
