@@ -158,7 +158,7 @@ impl Audience {
                 if stop.is_some()
                     && let Some((_, owner)) = &self.cluster
                 {
-                    owner.wire.note_kick(*session, id);
+                    owner.note_kick(*session, id);
                 }
             }
         }

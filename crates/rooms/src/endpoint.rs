@@ -136,6 +136,6 @@ async fn drain(node: Arc<NodeRooms>, workers: Workers) {
     node.drain();
     if let Some(cluster) = node.cluster.get() {
         cluster.ownership.resign().await;
-        cluster.wire.end_guests();
+        cluster.owner.end_guests();
     }
 }

@@ -50,7 +50,9 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
             biased;
             _ = heartbeats.tick() => {
                 // `beat` sends the heartbeats, and returns the sessions that have ended.
-                for session in cluster.wire.beat() {
+                let ended = cluster.wire.beat();
+                cluster.owner.repeat_kicks();
+                for session in ended {
                     host.end(session);
                 }
                 host.drop_late_requests();
@@ -98,6 +100,10 @@ pub(super) struct HostedMember {
 impl EnvelopeHandler<'_> {
     fn handle_envelope(&mut self, envelope: &Envelope) {
         let received = self.cluster.wire.receive(envelope, &|| self.cluster.owner.has_space_for_calls());
+        if received.has_opened {
+            // The kicks of the guest's earlier sessions must arrive before its clients have joined again.
+            self.cluster.owner.repeat_kicks();
+        }
         for session in received.ended {
             self.end(session);
         }

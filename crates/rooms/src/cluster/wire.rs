@@ -4,12 +4,11 @@
 //! repeat the last number in a heartbeat. So either each message arrives once and in order, or the session ends on both
 //! sides, and its members join again.
 //!
-//! Only kicks are ever sent twice. Heartbeats belong to the session, so a quiet room causes no traffic.
+//! A lost message is not sent again. Heartbeats belong to the session, so a quiet room causes no traffic.
 //!
-//! The *owner* is the node that runs a room, and a *guest* is another node that uses it. A *kick* removes a member from
-//! its room for good. A session is *paced* if it has flow control: its *window* limits the bytes that are not yet
-//! acknowledged, and further messages wait in a send queue, which has a *lane* for each room. `remote.rs` explains
-//! calls that are sent *in line* and *ahead*.
+//! The *owner* is the node that runs a room, and a *guest* is another node that uses it. A session is *paced* if it has
+//! flow control: its *window* limits the bytes that are not yet acknowledged, and further messages wait in a send
+//! queue, which has a *lane* for each room. `remote.rs` explains calls that are sent *in line* and *ahead*.
 
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -28,7 +27,6 @@ use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::hooks::ServerMemory;
 
 use super::fair_queue::{FairQueue, MessagePiece, Receipt, SendLane};
-use super::kicks::SentKicks;
 use super::message::{self, WireHead, WireMessage};
 use super::session::{CallsAhead, Pacing, Role, SequenceCheck, WireSession};
 use super::window::SendWindow;
@@ -58,8 +56,6 @@ pub(crate) struct Wire {
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
     /// gets the messages in the order of their numbers.
     sessions: Mutex<WireSessions>,
-    /// The recent kicks. If you need both locks, lock `sessions` first.
-    kicks: Mutex<SentKicks>,
     return_receipt: ReturnReceipt,
     log: LogThrottle,
     memory: ServerMemory,
@@ -75,6 +71,8 @@ type WireSessions = BTreeMap<SessionId, WireSession>;
 pub(crate) struct DecodedEnvelope {
     /// Sessions that have ended. Handle them before the message.
     pub(crate) ended: Vec<SessionId>,
+    /// Whether a guest has opened a session.
+    pub(crate) has_opened: bool,
     /// Members on this node that were kicked in a session that has ended.
     pub(crate) kicked: Vec<u64>,
     /// The session of the message. A broadcast has none if its room has no members on this node.
@@ -98,7 +96,6 @@ impl Wire {
             adapter,
             topic: format!("{:x}", random_id()),
             sessions: Mutex::default(),
-            kicks: Mutex::default(),
             return_receipt,
             log: LogThrottle::default(),
             memory,
@@ -407,13 +404,11 @@ impl Wire {
             let head = WireHead { all: true, ..WireHead::new(to, &WireMessage::Heartbeat) };
             self.transmit(EnvelopeTarget::All, &head, &[]);
         }
-        self.repeat_kicks(&sessions);
         ended
     }
 
-    /// Ends the sessions of all guests, at the end of a drain. The guests would otherwise wait for answers until they
-    /// notice that this node is silent.
-    pub(crate) fn end_guests(&self) {
+    /// Ends the sessions of all guests, and tells these nodes.
+    pub(super) fn end_guests(&self) {
         let mut sessions = self.sessions.lock();
         for (id, session) in &*sessions {
             if session.role == Role::Owner {
@@ -421,29 +416,16 @@ impl Wire {
             }
         }
         sessions.retain(|_, session| session.is_guest());
-        self.repeat_kicks(&sessions);
     }
 
-    /// Makes sure that the guest learns of a kick, even if the session ends first.
-    pub(crate) fn note_kick(&self, session: SessionId, member: u64) {
-        let sessions = self.sessions.lock();
-        self.kicks.lock().add(session, member);
-        if !sessions.contains_key(&session) {
-            self.send_kicks(session, &[member]);
-        }
+    /// The time of the last received message, for each session that has not ended.
+    pub(super) fn received_times(&self) -> BTreeMap<SessionId, Instant> {
+        self.sessions.lock().iter().map(|(id, session)| (*id, session.received_at)).collect()
     }
 
-    /// Sends the recent kicks again whose sessions have ended, because they may not have arrived.
-    fn repeat_kicks(&self, sessions: &WireSessions) {
-        let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.received_at));
-        for (session, members) in in_doubt {
-            self.send_kicks(session, &members);
-        }
-    }
-
-    /// Sends the kicks of a session that has ended. They go to all nodes, because the name of the guest was dropped
-    /// with the session.
-    fn send_kicks(&self, session: SessionId, members: &[u64]) {
+    /// Repeats the `Reset` of a session that has ended, with the ids of its kicked `members`, in as many envelopes as
+    /// they need. These go to all nodes, because the name of the guest was dropped with the session.
+    pub(super) fn repeat_reset(&self, session: SessionId, members: &[u64]) {
         for kicked in members.chunks(self.max_body_bytes().div_ceil(ID_BYTES)).map(<[_]>::to_vec) {
             let head = WireHead { kicked, ..WireHead::new(vec![(session, 0)], &WireMessage::Reset) };
             self.transmit(EnvelopeTarget::All, &head, &[]);
@@ -516,6 +498,7 @@ impl Wire {
     ) {
         for &(id, number) in &head.to {
             if head.message == WireMessage::Open {
+                received.has_opened = true;
                 if let Some(earlier) = self.end_earlier_session(sessions, node, id) {
                     received.ended.push(earlier);
                 }
@@ -566,7 +549,7 @@ impl Wire {
     }
 
     /// Ends the earlier session of a guest that opens the session `id`, and returns the earlier id. The members of the
-    /// earlier session must leave, and their kicks must arrive, before their clients join again.
+    /// earlier session must leave before their clients join again.
     fn end_earlier_session(&self, sessions: &mut WireSessions, node: &str, id: SessionId) -> Option<SessionId> {
         let earlier = sessions
             .iter()
@@ -576,7 +559,6 @@ impl Wire {
             sessions.remove(&earlier);
             self.reset(node, earlier);
         }
-        self.repeat_kicks(sessions);
         earlier
     }
 
