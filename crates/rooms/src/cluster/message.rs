@@ -4,7 +4,7 @@
 //! Nodes of different releases work together during a deploy, so names and meanings must stay. A node ignores fields
 //! that it does not know. A message that it cannot read counts as lost.
 //!
-//! The *owner* is the node that runs a room, and a *guest* is another node that uses it; `wire.rs` explains their
+//! The *owner* is the node that runs a room, and a *guest* is another node that uses it; `wire` explains their
 //! *session*. A *generation* is a number that is greater for each new load of a room. `remote.rs` explains calls that
 //! are sent *in line* and *ahead*.
 
