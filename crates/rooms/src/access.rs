@@ -106,6 +106,17 @@ pub struct AuthorizedChannel<S, R: Room> {
     socket: PhantomData<fn() -> S>,
 }
 
+impl<S, R: Room> AuthorizedChannel<S, R> {
+    pub(crate) fn new(membership: Membership<R>, filter: CallFilter<R>) -> Self {
+        Self { membership, filter, socket: PhantomData }
+    }
+
+    /// Calls the room, unless the filter refuses `call`.
+    pub(crate) async fn call(&mut self, call: R::In) -> Outcome {
+        if (self.filter)(&call) { self.membership.call(call).await } else { unauthorized() }
+    }
+}
+
 impl<S: Authorize<R>, R: Room> Channel for AuthorizedChannel<S, R> {
     type Socket = S;
     type In = R::In;
@@ -115,11 +126,11 @@ impl<S: Authorize<R>, R: Room> Channel for AuthorizedChannel<S, R> {
         let Access { meta, filter } = authorized.await?;
         let (mut membership, snapshot) = enter(cx, meta.map_err(Refusal::internal)?).await?;
         let filter = membership.forward_pushes(cx, filter);
-        Ok(Joined::with(Self { membership, filter, socket: PhantomData }, snapshot))
+        Ok(Joined::with(Self::new(membership, filter), snapshot))
     }
 
     async fn handle_in(&mut self, call: R::In, _: &mut Context<Self>) -> Outcome {
-        if (self.filter)(&call) { self.membership.call(call).await } else { unauthorized() }
+        self.call(call).await
     }
 }
 

@@ -14,8 +14,8 @@ use super::network::MAX_ENVELOPE_BYTES;
 use super::store;
 use super::truth::{CallId, Recipients, RoomId, RoomRecord, RoomRule, SocketNumber, TOPICS};
 use super::world::{Millis, NodeId, OutageKind, World, wait, world};
-use crate::access::{CallFilter, unauthorized};
-use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
+use crate::access::CallFilter;
+use crate::{AuthorizedChannel, Member, Room, RoomContext, RoomError, enter};
 
 /// A call of the simulated room.
 #[derive(Debug, Serialize, Deserialize)]
@@ -356,10 +356,7 @@ impl Socket for BoardSocket {
 
 /// Most of these channels send their pushes ahead, as an `AuthorizedChannel` does. The others make one call at a time,
 /// as an application's own channel does.
-struct BoardChannel {
-    membership: Membership<Board>,
-    filter: CallFilter<Board>,
-}
+struct BoardChannel(AuthorizedChannel<BoardSocket, Board>);
 
 impl Channel for BoardChannel {
     type Socket = BoardSocket;
@@ -385,10 +382,10 @@ impl Channel for BoardChannel {
                 return Err(Refusal::reason("not now"));
             }
         }
-        Ok(Joined::with(Self { membership, filter }, snapshot))
+        Ok(Joined::with(Self(AuthorizedChannel::new(membership, filter)), snapshot))
     }
 
     async fn handle_in(&mut self, edit: Edit, _: &mut Context<Self>) -> Outcome {
-        if (self.filter)(&edit) { self.membership.call(edit).await } else { unauthorized() }
+        self.0.call(edit).await
     }
 }
