@@ -132,9 +132,8 @@ type Map<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<s
 
 /// A random number of 52 bits. JavaScript reads integers of 53 bits exactly, so a counter can start at this number.
 fn random_id() -> u64 {
+    let random = wingbeat_base::random_u64();
     #[cfg(test)]
-    if let Some(id) = simulation::seeded_id() {
-        return id;
-    }
-    wingbeat_base::random_u64() >> 12
+    let random = simulation::seeded_u64().unwrap_or(random);
+    random >> 12
 }

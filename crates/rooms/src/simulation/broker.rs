@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::Hash as _;
 
+use wingbeat_channels::hooks::LEASE_SERVES;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
 use super::world::{Millis, NodeId, OutageKind, RequestFate, World, world};
 
 /// For this long after a renewal, a node treats its lease as valid, even if its clock is fast.
-const CERTAINLY_SERVES: Millis = 7_500;
+const CERTAINLY_SERVES: Millis = LEASE_SERVES.as_secs() * 1_000 - 500;
 
 #[derive(Default)]
 pub(super) struct LeaseBroker {

@@ -20,7 +20,7 @@ use std::cell::Cell;
 use std::hash::Hasher as _;
 
 use truth::{BrokenRule, CaseCounts, RoomRule};
-pub(crate) use world::seeded_id;
+pub(crate) use world::seeded_u64;
 
 const SCHEDULES: u64 = 200;
 

@@ -88,7 +88,7 @@ impl World {
             name.is_some() && envelope.ends_with(b"}}}\n") && head(envelope).contains("fetch"),
             "a snapshot is fetched",
         );
-        self.truth.reach_if(envelope.len() > MAX_ENVELOPE_BYTES / 8 * 7, "a body is split");
+        self.truth.reach_if(find(envelope, br#""split":true"#).is_some(), "a body is split");
         let latency = self.random.within(1..12);
         for to in 0..self.links.len() {
             let link = &self.links[to];

@@ -113,8 +113,8 @@ pub(super) fn world<T>(use_world: impl FnOnce(&mut World) -> T) -> T {
 }
 
 /// Replaces the server's random numbers while a schedule runs.
-pub(crate) fn seeded_id() -> Option<u64> {
-    WORLD.with_borrow_mut(|world| Some(world.as_mut()?.random.next_u64() >> 12))
+pub(crate) fn seeded_u64() -> Option<u64> {
+    WORLD.with_borrow_mut(|world| Some(world.as_mut()?.random.next_u64()))
 }
 
 impl World {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use wingbeat_channels::Adapter;
+use wingbeat_channels::hooks::LEASE_DURATION;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Hub, HubNode, Inbound, Leases};
 use wingbeat_rooms::RoomOptions;
 
@@ -57,7 +58,7 @@ pub(crate) struct Traffic {
 impl Link {
     pub(crate) fn new(hub: &Hub, name: &str) -> Self {
         let (node, (is_cut, requests, traffic)) = (hub.node(name), Default::default());
-        Self { leases: node.leases(10 * SECOND), node, is_cut, requests, traffic }
+        Self { leases: node.leases(LEASE_DURATION), node, is_cut, requests, traffic }
     }
 
     pub(crate) fn cut(&self, is_cut: bool) {
