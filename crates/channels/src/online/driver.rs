@@ -20,8 +20,9 @@ use super::calls::ReportAttempt;
 use super::link::OnlineLink;
 use super::node::{OnlineNode, Standing};
 use super::output::OnlineLogLine;
+use super::steps::{self, OnlineIo};
 use super::{OnlineService, Retry, reporter};
-use crate::history::now;
+use crate::history::{Moment, now};
 use crate::presence::PresenceKey;
 use crate::times::ONLINE_TICK;
 
@@ -82,11 +83,7 @@ impl OnlineDriver {
         let patience = LEAVE_PATIENCE.min(workers.time_left().unwrap_or_default() / LEAVE_SHARES);
         self.handle_tick(&workers);
         let _ = timeout(patience, self.finish_calls()).await;
-        self.calls.abort_all();
-        // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
-        self.receive();
-        self.node.say_goodbye();
-        self.send_and_log();
+        steps::leave(&mut self);
         if let Some(link) = service.link.get().filter(|link| link.is_connected()) {
             let _ = timeout(patience, link.election.keeper.resign()).await;
         }
@@ -105,7 +102,7 @@ impl OnlineDriver {
                 }
                 _ = ticks.tick() => {
                     self.handle_tick(workers);
-                    self.begin_confirmation();
+                    steps::begin_confirmation(self);
                 }
                 // Panics are caught, so an error means that the runtime shuts down.
                 Some(Ok((attempt, result))) = self.calls.join_next() => self.node.handle_result(attempt, result, now()),
@@ -135,26 +132,55 @@ impl OnlineDriver {
     }
 
     fn handle_tick(&mut self, workers: &Workers) {
-        let term = self.node.term();
-        self.receive();
-        let mut changes = self.service.sockets.take_changes();
-        // A drain sends the users to the next server, which may be running already. Without a broker, this node cannot
-        // see them arrive, and its "offline" would overwrite the "online" of that server.
-        if self.service.link.get().is_none() && workers.is_shutting_down() {
-            for is_connected in changes.values_mut() {
-                *is_connected = true;
+        let service = self.service.clone();
+        steps::tick(self, || {
+            let mut changes = service.sockets.take_changes();
+            // A drain sends the users to the next server, which may be running already. Without a broker, this node
+            // cannot see them arrive, and its "offline" would overwrite the "online" of that server.
+            if service.link.get().is_none() && workers.is_shutting_down() {
+                for is_connected in changes.values_mut() {
+                    *is_connected = true;
+                }
             }
+            changes
+        });
+    }
+
+    /// Allows the calls for all queued changes, once the broker has these changes. Cancel-safe.
+    async fn confirm(&mut self) {
+        // Cancel the running confirmation, because it may have begun before some changes were sent.
+        self.confirmation = JoinSet::new();
+        steps::begin_confirmation(self);
+        if let Some(Ok(true)) = self.confirmation.join_next().await {
+            self.node.handle_confirmed();
         }
-        self.node.handle_tick(changes, self.standing(), now());
-        if self.node.term() != term {
-            // Dropping the old set cancels the calls of the term that has ended.
-            self.calls = JoinSet::new();
+    }
+
+    fn start_calls(&mut self) {
+        let max_calls = self.service.reporter.max_calls();
+        while let Some((attempt, change)) = self.node.poll_call(self.standing(), max_calls, now()) {
+            let service = self.service.clone();
+            self.calls.spawn(async move { (attempt, reporter::call(&*service.reporter, &change).await) });
         }
-        if let Some(link) = self.service.link.get() {
-            *link.election.candidate.lock() = self.node.candidate();
+    }
+}
+
+impl OnlineIo for OnlineDriver {
+    fn node(&mut self) -> &mut OnlineNode {
+        &mut self.node
+    }
+
+    fn moment(&self) -> Moment {
+        now()
+    }
+
+    /// The state of the lease and of the election. Without an adapter, this node has always won, so fixed numbers stand
+    /// in for both.
+    fn standing(&self) -> Standing {
+        match self.service.link.get() {
+            Some(link) => link.standing(),
+            None => Standing { lease: Some(0), generation: Some(1) },
         }
-        self.service.is_ready.store(self.node.is_ready, Ordering::Relaxed);
-        self.send_and_log();
     }
 
     fn receive(&mut self) {
@@ -167,7 +193,7 @@ impl OnlineDriver {
         }
     }
 
-    fn send_and_log(&mut self) {
+    fn send(&mut self) {
         for (to, message) in self.node.take_messages() {
             if let Some(link) = self.service.link.get() {
                 link.send(to.as_deref(), message.borrow());
@@ -182,12 +208,23 @@ impl OnlineDriver {
         }
     }
 
-    /// Asks whether the broker has the queued changes. That takes round trips, in which ticks and calls must go on.
-    fn begin_confirmation(&mut self) {
-        self.send_and_log();
-        if !self.confirmation.is_empty() || !self.node.begin_confirmation() {
-            return;
+    fn publish_state(&mut self) {
+        if let Some(link) = self.service.link.get() {
+            link.election.candidacy.lock().candidate = self.node.candidate();
         }
+        self.service.is_ready.store(self.node.is_ready, Ordering::Relaxed);
+    }
+
+    fn cancel_calls(&mut self) {
+        // Dropping the old set cancels its tasks.
+        self.calls = JoinSet::new();
+    }
+
+    fn is_confirming(&self) -> bool {
+        !self.confirmation.is_empty()
+    }
+
+    fn ask_broker(&mut self) {
         if self.service.link.get().is_none() {
             return self.node.handle_confirmed();
         }
@@ -198,32 +235,5 @@ impl OnlineDriver {
                 None => true,
             }
         });
-    }
-
-    /// Allows the calls for all queued changes, once the broker has these changes. Cancel-safe.
-    async fn confirm(&mut self) {
-        // Cancel the running confirmation, because it may have begun before some changes were sent.
-        self.confirmation = JoinSet::new();
-        self.begin_confirmation();
-        if let Some(Ok(true)) = self.confirmation.join_next().await {
-            self.node.handle_confirmed();
-        }
-    }
-
-    fn start_calls(&mut self) {
-        let max_calls = self.service.reporter.max_calls();
-        while let Some((attempt, change)) = self.node.poll_call(self.standing(), max_calls, now()) {
-            let service = self.service.clone();
-            self.calls.spawn(async move { (attempt, reporter::call(&*service.reporter, &change).await) });
-        }
-    }
-
-    /// The state of the lease and of the election. Without an adapter, this node has always won, so fixed numbers stand
-    /// in for both.
-    fn standing(&self) -> Standing {
-        match self.service.link.get() {
-            Some(link) => link.standing(),
-            None => Standing { lease: Some(0), generation: Some(1) },
-        }
     }
 }

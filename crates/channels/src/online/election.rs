@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use wingbeat_base::OutageCauses;
 
+use super::node::Standing;
 use crate::cluster::{Claim, Lease, LeaseKeeper, LeaseState};
 use crate::times::{LEASE_RENEWAL_INTERVAL, ONLINE_PAUSES_AFTER};
 
@@ -18,35 +19,31 @@ pub(crate) const ELECTION_TOPIC_BYTES: usize = 1_100;
 /// This node's part in choosing the one node that reports who is online; see the [module](self).
 pub(super) struct Election {
     pub(super) keeper: Arc<LeaseKeeper>,
+    pub(super) candidacy: Mutex<Candidacy>,
+}
+
+/// Decides when a node tries to win the election, and for how long a win counts. It does no IO.
+#[derive(Default)]
+pub(super) struct Candidacy {
     /// The lease with which this node tries to win, if it does.
-    pub(super) candidate: Mutex<Option<u64>>,
+    pub(super) candidate: Option<u64>,
     /// The lease that has last won, and the generation that the broker has granted to it.
-    won: Mutex<Option<(Arc<Lease>, u64)>>,
+    won: Option<(Arc<Lease>, u64)>,
 }
 
 impl Election {
     pub(super) fn new(keeper: Arc<LeaseKeeper>) -> Self {
-        Self { keeper, candidate: Mutex::default(), won: Mutex::default() }
+        Self { keeper, candidacy: Mutex::default() }
     }
 
-    /// If this node has won the election and may still report, the generation that the broker has granted to it.
-    pub(super) fn generation(&self) -> Option<u64> {
-        self.won.lock().as_ref().and_then(|(lease, generation)| lease.serves().then_some(*generation))
+    pub(super) fn standing(&self, is_connected: bool) -> Standing {
+        let lease = self.lease();
+        self.candidacy.lock().standing(lease.as_deref(), is_connected, Instant::now())
     }
 
-    /// The lease of this node, while its renewals succeed.
-    pub(super) fn sound_lease(&self) -> Option<Arc<Lease>> {
+    fn lease(&self) -> Option<Arc<Lease>> {
         let LeaseState::Holding(lease) = self.keeper.state() else { return None };
-        (lease.serves() && lease.renewed_at().elapsed() < ONLINE_PAUSES_AFTER).then_some(lease)
-    }
-
-    /// The lease with which this node must acquire the topic now; `None` if it is no candidate, or has won already.
-    fn lease_to_acquire_with(&self) -> Option<Arc<Lease>> {
-        let candidate = match *self.candidate.lock() {
-            Some(candidate) if self.generation().is_none() => candidate,
-            _ => return None,
-        };
-        self.sound_lease().filter(|lease| lease.id == candidate && lease.may_claim())
+        Some(lease)
     }
 
     /// Acquires the topic again and again while this node is a candidate.
@@ -56,9 +53,12 @@ impl Election {
         let mut causes = OutageCauses::default();
         loop {
             sleep(LEASE_RENEWAL_INTERVAL).await;
-            let Some(lease) = self.lease_to_acquire_with() else { continue };
+            let Some(lease) = self.lease() else { continue };
+            if !self.candidacy.lock().must_acquire(&lease, Instant::now()) {
+                continue;
+            }
             match self.keeper.claim(&lease, &topic).await {
-                Ok(Claim::Granted { generation }) => *self.won.lock() = Some((lease, generation)),
+                Ok(Claim::Granted { generation }) => self.candidacy.lock().handle_granted(lease, generation),
                 Err(error) if causes.admit(&error, Instant::now().into()) => {
                     tracing::error!(error, "the broker does not let this node report who is online; trying again");
                 }
@@ -67,4 +67,35 @@ impl Election {
             }
         }
     }
+}
+
+impl Candidacy {
+    /// `lease` is the node's latest lease, which may have ended.
+    pub(super) fn standing(&self, lease: Option<&Lease>, is_connected: bool, now: Instant) -> Standing {
+        let lease = match lease {
+            Some(lease) if is_connected && is_sound(lease, now) => Some(lease.id),
+            _ => None,
+        };
+        Standing { lease, generation: self.generation(now) }
+    }
+
+    /// Whether this node must try to acquire the topic with `lease` now.
+    pub(super) fn must_acquire(&self, lease: &Lease, now: Instant) -> bool {
+        let wants_to_win = self.candidate == Some(lease.id) && self.generation(now).is_none();
+        wants_to_win && is_sound(lease, now) && lease.may_acquire_at(now)
+    }
+
+    pub(super) fn handle_granted(&mut self, lease: Arc<Lease>, generation: u64) {
+        self.won = Some((lease, generation));
+    }
+
+    /// If this node has won the election and may still report, the generation that the broker has granted to it.
+    fn generation(&self, now: Instant) -> Option<u64> {
+        self.won.as_ref().and_then(|(lease, generation)| lease.serves_at(now).then_some(*generation))
+    }
+}
+
+/// Whether the renewals of `lease` succeed.
+fn is_sound(lease: &Lease, now: Instant) -> bool {
+    lease.serves_at(now) && now < lease.renewed_at() + ONLINE_PAUSES_AFTER
 }

@@ -40,11 +40,7 @@ impl OnlineLink {
     }
 
     pub(super) fn standing(&self) -> Standing {
-        let lease = match self.election.sound_lease() {
-            Some(lease) if self.is_connected() => Some(lease.id),
-            _ => None,
-        };
-        Standing { lease, generation: self.election.generation() }
+        self.election.standing(self.is_connected())
     }
 
     pub(super) fn max_message_bytes(&self) -> usize {

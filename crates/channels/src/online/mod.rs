@@ -28,7 +28,7 @@
 //                ▲                         ▲
 //                └── link: other nodes ── copies
 //
-// `node` joins the parts that do no IO. The `driver` runs it in a server, and the `simulation` in tests.
+// `node` joins the parts that do no IO. The `driver` runs its `steps` in a server, and the `simulation` in tests.
 
 /// Whether the simulation has switched on this deliberate bug. Always `false` outside of tests.
 macro_rules! planted {
@@ -58,6 +58,7 @@ mod service;
 #[cfg(test)]
 mod simulation;
 mod sockets;
+mod steps;
 
 use std::time::Duration;
 

@@ -31,19 +31,27 @@ pub struct Lease {
 }
 
 impl Lease {
-    pub(super) fn new(id: u64, begun_at: Instant, acquires_from: Instant) -> Self {
+    pub(crate) fn new(id: u64, begun_at: Instant, acquires_from: Instant) -> Self {
         let rooms = watch::Sender::new(());
         Self { id, acquires_from, begun_at, renewed_after: 0.into(), is_given_up: false.into(), saves: 0.into(), rooms }
     }
 
     /// Whether the node may rely on the lease: rooms answer and broadcast, and the elected node reports who is online.
     pub fn serves(&self) -> bool {
-        !self.is_given_up.load(Ordering::SeqCst) && Instant::now() < self.serves_until()
+        self.serves_at(Instant::now())
+    }
+
+    pub(crate) fn serves_at(&self, now: Instant) -> bool {
+        !self.is_given_up.load(Ordering::SeqCst) && now < self.serves_until()
     }
 
     /// Whether the node may acquire a topic now.
     pub fn may_claim(&self) -> bool {
-        self.serves() && Instant::now() >= self.acquires_from
+        self.may_acquire_at(Instant::now())
+    }
+
+    pub(crate) fn may_acquire_at(&self, now: Instant) -> bool {
+        self.serves_at(now) && now >= self.acquires_from
     }
 
     /// Waits until the node may no longer rely on the lease. `give_up` does not wake this future, which then returns at
@@ -76,12 +84,12 @@ impl Lease {
         self.renewed_at() + LEASE_DURATION
     }
 
-    pub(super) fn note_renewal(&self, sent_at: Instant) {
+    pub(crate) fn note_renewal(&self, sent_at: Instant) {
         self.renewed_after.store((sent_at - self.begun_at).as_millis() as u64, Ordering::Relaxed);
     }
 
     /// Gives up the lease. Its rooms stop answering and broadcasting, but may still be saved.
-    pub(super) fn give_up(&self) {
+    pub(crate) fn give_up(&self) {
         self.is_given_up.store(true, Ordering::SeqCst);
     }
 

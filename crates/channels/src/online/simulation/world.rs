@@ -12,14 +12,17 @@ use wingbeat_phoenix::Payload;
 
 use super::backend::Backend;
 use super::{Broken, OnlineRule};
+use crate::cluster::Lease;
 use crate::history::Moment;
 use crate::online::Retry;
 use crate::online::calls::ReportCall;
+use crate::online::election::Candidacy;
 use crate::online::link::CONFIRM_TIMEOUT;
 use crate::online::node::{OnlineNode, Standing};
 use crate::online::sockets::{OnlineSocket, Sockets};
+use crate::online::steps::{self, OnlineIo};
 use crate::presence::Replica;
-use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ONLINE_PAUSES_AFTER, ONLINE_TICK};
+use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, ONLINE_TICK};
 
 pub(super) type Millis = u64;
 
@@ -84,6 +87,10 @@ pub(super) struct Node {
     confirmation: Option<Confirmation>,
     calls: Vec<(Millis, ReportCall, Result<(), Retry>)>,
     lease: Option<HeldLease>,
+    candidacy: Candidacy,
+    /// The time of the world's current step, and the node's own reading of it.
+    now: Millis,
+    moment: Moment,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -102,11 +109,9 @@ struct Message {
     payload: Payload,
 }
 
-#[derive(Clone, Copy)]
 struct HeldLease {
-    id: u64,
-    renewed_at: Millis,
-    generation: Option<u64>,
+    lease: Arc<Lease>,
+    /// The broker has forgotten the lease.
     is_lost: bool,
 }
 
@@ -145,6 +150,9 @@ impl World {
             confirmation: None,
             calls: Vec::new(),
             lease: None,
+            candidacy: Candidacy::default(),
+            now: self.now,
+            moment: Moment { instant: self.begun_at, wall: UNIX_EPOCH },
         });
     }
 
@@ -160,9 +168,11 @@ impl World {
         for index in 0..self.nodes.len() {
             let ahead = Duration::from_secs(if self.has_unsteady_clocks { within(0..61) } else { 0 });
             let moment = Moment { instant: self.begun_at + time, wall: UNIX_EPOCH + time + ahead };
+            self.nodes[index].now = self.now;
+            self.nodes[index].moment = moment;
             self.carry_messages(index);
             self.serve_lease(index);
-            if self.nodes[index].run(self.now, moment) {
+            if self.nodes[index].run() {
                 self.start_calls(index, moment)?;
             }
         }
@@ -193,26 +203,34 @@ impl World {
         if node.phase == Phase::Gone {
             // The end of the lease can overtake the goodbye.
             let ended = node.lease.take();
-            self.winner.take_if(|(id, _)| ended.is_some_and(|lease| lease.id == *id));
+            self.winner.take_if(|(id, _)| ended.is_some_and(|held| held.lease.id == *id));
             return;
         }
-        if now < node.cut_until || node.lease.is_some_and(|it| now < it.renewed_at + ms(LEASE_RENEWAL_INTERVAL)) {
+        let instant = tokio::time::Instant::from(node.moment.instant);
+        let is_fresh = |held: &HeldLease| instant < held.lease.renewed_at() + LEASE_RENEWAL_INTERVAL;
+        if now < node.cut_until || node.lease.as_ref().is_some_and(is_fresh) {
             return;
         }
-        node.lease.take_if(|lease| lease.is_lost || now >= lease.renewed_at + ms(LEASE_SERVES));
-        let lease =
-            node.lease.get_or_insert(HeldLease { id: random(), renewed_at: now, generation: None, is_lost: false });
-        lease.renewed_at = now;
-        if node.state.candidate() == Some(lease.id) && self.winner.is_none_or(|(_, end)| now >= end) {
-            lease.generation = Some(now * 1_000);
+        if let Some(ended) = node.lease.take_if(|held| held.is_lost || !held.lease.serves_at(instant)) {
+            ended.lease.give_up();
         }
-        if lease.generation.is_some() {
+        // Unlike the `LeaseKeeper`, this does not pause after a lost lease, so the election is tested without that
+        // help.
+        let id = random();
+        let begin = || HeldLease { lease: Arc::new(Lease::new(id, instant, instant)), is_lost: false };
+        let lease = &node.lease.get_or_insert_with(begin).lease;
+        lease.note_renewal(instant);
+        let is_granted = node.candidacy.must_acquire(lease, instant) && self.winner.is_none_or(|(_, end)| now >= end);
+        if is_granted {
+            node.candidacy.handle_granted(lease.clone(), now * 1_000);
+        }
+        if is_granted || self.winner.is_some_and(|(id, _)| id == lease.id) {
             self.winner = Some((lease.id, now + ms(LEASE_DURATION)));
         }
     }
 
     fn start_calls(&mut self, index: usize, moment: Moment) -> Result<(), Broken> {
-        let standing = self.nodes[index].standing(self.now);
+        let standing = self.nodes[index].standing();
         while let Some((attempt, change)) = self.nodes[index].state.poll_call(standing, MAX_CALLS, moment) {
             if self.nodes.iter().flat_map(|node| &node.calls).any(|(_, (_, other), _)| other.id() == change.id()) {
                 return Err((OnlineRule::Order, format!("{change:?} comes during another call")));
@@ -232,40 +250,28 @@ struct Confirmation {
 }
 
 impl Node {
-    fn standing(&self, now: Millis) -> Standing {
-        let renewed_within = |time| self.lease.filter(|lease| now < lease.renewed_at + ms(time));
-        Standing {
-            lease: renewed_within(ONLINE_PAUSES_AFTER).filter(|_| now >= self.cut_until).map(|lease| lease.id),
-            generation: renewed_within(LEASE_SERVES).and_then(|lease| lease.generation),
-        }
-    }
-
     /// Gives the state machine the input that is due. Returns whether it may start calls.
-    fn run(&mut self, now: Millis, moment: Moment) -> bool {
+    fn run(&mut self) -> bool {
+        let now = self.now;
         self.confirmation.take_if(|confirmation| now >= confirmation.until || now < self.cut_until);
         let oldest_unsent = self.sent_count - self.sent.len();
         if self.confirmation.take_if(|confirmation| confirmation.sent_count <= oldest_unsent).is_some() {
             self.state.handle_confirmed();
         }
         for (_, (attempt, _), result) in self.calls.extract_if(.., |(end, ..)| now >= *end) {
-            self.state.handle_result(attempt, result, moment);
+            self.state.handle_result(attempt, result, self.moment);
         }
         match self.phase {
             Phase::Serving if now >= self.tick_at => {
-                self.tick(now, moment);
-                if self.confirmation.is_none() && self.state.begin_confirmation() {
-                    self.confirmation =
-                        Some(Confirmation { sent_count: self.sent_count, until: now + ms(CONFIRM_TIMEOUT) });
-                }
+                self.tick();
+                steps::begin_confirmation(self);
             }
             Phase::Closed => {
-                self.tick(now, moment);
+                self.tick();
                 self.phase = Phase::FinishingCalls;
             }
             Phase::FinishingCalls if self.calls.is_empty() => {
-                self.receive(now);
-                self.state.say_goodbye();
-                self.send(now);
+                steps::leave(self);
                 self.phase = Phase::Gone;
             }
             _ => {}
@@ -273,28 +279,56 @@ impl Node {
         self.phase == Phase::Serving
     }
 
-    fn tick(&mut self, now: Millis, moment: Moment) {
-        let term = self.state.term();
-        self.tick_at = now + ms(ONLINE_TICK);
-        self.receive(now);
-        self.state.handle_tick(self.sockets.take_changes(), self.standing(now), moment);
-        if self.state.term() != term {
-            self.calls.clear();
-        }
-        self.send(now);
+    fn tick(&mut self) {
+        self.tick_at = self.now + ms(ONLINE_TICK);
+        let sockets = self.sockets.clone();
+        steps::tick(self, || sockets.take_changes());
+    }
+}
+
+impl OnlineIo for Node {
+    fn node(&mut self) -> &mut OnlineNode {
+        &mut self.state
     }
 
-    fn receive(&mut self, now: Millis) {
+    fn moment(&self) -> Moment {
+        self.moment
+    }
+
+    fn standing(&self) -> Standing {
+        let lease = self.lease.as_ref().map(|held| &*held.lease);
+        self.candidacy.standing(lease, self.now >= self.cut_until, self.moment.instant.into())
+    }
+
+    fn receive(&mut self) {
+        let now = self.now;
         while self.inbox.front().is_some_and(|(at, _)| now >= *at) {
             let (_, message) = self.inbox.pop_front().unwrap();
             self.state.handle_message(&message.from, &message.payload).expect("a valid message");
         }
     }
 
-    fn send(&mut self, now: Millis) {
+    fn send(&mut self) {
+        let now = self.now;
         for (to, payload) in self.state.take_messages().into_iter().filter(|_| now >= self.cut_until) {
             self.sent_count += 1;
             self.sent.push_back((now + within(0..60), Rc::new(Message { from: self.name.clone(), to, payload })));
         }
+    }
+
+    fn publish_state(&mut self) {
+        self.candidacy.candidate = self.state.candidate();
+    }
+
+    fn cancel_calls(&mut self) {
+        self.calls.clear();
+    }
+
+    fn is_confirming(&self) -> bool {
+        self.confirmation.is_some()
+    }
+
+    fn ask_broker(&mut self) {
+        self.confirmation = Some(Confirmation { sent_count: self.sent_count, until: self.now + ms(CONFIRM_TIMEOUT) });
     }
 }
