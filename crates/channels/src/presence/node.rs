@@ -222,19 +222,14 @@ impl ReplicationTask {
                     }
                 },
             };
-            let ReplicationOutput { messages, mut diff, too_long, is_goodbye } = output;
+            let ReplicationOutput { messages, diff, too_long, is_goodbye } = output;
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
             // During a shutdown, changes from other nodes are not published. The shutdown waits until the trackers are
             // idle, and further diffs would keep them busy.
             if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
-                if is_goodbye {
-                    // If the topic lets presences linger, those of the node that has shut down stay listed here for a
-                    // while.
-                    shard.inherit(&mut diff.leaves, service.moment());
-                }
-                topics = shard.handle_diff(diff, service.moment());
+                topics = shard.handle_replicated(diff, is_goodbye, service.moment());
             }
             messages
         };

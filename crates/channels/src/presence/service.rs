@@ -344,15 +344,7 @@ impl PresenceService {
     fn publish_due(self: &Arc<Self>, index: usize, call_site: CallSite) {
         let moment = self.moment();
         loop {
-            let topic = {
-                let mut shard = self.lock(index);
-                loop {
-                    let Some(topic) = shard.agenda.take_due(moment.now) else { return };
-                    if shard.handle_due(&topic, moment) {
-                        break topic;
-                    }
-                }
-            };
+            let Some(topic) = self.lock(index).take_due_topic(moment) else { return };
             self.publish(index, topic, call_site);
         }
     }

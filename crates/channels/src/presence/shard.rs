@@ -260,6 +260,20 @@ impl PresenceShard {
         owned.map(|(key, _)| key.clone()).filter(|key| !lingers(key)).collect()
     }
 
+    /// As [`handle_diff`](Self::handle_diff), for a diff of the replication. `is_goodbye` says that a node has shut
+    /// down. If a topic lets presences linger, those of that node stay listed here for a while.
+    pub(super) fn handle_replicated(
+        &mut self,
+        mut diff: ShardDiff<Meta>,
+        is_goodbye: bool,
+        moment: ShardContext<'_>,
+    ) -> Vec<Topic> {
+        if is_goodbye {
+            self.inherit(&mut diff.leaves, moment);
+        }
+        self.handle_diff(diff, moment)
+    }
+
     /// Applies changes from other nodes. Returns the topics that may have something to publish.
     pub(super) fn handle_diff(&mut self, mut diff: ShardDiff<Meta>, moment: ShardContext<'_>) -> Vec<Topic> {
         diff.cancel_out(Meta::phx_ref);
@@ -480,6 +494,16 @@ impl PresenceShard {
         self.drop_if_idle(topic, moment.now);
         self.update_agenda(topic, moment.now);
         false
+    }
+
+    /// Handles the topics that are due, up to the first one whose changes the caller has to publish.
+    pub(super) fn take_due_topic(&mut self, moment: ShardContext<'_>) -> Option<Topic> {
+        loop {
+            let topic = self.agenda.take_due(moment.now)?;
+            if self.handle_due(&topic, moment) {
+                return Some(topic);
+            }
+        }
     }
 
     /// Ends this node's presences in `topic` whose linger time is over.

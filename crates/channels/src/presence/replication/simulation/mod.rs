@@ -186,7 +186,7 @@ impl PresenceWorld {
         let output = life.replication.handle_timeout(&mut life.shard.state, now);
         let again = life.replication.next_timeout() - now;
         self.reach.downs += u64::from(!output.diff.leaves.is_empty());
-        life.handle_diff(output.diff, &self.settings, now);
+        life.handle_diff(output.diff, output.is_goodbye, &self.settings, now);
         self.later(again, PresenceWorldEvent::Timeout { node, vsn });
         self.send(node, output.messages);
     }
@@ -200,7 +200,7 @@ impl PresenceWorld {
         let output = life.replication.handle_message(&mut life.shard.state, message, now).expect("a message");
         assert_eq!(output.too_long, 0);
         self.reach.gaps += u64::from(life.shard.state.cloud_len() > 0);
-        life.handle_diff(output.diff, &self.settings, now);
+        life.handle_diff(output.diff, output.is_goodbye, &self.settings, now);
         self.send(to, output.messages);
     }
 

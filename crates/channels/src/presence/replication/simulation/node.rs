@@ -94,14 +94,20 @@ impl PresenceNode {
         self.handle_change(&topic, settings, now);
     }
 
-    pub(super) fn handle_diff(&mut self, diff: ShardDiff<Meta>, settings: &NodeSettings, now: Duration) {
+    pub(super) fn handle_diff(
+        &mut self,
+        diff: ShardDiff<Meta>,
+        is_goodbye: bool,
+        settings: &NodeSettings,
+        now: Duration,
+    ) {
         for PresenceChange { topic, key, meta, .. } in &diff.joins {
             assert!(self.told.insert(meta.phx_ref(), (topic.clone(), key.clone())).is_none(), "{meta:?} joins again");
         }
         for PresenceChange { topic, key, meta, .. } in &diff.leaves {
             assert_eq!(self.told.remove(&meta.phx_ref()), Some((topic.clone(), key.clone())), "{meta:?} leaves");
         }
-        for topic in self.shard.handle_diff(diff, settings.moment(now)) {
+        for topic in self.shard.handle_replicated(diff, is_goodbye, settings.moment(now)) {
             self.handle_change(&topic, settings, now);
         }
     }
@@ -151,10 +157,8 @@ impl PresenceNode {
             self.tell_clients(&topic, &changes);
             self.publish(&topic, settings, now);
         }
-        while let Some(topic) = self.shard.agenda.take_due(moment.now) {
-            if self.shard.handle_due(&topic, moment) {
-                self.publish(&topic, settings, now);
-            }
+        while let Some(topic) = self.shard.take_due_topic(moment) {
+            self.publish(&topic, settings, now);
         }
         let is_due = |(topic, audience): (&Topic, &mut TopicClients)| {
             audience.told_by.take_if(|at| *at <= moment.now).map(|_| topic.clone())
