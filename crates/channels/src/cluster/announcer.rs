@@ -14,7 +14,7 @@ use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::times::ANNOUNCEMENT_INTERVAL;
 
-const TICK: Duration = Duration::from_secs(1);
+pub(super) const TICK: Duration = Duration::from_secs(1);
 
 /// How long the other nodes may take to answer this node's first announcement (its `Hello`), beside the
 /// [travel time](Nodes::travel_time). A new node with a shared log is not ready before that.

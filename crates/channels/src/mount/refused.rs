@@ -13,6 +13,9 @@ pub(super) const SUBPROTOCOL: &str = "wingbeat.refusal";
 /// The pair in the query that asks for the same, for a client that can offer no subprotocol.
 pub(super) const QUERY_PAIR: &str = "_wingbeat_refusal=1";
 
+/// The close code of a refusal is this number plus its HTTP status.
+pub(crate) const STATUS_CODE_BASE: u16 = 4000;
+
 /// "Forbidden" in IANA's registry of close codes.
 const FORBIDDEN: u16 = 3003;
 
@@ -26,7 +29,7 @@ impl RefusalHandler {
     /// The close code is 4000 plus the refusal's HTTP status, such as 4401, 4403 or 4429. The close reason is the
     /// refusal's reason, cut to the length that fits into a Close frame. Web pages read both.
     pub(crate) fn new(refusal: &Refusal) -> Self {
-        let code = CloseCode::new(4000 + refusal.status().as_u16()).unwrap_or(CloseCode::POLICY);
+        let code = CloseCode::new(STATUS_CODE_BASE + refusal.status().as_u16()).unwrap_or(CloseCode::POLICY);
         let reason = refusal.as_reason().unwrap_or_default();
         let reason = match refusal.retry_after() {
             Some(after) => format!("retry_after_ms={}; {reason}", to_millis(after)),

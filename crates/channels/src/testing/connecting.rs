@@ -16,6 +16,7 @@ use super::query::{self, push_params};
 use super::socket::TestSocket;
 use super::types::TypeCheck;
 use crate::mount::offer_token;
+use crate::mount::refused::STATUS_CODE_BASE;
 use crate::refusal::Refusal;
 
 /// How many bytes of a client may wait for the worker, which runs only while the test awaits something.
@@ -110,7 +111,8 @@ impl Connecting {
         // A mount with `with_told_refusals` refuses a client by opening the connection and closing it at once.
         if let Some(close) = client.closed()
             && (refusal.is_some() || is_limited)
-            && let Some(status) = close.code().value().checked_sub(4000).and_then(|status| status.try_into().ok())
+            && let Some(status) =
+                close.code().value().checked_sub(STATUS_CODE_BASE).and_then(|status| status.try_into().ok())
         {
             return Err(Refused { refusal, status, body: Bytes::copy_from_slice(close.reason().as_bytes()) });
         }

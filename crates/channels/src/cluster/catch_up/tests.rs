@@ -8,6 +8,8 @@ use wingbeat_transport::hooks::ServerMemory;
 use super::journal::MissCause;
 use super::message::{NodeRunId, Offer};
 use super::*;
+use crate::cluster::announcer::TICK;
+use crate::times::ANNOUNCEMENT_INTERVAL;
 
 struct JournalNode {
     journal: Journal,
@@ -110,12 +112,12 @@ impl JournalNetwork {
     }
 
     fn wait(&mut self, seconds: u32) {
-        for _ in 0..seconds {
-            self.now += 1_000;
+        for _ in 0..1_000 * Time::from(seconds) / millis(TICK) {
+            self.now += millis(TICK);
             for run in self.runs() {
                 self.at(run, |node, now| {
                     node.journal.handle_tick(now);
-                    if now / 1_000 % 10 == 0 {
+                    if now % millis(ANNOUNCEMENT_INTERVAL) < millis(TICK) {
                         node.journal.announce(false);
                     }
                 });
