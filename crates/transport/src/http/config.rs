@@ -119,3 +119,10 @@ pub(crate) struct IntakeLimits {
     /// How many streams a client may open and reset in one burst.
     pub(crate) max_early_resets: u16,
 }
+
+impl IntakeLimits {
+    /// Whether the server's SETTINGS leave at most a third of a window of `first_window_bytes`.
+    pub(crate) fn shrinks_to_a_third(self, first_window_bytes: u32) -> bool {
+        self.window_bytes <= first_window_bytes / 3
+    }
+}

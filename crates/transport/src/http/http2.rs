@@ -208,7 +208,7 @@ fn keep_until_closed(feed: &mut BodyFeed, guard: impl Send + 'static) {
     });
 }
 
-fn builder(
+pub(super) fn builder(
     config: Http2Config,
     max_head_bytes: usize,
     timer: HyperTimer,

@@ -25,11 +25,14 @@ use super::streams::{SharedStreams, refuse};
 use super::{Intake, TrackedBody};
 use crate::budget::{InputBudgets, ServerMemory};
 use crate::http::config::{FIRST_WINDOW_BYTES, Http2Config, PREFACE};
-use crate::http::executor::Executor;
+use crate::http::http2;
+use crate::http::timer::{HyperTimer, WriteProgress};
 
 const PING: u8 = 6;
 
 const MAX_UPLOADS: usize = 4;
+
+const MAX_HEAD_BYTES: usize = 16 << 10;
 
 /// `:method: POST`, `:scheme: http`, `:path: /` and `:authority: h` (RFC 7541, appendix A).
 const POST_FIELDS: &[u8] = b"\x83\x86\x84\x01\x01h";
@@ -117,7 +120,7 @@ pub async fn simulate_http2_input(script: &[u8]) {
             5..10 => client.end(index, UploadEnd::Trailers).await,
             10..14 => client.acknowledge_settings().await,
             // With a small window, readers wait for the acknowledgement.
-            14..20 if config.stream_window_bytes <= client.first_window_bytes / 3 => {
+            14..20 if config.intake_limits().shrinks_to_a_third(client.first_window_bytes) => {
                 client.acknowledge_settings().await;
             }
             14..20 => client.read(index, size / 4).await,
@@ -174,9 +177,10 @@ impl SimulatedClient {
                 }
             })
         };
-        let mut builder = hyper::server::conn::http2::Builder::new(Executor);
-        builder.max_concurrent_streams(config.max_concurrent_streams);
-        builder.initial_stream_window_size(config.stream_window_bytes);
+        let timer = HyperTimer::waiting_for(WriteProgress::default());
+        let mut builder = http2::builder(config, MAX_HEAD_BYTES, timer);
+        // Each step takes a second of the paused clock, and this client answers no PING.
+        builder.keep_alive_interval(None);
         builder.initial_connection_window_size(connection_window_bytes);
         let mut streams = None;
         let server = if has_intake {

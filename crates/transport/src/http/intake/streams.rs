@@ -237,7 +237,7 @@ impl StreamTable {
         // `h2` sends no WINDOW_UPDATE until the reader has taken a third of the window, and does not check again when
         // SETTINGS shrink the window. If the new window is no larger than that third, the client could be left without
         // any window for ever. So the data then waits until the client has acknowledged the SETTINGS.
-        let will_shrink = self.limits.window_bytes <= self.first_window_bytes / 3;
+        let will_shrink = self.limits.shrinks_to_a_third(self.first_window_bytes);
         self.entries.retain_mut(|entry| {
             let must_wait = will_shrink && entry.reader != ReaderState::Untracked;
             if entry.is_due() && !must_wait {
