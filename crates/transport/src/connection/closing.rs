@@ -46,13 +46,7 @@ impl ConnectionMut<'_> {
 
     /// Closes the connection for a drain, unless its loop has input to take first.
     pub(crate) fn drain(&mut self, code: CloseCode, reason: &str) {
-        let input = if self.readable {
-            EarlierInput::InSocket { read_bytes: 0 }
-        } else if self.left_over {
-            EarlierInput::Undecoded
-        } else {
-            EarlierInput::Queued
-        };
+        let input = EarlierInput::find(self.readable, self.left_over);
         self.change_life(|life| life.handle_drain(code, reason, input));
     }
 
@@ -88,6 +82,17 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn give_up(&mut self, cause: Cause, sent: Option<CloseCode>) {
         self.life.give_up(cause, sent);
+        self.end_after_callback();
+    }
+
+    /// As [`give_up`](Self::give_up), because the output budget needs the connection's memory.
+    #[cold]
+    pub(crate) fn give_up_for_output(&mut self) {
+        self.change_life(|life| life.handle_no_output_memory());
+        self.end_after_callback();
+    }
+
+    fn end_after_callback(&mut self) {
         self.discard_output();
         let id = self.id();
         self.turn.events.push_back(DeferredEvent::Lost(id));

@@ -8,11 +8,8 @@ use std::collections::BinaryHeap;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
-use wingbeat_websocket::CloseCode;
-
 use crate::budget::output::{Arrears, KeepsOutput};
 use crate::clock;
-use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::TICK;
 use crate::worker::turn::Turn;
 
@@ -126,8 +123,7 @@ impl Turn {
                     // Try a write first: the operating system reports a slow reader's progress only after many seconds.
                     let has_read_more = !is_probed && connection.probe_progress();
                     if !has_read_more {
-                        connection.note_end_limit(EndLimit::OutputBudget);
-                        connection.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
+                        connection.give_up_for_output();
                     } else if let Some(new_rank) = self.rank_after_probe(index, costly_bytes) {
                         ranking.push(new_rank);
                     }

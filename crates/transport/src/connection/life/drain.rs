@@ -39,6 +39,19 @@ pub(super) struct SparedClose {
     input: EarlierInput,
 }
 
+impl EarlierInput {
+    /// Finds the end of the input that has arrived by now.
+    pub(crate) fn find(is_socket_readable: bool, has_undecoded_input: bool) -> Self {
+        if is_socket_readable {
+            Self::InSocket { read_bytes: 0 }
+        } else if has_undecoded_input {
+            Self::Undecoded
+        } else {
+            Self::Queued
+        }
+    }
+}
+
 impl Life {
     pub(crate) fn is_spared(&self) -> bool {
         self.timers.as_ref().is_some_and(|timers| timers.spared.is_some())

@@ -223,6 +223,12 @@ impl LifeMut<'_> {
         self.life.phase = Phase::Opening { step, until: self.after(timeout) };
     }
 
+    /// Gives the connection up because the output budget needs its memory. The worker must then drop the socket.
+    pub(crate) fn handle_no_output_memory(&mut self) {
+        self.note_end_limit(EndLimit::OutputBudget);
+        self.life.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
+    }
+
     pub(crate) fn open(&mut self) {
         self.life.phase = Phase::Open { quiet_since: self.now };
         self.choose_silence_rule();

@@ -204,14 +204,13 @@ impl Case {
             Event::Close(code) => self.change(|life| life.close(Cause::Local, close_code(code), "")),
             Event::Drain => {
                 self.is_shutting_down = true;
-                let in_socket = EarlierInput::InSocket { read_bytes: 0 };
-                let input = if self.queues.has_unread_input { in_socket } else { EarlierInput::Queued };
+                let input = EarlierInput::find(self.queues.has_unread_input, self.queues.has_undelivered_input);
                 self.change(|life| life.handle_drain(CloseCode::SERVICE_RESTART, "", input));
             }
             Event::HalfDrain => self.change(|life| life.end_sparing()),
             Event::OverdueDrain => end = self.change(|life| life.handle_overdue_shutdown()),
             Event::NoMemory => {
-                self.life.give_up(Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER));
+                self.change(|life| life.handle_no_output_memory());
                 end = Some(EndAction::Lose);
             }
             Event::LostLink => self.block(Network::Lost { since: self.now }),
@@ -299,10 +298,13 @@ impl Case {
             }
             for &timer in self.life.timers() {
                 let queues = self.queues;
-                if !self.is_dropped && self.life.is_due(timer, &queues, self.now) {
+                if self.life.is_due(timer, &queues, self.now) {
                     let peer = self.peer();
                     let end = self.change(|life| life.handle_timer(timer, &queues, &peer));
-                    self.end(end);
+                    if end.is_some() {
+                        self.end(end);
+                        break;
+                    }
                 }
             }
             self.read();
