@@ -194,7 +194,7 @@ fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMem
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
         if broadcast.event() == events::DISCONNECT {
-            self.local.removals.note(&Removal { id: broadcast.topic().clone(), topic: None });
+            self.local.removals.note_removal(&Removal { id: broadcast.topic().clone(), topic: None });
         }
         self.local.subscribers.deliver(broadcast);
     }

@@ -96,7 +96,7 @@ impl LocalDelivery {
 
     #[cold]
     fn post_removal(&self, removal: Removal, broadcast: &Broadcast) -> Result<(), SendError> {
-        let time = self.removals.note(&removal);
+        let time = self.removals.note_removal(&removal);
         let Some(bytes) = self.removal_bytes.try_charge(broadcast.len() + REMOVAL_OVERHEAD_BYTES) else {
             warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");
             self.removals.note_missed(Missed::Removals);

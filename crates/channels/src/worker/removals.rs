@@ -161,7 +161,7 @@ impl Removals {
     /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
     /// finds it in this table. Returns the time of the removal, in nanoseconds since the start. No two removals have
     /// the same time.
-    pub(crate) fn note(&self, Removal { id, topic }: &Removal) -> u64 {
+    pub(crate) fn note_removal(&self, Removal { id, topic }: &Removal) -> u64 {
         self.change(|recent, time| {
             let mut add = |key: RemovalKey<'_>| recent.add(self.hasher.hash_one(key), time);
             match topic {
@@ -318,13 +318,13 @@ mod tests {
         let removals = Removals::new();
         let checked = removals.up_to_now();
         let find = || ["b", "a"].map(|topic| removals.find(Some("ada"), Some(topic), &checked));
-        removals.note(&removal("bob", None));
+        removals.note_removal(&removal("bob", None));
         assert_eq!(find(), [None, None]);
-        let time = removals.note(&removal("ada", Some("a")));
+        let time = removals.note_removal(&removal("ada", Some("a")));
         assert_eq!([find(), find()], [[None, Some(&Reason::Kicked)]; 2]);
         checked.advance(time);
         assert_eq!(find(), [None, None]);
-        removals.note(&removal("ada", None));
+        removals.note_removal(&removal("ada", None));
         assert_eq!(find(), [Some(&Reason::Closed); 2]);
     }
 
@@ -333,7 +333,7 @@ mod tests {
         let removals = Removals::new();
         let (before, checked) = (removals.started_at, removals.up_to_now());
         let log_in = |at| ["ada", "bob"].map(|id| removals.check_login(id, at, &removals.up_to_now()));
-        removals.note(&removal("ada", None));
+        removals.note_removal(&removal("ada", None));
         assert_eq!(log_in(before), [Err(StaleLogin::LoggedOut), Ok(())]);
         removals.change(|recent, time| (0..MAX_KEYS).for_each(|_| recent.add(0, time)));
         assert_eq!(removals.recent.read().order.len(), MAX_KEYS);
