@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints,
@@ -18,9 +19,12 @@ use wingbeat_postgres::Postgres;
 use x509_cert::der::asn1::BitString;
 use x509_cert::der::{Decode as _, Encode as _};
 
+/// This limit only ends a test that hangs. Without optimisation, a login with SCRAM takes seconds on a busy machine.
+const CONNECT_SECONDS: u64 = 120;
+
 /// Starts an endpoint, and returns whether its adapter is connected.
 fn start(text: &str) -> Result<bool, String> {
-    let adapter = Arc::new(Postgres::connect(text));
+    let adapter = Arc::new(Postgres::connect(text).with_connect_timeout(Duration::from_secs(CONNECT_SECONDS)));
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let _running =
         Endpoint::new(config).with_adapter(adapter.clone()).start(not_found()).map_err(|it| it.to_string())?;
@@ -30,7 +34,8 @@ fn start(text: &str) -> Result<bool, String> {
 /// A connection string for the server under the name `db.test`. In `parameters`, `~` stands for the server's folder.
 fn string(server: &Server, parameters: &str) -> String {
     let parameters = parameters.replace('~', &server.folder().to_string_lossy());
-    format!("user=postgres host=db.test hostaddr={} {parameters}", server.address().replace(':', " port="))
+    let address = server.address().replace(':', " port=");
+    format!("user=postgres host=db.test hostaddr={address} connect_timeout={CONNECT_SECONDS} {parameters}")
 }
 
 #[track_caller]
