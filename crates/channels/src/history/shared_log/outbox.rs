@@ -15,8 +15,8 @@
 //! appends nothing twice.
 //!
 //! An adapter may need a round trip for each entry without a sender's id, because those must keep their order. So the
-//! messages of a call that have no id share one entry, and overtake those with an id. These come from calls of the HTTP
-//! API that began less than a second earlier and have no answer yet, so nobody relies on their order.
+//! messages of a call that have no id share one entry, and overtake those with an id. Messages with an id come from
+//! calls of the HTTP API that began less than a second earlier and have no answer yet, so nobody relies on their order.
 //!
 //! The node's messages for other nodes ([control messages](super::control)) have calls of their own, which alternate
 //! with those for broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind
@@ -269,7 +269,7 @@ impl<C> Outbox<C> {
         Ok(())
     }
 
-    /// Makes the next step append an entry, which is empty if no message waits.
+    /// Appends an entry as soon as broadcasts are permitted. It is empty if no message waits.
     pub(crate) fn request_entry(&mut self, now: Instant) {
         self.entry_due_at = now;
     }

@@ -64,6 +64,8 @@ impl WritePlan {
 
 /// Decides which kinds of entries the node may append, if all nodes write batches of up to `batch_bytes`. If there are
 /// revocations, the unread entries of all nodes together may take an eighth of the log's share.
+///
+/// This also finds the revocations that need a new copy in the log, which the node then writes before anything else.
 fn poll_permit(feed: &Feed, view: &WriterView, batch_bytes: usize, now: Instant) -> WritePermit {
     let mut state = feed.state();
     if feed.patterns().keep_revocations()

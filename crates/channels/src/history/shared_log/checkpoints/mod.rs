@@ -286,8 +286,8 @@ impl CheckpointKeeper {
         }
     }
 
-    /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node finished
-    /// reading the old entries of the log.
+    /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node began
+    /// this wait.
     pub(in crate::history) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
         let time_left = ANSWER_TIMEOUT.saturating_sub(self.waited);
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.

@@ -7,6 +7,8 @@
 //!                               RereadsBeforeReady    Rereads
 //! ```
 //!
+//! A node skips each wait that it does not need. It gives an empty log its first entry in any state.
+//!
 //! A node reads the log from its start again if the log was replaced, or has dropped entries that the node had not
 //! read. It then forgets its histories, and keeps its revocations. An outage or a full broker takes no node back to an
 //! earlier state.
@@ -67,7 +69,7 @@ impl Readiness {
         }
     }
 
-    /// The next state, if the reader has read them. The node skips each wait that it does not need.
+    /// The next state, if the reader has read them.
     pub(super) fn after_old_entries(
         self,
         have_nodes_answered: bool,

@@ -13,8 +13,8 @@ use super::{ClusterView, LogNode};
 use crate::history::moment::Moment;
 use crate::history::shared_log::last_check::LastCheck;
 
-/// How long an outage may have lasted while a node that shuts down still waits to check the log. A loss of data can end
-/// the connection, as a restart of Redis does.
+/// How long an outage may have lasted while a node that shuts down still waits to check the log. The broker may have
+/// restarted without its data, and be back in a moment.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(1);
 
 /// How far a node has come with its stop; see the [module](self).
@@ -56,8 +56,11 @@ impl<C> LogNode<C> {
         self.shutdown = Shutdown::Finishing { check, since: now };
     }
 
-    /// Whether the node may end now. It never may while the log lacks revocations. For other writes and for its check,
-    /// it waits only while the broker confirms entries.
+    /// Whether the node may end now. Unless its adapter is closed, it waits in these cases:
+    ///
+    /// - The log lacks revocations that the node [could write back](Self::guarded_revocations).
+    /// - The node has other things to write, and the broker still confirms entries.
+    /// - The check is not finished, the broker still confirms entries, and no outage has lasted [`RECONNECT_WITHIN`].
     pub(crate) fn may_stop(&self, cluster: &impl ClusterView, now: Moment) -> bool {
         let Shutdown::Finishing { check, since } = &self.shutdown else { return false };
         if self.outbox.lock().is_closed() {
@@ -100,7 +103,7 @@ impl<C> LogNode<C> {
         }
     }
 
-    /// How many of these the node has not found in the broker's present log.
+    /// How many of its guarded revocations the node has not found in the broker's present log.
     fn lost_revocations(&self) -> usize {
         let guarded = self.guarded_revocations();
         if guarded == 0 || self.shutdown.check().is_some_and(LastCheck::has_found_other_log) {
