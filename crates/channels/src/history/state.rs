@@ -178,7 +178,7 @@ impl LogState {
         false
     }
 
-    /// Call this instead of [`add`](Self::add) for a message between nodes. `control message` is `None` if this release
+    /// Call this instead of [`add`](Self::add) for a message between nodes. `control` is `None` if this release
     /// cannot decode it.
     pub(super) fn add_control_message(
         &mut self,

@@ -75,6 +75,8 @@ pub(crate) struct Revocations {
 #[derive(Debug)]
 struct KnownRevocation {
     revocation: Revocation,
+    /// The [`size`] of the revocation. Logins wait for each pass over the map, so a pass must not compute it again.
+    bytes: usize,
     /// A node that reads the log from this offset learns of the revocation. 0 if there is no such offset.
     offset: u64,
     /// When to write the revocation back, unless the node reads it as a message first.
@@ -144,6 +146,7 @@ impl Revocations {
         if !self.has_space(std::slice::from_ref(key), MAX_MAP_BYTES) {
             return error_throttled!(
                 id = key.user.as_str(),
+                topic = key.topic.as_deref(),
                 "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them"
             );
         }
@@ -168,9 +171,10 @@ impl Revocations {
     /// own revocation is sent again unless the node reads it back in time.
     fn replace(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
         let is_own = matches!(source, RevocationSource::Confirmation);
-        let known = KnownRevocation { revocation, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
+        let bytes = size(key);
+        let known = KnownRevocation { revocation, bytes, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
         if self.by_key.insert(key.clone(), known).is_none() {
-            self.bytes += size(key);
+            self.bytes += bytes;
         }
         // The API sends a logout or a kick after each confirmation.
         if !is_own && self.has_accepted(key, revocation) {
@@ -226,10 +230,10 @@ impl Revocations {
             self.renewing = None;
             // Logins wait for this pass, so it only compares integers.
             let oldest = Revocation::at(now.wall.checked_sub(self.lasting).unwrap_or(SystemTime::UNIX_EPOCH));
-            self.by_key.retain(|key, known| {
+            self.by_key.retain(|_, known| {
                 let is_expired = known.revocation < oldest;
                 if is_expired {
-                    self.bytes -= size(key);
+                    self.bytes -= known.bytes;
                 }
                 !is_expired
             });
@@ -244,14 +248,14 @@ impl Revocations {
         }
         let mut lost_bytes = 0;
         self.oldest_offset = None;
-        for (key, known) in &mut self.by_key {
+        for known in self.by_key.values_mut() {
             if known.offset >= first {
                 self.oldest_offset = least(self.oldest_offset, Some(known.offset));
             }
             if known.offset < first.max(covered) && known.due_at.is_none() {
                 known.due_at = Some(now);
                 self.next_due = Some(now);
-                lost_bytes += size(key);
+                lost_bytes += known.bytes;
             }
         }
         // The more the node has to write back, the later it checks again. That enforces `BYTES_PER_SECOND`.
@@ -273,7 +277,7 @@ impl Revocations {
             && let Some(key) = self.backlog.pop_front()
         {
             if let Some(known) = self.by_key.get_mut(&key).filter(|known| known.is_due(now.instant)) {
-                bytes += size(&key);
+                bytes += known.bytes;
                 known.due_at = Some(now.instant + RETRY_AFTER);
                 if let Some(message) = known.revocation.to_message(&key, now.wall) {
                     messages.push(message);

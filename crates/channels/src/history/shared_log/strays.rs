@@ -128,7 +128,7 @@ mod tests {
     fn a_topic_stays_until_a_control_message_that_was_made_after_its_broadcast_has_come_back() {
         let (mut strays, now) = (BypassReports::default(), Instant::now());
         strays.add(Some((&"a:1".into(), "e")), "a:*");
-        let control = strays.poll_control(now, || 1).expect("a control");
+        let control = strays.poll_control(now, || 1).expect("a report");
         strays.add(Some((&"a:1".into(), "e")), "a:*");
         assert_eq!(strays.poll_control(now + INTERVAL, || 2), None);
         assert_eq!(strays.poll_control(now + RETRY_AFTER, || 2), Some(control));
