@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::SharedLogDriver;
-use crate::history::{StopWarning, now};
+use crate::history::{Moment, StopWarning, now};
 
 /// A shutdown in progress. When it is dropped, it logs the revocations that may end with the node. That also happens if
 /// the shutdown runs out of time.
@@ -27,7 +27,9 @@ impl LogEnding<'_> {
         driver.upkeep_due.notify_one();
         loop {
             let settled = driver.settled.notified();
-            if driver.node.lock().may_stop(driver, now()) {
+            // The node's times are those of the log's thread. In a test, this runtime may have a paused clock.
+            let now = Moment { instant: Instant::now(), ..now() };
+            if driver.node.lock().may_stop(driver, now) {
                 return;
             }
             settled.await;

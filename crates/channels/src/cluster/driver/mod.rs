@@ -250,14 +250,19 @@ impl SharedLogDriver {
     fn poll_append(&self, limits: &mut Option<LogLimits>) -> AppendStep<ConfirmSender> {
         let mut node = self.node.lock();
         let step = node.poll_append(self, now(), random_u64);
-        if *limits != node.limits() {
-            *limits = node.limits();
-            self.log.set_limits(*limits);
+        let new_limits = node.limits();
+        let share_bytes = node.share_bytes();
+        let readiness = node.readiness();
+        drop(node);
+
+        if *limits != new_limits {
+            *limits = new_limits;
+            self.log.set_limits(new_limits);
         }
-        if let Some(bytes) = node.share_bytes() {
+        if let Some(bytes) = share_bytes {
             self.nodes.set_share_bytes(bytes);
         }
-        self.publish(node.readiness());
+        self.publish(readiness);
         step
     }
 
