@@ -65,6 +65,10 @@ impl LastCheck {
         Some(UpkeepStep::Interrupt)
     }
 
+    pub(super) fn is_for_revocations(&self) -> bool {
+        self.at_risk == AtRisk::Revocations
+    }
+
     pub(super) fn request_bounds(&mut self) {
         self.bounds = BoundsCheck::Due;
     }

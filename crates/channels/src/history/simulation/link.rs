@@ -20,7 +20,7 @@ const STOP_WITHIN: Duration = Duration::from_secs(3);
 pub(super) struct BrokerLink {
     session: ReadSession,
     /// The read that waits for an entry, and when it began.
-    waiting: Option<(ReadStep, Instant)>,
+    pub(super) waiting: Option<(ReadStep, Instant)>,
     /// Whether the current or the next read fails.
     is_interrupted: bool,
     /// The offset of the first entry that the node has read.
@@ -90,6 +90,10 @@ impl HistoryNode {
         world: &mut HistoryWorld,
     ) -> Option<StopWarning> {
         let begun = world.now;
+        if begun < self.answered_at {
+            // The task that waits for the other nodes has ended with the workers.
+            self.answered_at = begun + 2 * limit;
+        }
         if !world.has(HistoryFault::TrustsBounds) {
             self.log.begin_stop();
         }

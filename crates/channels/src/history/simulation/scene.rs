@@ -15,8 +15,8 @@ pub(in crate::history) struct Scene {
 }
 
 impl Scene {
-    /// Runs a new node until it has read the revocation and has just reached `state`. Then lets `event` happen.
-    pub(in crate::history) fn new(state: &str, event: &str) -> Self {
+    /// Runs a new node until it has read the revocation and has just reached `state`. Then lets `events` happen.
+    pub(in crate::history) fn new(state: &str, events: &str) -> Self {
         let mut scene = Self::with_old_log();
         match state {
             "Rereads" => scene.lose_newest_entries_in("Ready"),
@@ -25,21 +25,29 @@ impl Scene {
         }
         scene.run_until(state);
 
-        let Self { world, broker, backup, .. } = &mut scene;
+        events.split(", ").for_each(|event| scene.apply(event));
+        scene
+    }
+
+    fn apply(&mut self, event: &str) {
+        let Self { world, broker, backup, node } = self;
         match event {
             "nothing" => {}
-            "emptied" => broker.flush(world),
+            "emptied" => {
+                broker.flush(world);
+                // In the worst case, the node's read has only just begun.
+                node.link.waiting = None;
+            }
             "restored" => broker.restore(backup.clone(), world),
-            "full" => broker.free_bytes = Some(0),
-            "restored, jammed" => {
-                broker.restore(backup.clone(), world);
+            "full" | "jammed" => {
                 broker.free_bytes = Some(0);
-                broker.refuses_control = true;
+                broker.refuses_control = event == "jammed";
             }
             "away" => broker.go_away(),
+            "sends" => node.broadcast(0, None, world),
+            "closed" => node.log.outbox().lock().close(),
             _ => panic!("unknown event: {event}"),
         }
-        scene
     }
 
     /// Sends a broadcast, and returns the node's next states, the fate of the broadcast, and that of the revocation.

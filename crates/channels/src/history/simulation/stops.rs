@@ -33,6 +33,11 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     let world = &mut HistoryWorld::new(seed, fault, connection);
     let broker = &mut HistoryBroker::default();
     let mut old = revoking_node(broker, world);
+    if world.random.chance(30) {
+        // This node has only just read the log, and may still wait for the other nodes.
+        old = new_node(world);
+        while old.read(broker, world) {}
+    }
     let length = broker.bounds().expect("a log").last;
     match world.random.index(4) {
         0 => broker.keep_bytes(0),

@@ -9,6 +9,7 @@ use crate::history::shared_log::broker::LogLimits;
 use crate::history::shared_log::checkpoints::WritePermit;
 use crate::history::shared_log::control::{ControlMessage, PART_OVERHEAD};
 use crate::history::shared_log::entry::LogMessage;
+use crate::history::shared_log::last_check::LastCheck;
 use crate::history::shared_log::outbox::AppendStep;
 use crate::history::shared_log::write_plan::{WritePlan, WriterView};
 
@@ -79,10 +80,12 @@ impl<C> LogNode<C> {
     /// The first half of [`poll_append`](Self::poll_append). Between the halves, the simulation can plant a mistake.
     pub(in crate::history) fn poll_writer_view(&mut self, cluster: &impl ClusterView, now: Instant) -> WriterView {
         self.update_readiness(cluster, now);
+        // A node that stops may never hear the other nodes, and must still write back what the log has lost.
+        let stops_with_revocations = self.shutdown.check().is_some_and(LastCheck::is_for_revocations);
         WriterView {
             knows_log: self.knows_log(),
             is_current: self.reader.is_in_step() && self.readiness.knows_nodes(),
-            writes_control: self.readiness.has_read_old() && self.readiness.knows_nodes(),
+            writes_control: self.readiness.has_read_old() && (self.readiness.knows_nodes() || stops_with_revocations),
             nodes: cluster.node_count(),
             others_share_bytes: cluster.others_share_bytes(),
             max_entry_bytes: cluster.max_entry_bytes(&self.feed),

@@ -20,8 +20,8 @@
 //! | appends broadcasts, if it keeps no revocations        | all                                        |
 //! | appends broadcasts, if it keeps revocations           | `AwaitsNodes`, `AwaitsCheckpoint`, `Ready` |
 //! | appends control messages and lost revocations         | `AwaitsCheckpoint`, `Ready`                |
+//! | does so while it stops with revocations               | also `AwaitsNodes`                         |
 //! | bids for a checkpoint, and trims the log              | `Ready`                                    |
-//! | checks before a stop that the log has its revocations | all but `ReadingOld` and `AwaitsNodes`     |
 
 use std::time::Instant;
 

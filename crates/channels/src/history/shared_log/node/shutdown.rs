@@ -40,7 +40,7 @@ pub(crate) enum StopWarning {
 impl<C> LogNode<C> {
     /// Call this before the last flush of the outbox.
     pub(crate) fn begin_stop(&mut self) {
-        let check = if self.guarded_revocations() > 0 { LastCheck::for_revocations() } else { LastCheck::default() };
+        let check = if self.revocation_count() > 0 { LastCheck::for_revocations() } else { LastCheck::default() };
         self.shutdown = Shutdown::Flushing { check };
     }
 
@@ -58,7 +58,7 @@ impl<C> LogNode<C> {
 
     /// Whether the node may end now. Unless its adapter is closed, it waits in these cases:
     ///
-    /// - The log lacks revocations that the node [could write back](Self::guarded_revocations).
+    /// - The log lacks revocations that the node knows.
     /// - The node has other things to write, and the broker still confirms entries.
     /// - The check is not finished, the broker still confirms entries, and no outage has lasted [`RECONNECT_WITHIN`].
     pub(crate) fn may_stop(&self, cluster: &impl ClusterView, now: Moment) -> bool {
@@ -75,11 +75,11 @@ impl<C> LogNode<C> {
     /// The warning for the operator, if the node ends now.
     pub(crate) fn stop_warning(&self) -> Option<StopWarning> {
         let lost = self.lost_revocations();
-        let guarded = self.guarded_revocations();
+        let known = self.revocation_count();
         if lost > 0 {
             Some(StopWarning::Lost(lost))
-        } else if guarded > 0 && self.shutdown.check().is_some_and(LastCheck::is_pending) {
-            Some(StopWarning::Unchecked(guarded))
+        } else if known > 0 && self.shutdown.check().is_some_and(LastCheck::is_pending) {
+            Some(StopWarning::Unchecked(known))
         } else {
             None
         }
@@ -95,19 +95,14 @@ impl<C> LogNode<C> {
         (is_writing && self.readiness.has_been_ready()) || !self.feed.strays().is_empty()
     }
 
-    /// The number of revocations that the node could write back. It writes none before it knows the other nodes.
-    fn guarded_revocations(&self) -> usize {
-        match self.feed.revocations() {
-            Some(revocations) if self.readiness.knows_nodes() => revocations.count(),
-            _ => 0,
-        }
+    fn revocation_count(&self) -> usize {
+        self.feed.revocations().map_or(0, |revocations| revocations.count())
     }
 
-    /// How many of its guarded revocations the node has not found in the broker's present log.
+    /// The number of revocations that the node has not found in the broker's present log.
     fn lost_revocations(&self) -> usize {
-        let guarded = self.guarded_revocations();
-        if guarded == 0 || self.shutdown.check().is_some_and(LastCheck::has_found_other_log) {
-            return guarded;
+        if self.shutdown.check().is_some_and(LastCheck::has_found_other_log) {
+            return self.revocation_count();
         }
         let first = self.feed.state().checkpoints.first_offset();
         self.feed.revocations().map_or(0, |revocations| revocations.count_before(first))

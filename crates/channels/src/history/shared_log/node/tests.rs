@@ -12,7 +12,8 @@
 //! | `jammed`   | is full and refuses all entries, as NATS does                                                 |
 //! | `away`     | cannot be reached                                                                             |
 //!
-//! The last column says whether the log has the revocation in the end.
+//! With `sends`, a broadcast waits in the outbox. With `closed`, the application has closed the adapter. The last
+//! column says whether the log has the revocation in the end.
 
 use crate::history::simulation::scene::Scene;
 
@@ -58,22 +59,23 @@ Rereads            | away             |                                         
 
 /// The node begins to stop just after the event, and has 10 s for that. Times are rounded down.
 ///
-/// The last check interrupts a read only if the reader is in step. So a node that is still reading the log again after
-/// one loss notices a second, silent one only when its read times out.
+/// The last check interrupts a read only if the reader is in step. So a node that still reads old entries notices an
+/// emptied log only when its read times out. If it has less time than that, it ends with a warning. Its time of
+/// reading also counts towards the second for which it waits for a broker that is away.
 const STOPPING: &str = "\
 state              | event            | takes | warning      | revocation
 ReadingOld         | nothing          | 0 s   |              | stored
-ReadingOld         | emptied          | 0 s   |              | lost
-ReadingOld         | restored         | 0 s   |              | lost
+ReadingOld         | emptied          | 3 s   |              | stored
+ReadingOld         | restored         | 0 s   |              | stored
 ReadingOld         | full             | 0 s   |              | stored
-ReadingOld         | restored, jammed | 0 s   |              | lost
-ReadingOld         | away             | 0 s   |              | stored
+ReadingOld         | restored, jammed | 10 s  | Lost(1)      | lost
+ReadingOld         | away             | 0 s   | Unchecked(1) | stored
 AwaitsNodes        | nothing          | 0 s   |              | stored
-AwaitsNodes        | emptied          | 0 s   |              | lost
-AwaitsNodes        | restored         | 0 s   |              | lost
+AwaitsNodes        | emptied          | 0 s   |              | stored
+AwaitsNodes        | restored         | 0 s   |              | stored
 AwaitsNodes        | full             | 0 s   |              | stored
-AwaitsNodes        | restored, jammed | 0 s   |              | lost
-AwaitsNodes        | away             | 0 s   |              | stored
+AwaitsNodes        | restored, jammed | 10 s  | Lost(1)      | lost
+AwaitsNodes        | away             | 1 s   | Unchecked(1) | stored
 AwaitsCheckpoint   | nothing          | 0 s   |              | stored
 AwaitsCheckpoint   | emptied          | 0 s   |              | stored
 AwaitsCheckpoint   | restored         | 0 s   |              | stored
@@ -92,6 +94,10 @@ Ready              | restored         | 0 s   |              | stored
 Ready              | full             | 0 s   |              | stored
 Ready              | restored, jammed | 10 s  | Lost(1)      | lost
 Ready              | away             | 1 s   | Unchecked(1) | stored
+Ready              | sends            | 0 s   |              | stored
+Ready              | sends, full      | 5 s   |              | stored
+Ready              | sends, away      | 5 s   | Unchecked(1) | stored
+Ready              | sends, closed    | 0 s   | Unchecked(1) | stored
 Rereads            | nothing          | 0 s   |              | stored
 Rereads            | emptied          | 3 s   |              | stored
 Rereads            | restored         | 0 s   |              | stored
