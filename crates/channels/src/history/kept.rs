@@ -9,6 +9,7 @@ use crate::delivery::LogPlace;
 
 /// The content of one history. Messages may be dropped at any time, but a revocation only when it has expired.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "a node has only one for each history")]
 pub(super) enum Kept {
     Messages(HistoryMemory),
     Revocations(Revocations),
