@@ -13,6 +13,9 @@
 //!
 //! The node has two states, which change independently: its [`Readiness`] and its [`Shutdown`]. `tests.rs` has a table
 //! of what happens in each state.
+//!
+//! The reader is *in step* with the broker once it has read the old entries. After a failed read, it is in step again
+//! only when it has made sure that the broker still has the same log.
 
 mod appending;
 mod maintaining;

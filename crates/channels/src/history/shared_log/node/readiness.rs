@@ -22,6 +22,8 @@
 //! | appends control messages and lost revocations         | `AwaitsCheckpoint`, `Ready`                |
 //! | does so while it stops with revocations               | also `AwaitsNodes`                         |
 //! | bids for a checkpoint, and trims the log              | `Ready`                                    |
+//!
+//! In the other states, a broadcast waits in the [outbox](crate::history::shared_log::outbox), until that gives it up.
 
 use std::time::Instant;
 

@@ -99,7 +99,8 @@ impl<C> LogNode<C> {
         self.feed.revocations().map_or(0, |revocations| revocations.count())
     }
 
-    /// The number of revocations that the node has not found in the broker's present log.
+    /// The number of revocations that the node has not found in the broker's present log. When it reads the log again,
+    /// it forgets their offsets, so each one counts until the node has found it.
     fn lost_revocations(&self) -> usize {
         if self.shutdown.check().is_some_and(LastCheck::has_found_other_log) {
             return self.revocation_count();
@@ -124,7 +125,8 @@ impl Shutdown {
         }
     }
 
-    /// A call has failed, or the reader is not in step with the broker.
+    /// A call has failed, or the reader is not in step with the broker. A node with revocations repeats its check, and
+    /// any other node gives it up.
     pub(super) fn handle_failure(&mut self) {
         if let Some(check) = self.check_mut() {
             check.handle_failure();
