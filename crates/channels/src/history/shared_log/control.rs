@@ -77,7 +77,7 @@ impl ControlMessage {
             warn_throttled!(
                 bytes,
                 max_entry_bytes,
-                "a message for other nodes is too large for the broker's shared log"
+                "a note for other nodes is too large for the broker's shared log"
             );
             return None;
         }
