@@ -192,7 +192,7 @@ impl LogStream {
         Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
     }
 
-    /// Makes one look at the stream. The caller holds `last_look`.
+    /// Looks at the stream once. The caller holds `last_look`.
     async fn create_or_update(&self, client: &NatsClient) -> Result<StreamLook, Fault> {
         let mut asked_at = Instant::now();
         let jetstream = &client.jetstream;

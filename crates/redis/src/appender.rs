@@ -29,8 +29,8 @@ static APPEND_HASH: LazyLock<String> =
 const DEDUPLICATION_PERIOD: Duration = Duration::from_secs(2 * 60);
 
 /// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
-/// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the 45
-/// s for which a node retries an append, is within `DEDUPLICATION_PERIOD`.
+/// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the
+/// 45 s for which a node retries an append, is within `DEDUPLICATION_PERIOD`.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// How often a node makes `append.lua` look for expired entries. A look with each append would double its cost.

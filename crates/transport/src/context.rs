@@ -350,7 +350,7 @@ impl Context<'_> {
     /// this method last returned the group. The sender of a message chooses its group, in `Turn::send_many_shed` or
     /// `ConnectionHandle::send_shed`.
     ///
-    /// Returns `None` if there is no such group, or if the output queue has no space for a notice about the dropped
+    /// Returns `None` if there is no such group, or if the output queue has no space for a report about the dropped
     /// messages. [`handle_drained`](crate::Handler::handle_drained) is called when there is space, and when the peer
     /// reads again after a drop.
     pub fn take_missed(&mut self) -> Option<(u32, u64)> {
