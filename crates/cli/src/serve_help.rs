@@ -14,9 +14,12 @@ const EXAMPLE: &str = "Example: give each user a private topic that keeps missed
   export WINGBEAT_API_KEY=$(openssl rand -hex 32)
   wingbeat serve --allow 'inbox:{sub}' --history 'inbox:*'
 
-Your backend signs its users' tokens (JWT) with the secret, and broadcasts with
-the API key. This is the standalone server. It replaces the demo chat if you
-give --jwt-secret, --allow, --public, --history, --origin, --standalone, or an
+Your backend signs a token (JWT) with the claims sub and exp, and its client
+connects to ws://127.0.0.1:4000/socket with it. To broadcast, your backend
+posts to /api/broadcast with the API key.
+
+This is the standalone server. It replaces the demo chat if you give
+--jwt-secret, --allow, --public, --history, --origin, --standalone, or an
 option of a group 'Standalone server'.";
 
 const ENVIRONMENT: &str = "Environment:
