@@ -74,11 +74,7 @@ impl ControlMessage {
         let message = self.encode(random, sent_at);
         let bytes = message.len();
         if bytes > max_entry_bytes {
-            warn_throttled!(
-                bytes,
-                max_entry_bytes,
-                "a note for other nodes is too large for the broker's shared log"
-            );
+            warn_throttled!(bytes, max_entry_bytes, "a note for other nodes is too large for the broker's shared log");
             return None;
         }
         Some(vec![message])
