@@ -125,8 +125,8 @@ pub(super) struct Case {
     acknowledged_bytes: u32,
     swallowed_bytes: u32,
     is_chattering: bool,
-    /// The peer's Close is the next input.
-    is_close_next: bool,
+    /// The peer's Close or FIN, if that is the next input.
+    next_end: Option<InputEnd>,
     is_dropped: bool,
     /// Each decision, with its second.
     log: Vec<(u64, String)>,
@@ -159,7 +159,7 @@ impl Case {
             acknowledged_bytes: 0,
             swallowed_bytes: 0,
             is_chattering: false,
-            is_close_next: false,
+            next_end: None,
             is_dropped: false,
             log: Vec::new(),
         };
@@ -191,10 +191,10 @@ impl Case {
         match event {
             Event::Silence => {}
             Event::PeerClose => {
-                self.is_close_next = true;
+                self.next_end = Some(InputEnd::Close);
                 self.queues.has_unread_input = true;
             }
-            Event::PeerFin => end = Some(self.life.handle_fin(&self.queues)),
+            Event::PeerFin => _ = self.next_end.get_or_insert(InputEnd::Fin),
             Event::Violation => {
                 let closed = self.change(|life| life.handle_violation(&ProtocolError::MessageTooBig { limit: 1 }));
                 self.finish(&closed);
@@ -338,13 +338,19 @@ impl Case {
         if self.is_dropped || self.life.is_paused() {
             return;
         }
-        if self.is_close_next && self.change(|life| life.hold_end(InputEnd::Close)) {
+        if let Some(end) = self.next_end
+            && self.change(|life| life.hold_end(end))
+        {
             return;
         }
         self.queues.has_unread_input = false;
-        if std::mem::take(&mut self.is_close_next) {
-            let closed = self.life.handle_peer_close(Some(CloseFrame::new(CloseCode::NORMAL, "")));
-            self.finish(&closed);
+        match self.next_end.take() {
+            Some(InputEnd::Close) => {
+                let closed = self.life.handle_peer_close(Some(CloseFrame::new(CloseCode::NORMAL, "")));
+                self.finish(&closed);
+            }
+            Some(InputEnd::Fin) => return self.end(Some(self.life.handle_fin(&self.queues))),
+            Some(InputEnd::Drain) | None => {}
         }
         if self.life.is_output_lost() {
             self.end(Some(EndAction::Lose));

@@ -99,6 +99,8 @@ const TABLE: &[(Start, &[Event], &str)] = &[
     // A feed answers a Close after 1 s, and so does a loop that has left its messages alone for a minute.
     (OpenLoop, &[LoopIgnores(3), LoopSends, Wait(5), LoopSends, PeerClose], "6 s: end(Peer 1000); 11 s: drop"),
     (OpenLoop, &[Chatter, LoopIgnores(3), Wait(70), PeerClose], "71 s: end(Peer 1000); 76 s: drop"),
+    (OpenLoop, &[PeerFin], "1 s: end(Lost 1006), drop"),
+    (OpenLoop, &[PeerFin, LoopTakes(3), Wait(9), LoopReachesEnd], "9 s: end(Lost 1006), drop"),
 
     (HoldingClose, &[Silence], "1 s: end(Peer 1000); 6 s: drop"),
     (HoldingClose, &[LoopReachesEnd], "0 s: end(Peer 1000); 5 s: drop"),
@@ -153,7 +155,7 @@ const TABLE: &[(Start, &[Event], &str)] = &[
     (CutOff, &[Silence], "605 s: warn, end(Io 1006 delivery_timeout), drop"),
     (CutOff, &[Wait(70), Resume], "70 s: end(Io 1006), drop"),
     (CutOff, &[PeerClose, Resume], "0 s: end(Peer 1000), drop"),
-    (CutOff, &[PeerFin], "0 s: end(Io 1006), drop"),
+    (CutOff, &[PeerFin, Wait(9), Resume], "9 s: end(Io 1006), drop"),
     (CutOff, &[Violation], "0 s: warn, end(Io 1006 message_size), drop"),
     (CutOff, &[ReadError], "0 s: end(Io 1006), drop"),
     (CutOff, &[Close(1000)], "0 s: end(Io 1006), drop"),
