@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter as _, Leases, LogLimits, SharedLog};
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, History, Running, not_found};
 use wingbeat_nats::Nats;
-use wingbeat_testkit::{Folder, Identity, eventually_async};
+use wingbeat_testkit::{Folder, Identity, PATIENCE, eventually_async};
 
 pub(crate) struct Node {
     pub(crate) adapter: Arc<Nats>,
@@ -22,10 +22,23 @@ impl Node {
         Self::try_start(adapter).expect("an endpoint starts")
     }
 
+    /// Starts a node, and waits until it has greeted the other nodes and measured its distance to the broker. Only a
+    /// node with a history shows that, by becoming ready.
+    pub(crate) async fn start_and_settle(adapter: Nats) -> Self {
+        let with_history = |endpoint: Endpoint| endpoint.with_history("kept:*", History::new());
+        let node = Self::try_start_with(adapter, with_history).expect("an endpoint starts");
+        timeout(PATIENCE, node.handle.ready()).await.expect("the node becomes ready");
+        node
+    }
+
     pub(crate) fn try_start(adapter: Nats) -> Result<Self, String> {
+        Self::try_start_with(adapter, |endpoint| endpoint)
+    }
+
+    fn try_start_with(adapter: Nats, prepare: impl FnOnce(Endpoint) -> Endpoint) -> Result<Self, String> {
         let adapter = Arc::new(adapter);
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-        let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
+        let endpoint = prepare(Endpoint::new(config).with_adapter(adapter.clone()));
         let handle = endpoint.handle();
         Ok(Self { adapter, handle, _running: endpoint.start(not_found()).map_err(|error| error.to_string())? })
     }

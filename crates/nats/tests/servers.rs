@@ -128,7 +128,8 @@ async fn replicas_are_trimmed_only_by_a_version_that_keeps_the_rest_in_a_restart
 #[tokio::test]
 async fn an_idle_node_stays_connected_while_a_tool_watches_all_subjects_in_real_time() {
     let Some(server) = Server::nats("") else { return };
-    let node = Node::start(Nats::connect(server.url()));
+    // At its start, a node sends one more empty request, which the test would take for a new connection.
+    let node = Node::start_and_settle(Nats::connect(server.url())).await;
     let tool = async_nats::connect(server.url()).await.expect("a connection");
     let all = tool.subscribe(">").await.expect("a subscription");
     // A node checks each new connection with an empty request. Those that measure the delay have a payload.
