@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, advance, sleep};
-use wingbeat_channels::pubsub::Inbound;
+use wingbeat_channels::pubsub::{Inbound, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, MountOptions};
-use wingbeat_transport::Drain;
+use wingbeat_transport::{Drain, SendError};
 
 use super::application::{Board, BoardSocket, Edit, PaddedBody};
 use super::network::FaultyAdapter;
@@ -103,9 +103,14 @@ impl BoardNode {
         });
         let _span = tracing::debug_span!("", now, node = self.id).entered();
         let (lag, mut inputs, mut is_drained) = (self.lag(now), inputs.into_iter(), false);
+        let is_draining = self.is_draining();
         let mut hand_over = || {
             inputs.by_ref().for_each(|input| match (input, &self.inbound) {
-                (NodeInput::Envelope(envelope), Some(inbound)) => inbound.deliver(&envelope).expect("a valid envelope"),
+                (NodeInput::Envelope(envelope), Some(inbound)) => match inbound.deliver(&envelope) {
+                    // The workers end shortly before the drain does.
+                    Err(InboundError::Workers(SendError::Closed)) if is_draining => {}
+                    delivered => delivered.expect("a valid envelope"),
+                },
                 (NodeInput::Envelope(_), None) => unreachable!("only a node with an adapter gets envelopes"),
                 (NodeInput::Answer(answer), _) => answer(),
             });
