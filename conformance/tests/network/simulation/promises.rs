@@ -30,7 +30,7 @@ const LARGE: usize = 16 << 10;
 fn a_drain_delivers_what_the_client_has_sent() {
     simulate(RECEIVERS, ALL, |scenario, random| {
         let drain_at = millis(random.u64(600..1_500));
-        scenario.client.send(random.u32(60..120), size(random)).every(millis(random.u64(..3) * 10));
+        scenario.client.send(random.u32(60..120), backlog_size(random)).every(millis(random.u64(..3) * 10));
         scenario.server.work = millis(random.u64(80..160));
         scenario.drain_at = Some(drain_at);
         let outcome = scenario.run();
@@ -63,7 +63,7 @@ fn a_loop_that_is_too_slow_for_a_drain_learns_that_it_misses_a_tail() {
 fn the_server_receives_after_its_own_close() {
     simulate(ALL, ALL, |scenario, random| {
         let code = any_code(scenario.server.style, random);
-        scenario.client.send(random.u32(50..80), size(random));
+        scenario.client.send(random.u32(50..80), backlog_size(random));
         scenario.server.work = millis(random.u64(30..50));
         scenario.server.close_at(millis(random.u64(100..500)), code);
         let outcome = scenario.run();
@@ -406,6 +406,12 @@ fn the_callback_client_takes_infos_as_fast_as_its_output_drains() {
 /// The size of a message, from 4 bytes to 4 KiB.
 fn size(random: &mut Rng) -> usize {
     4 << random.u8(..=10)
+}
+
+/// A size at which the kernel's buffers hold more than [`QUEUE`] messages. With 4 KiB they hold about that many, and
+/// the exact number depends on how the kernel packs them.
+fn backlog_size(random: &mut Rng) -> usize {
+    size(random).min(2 << 10)
 }
 
 fn any_code(style: Style, random: &mut Rng) -> CloseCode {
