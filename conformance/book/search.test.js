@@ -27,16 +27,21 @@ async function search(page, query) {
 /** The names of the public setters, read without the code that builds the book. */
 function setters() {
   const crates = new URL("../../crates/", import.meta.url);
-  const sources = readdirSync(crates).flatMap((crate) =>
-    readdirSync(new URL(`${crate}/src`, crates), { recursive: true })
-      .filter((path) => path.endsWith(".rs") && path !== "hooks.rs")
-      .map((path) => readFileSync(new URL(`${crate}/src/${path}`, crates), "utf8")),
-  );
+  const read = (isWanted) =>
+    readdirSync(crates).flatMap((crate) =>
+      readdirSync(new URL(`${crate}/src`, crates), { recursive: true })
+        .filter(isWanted)
+        .map((path) => readFileSync(new URL(`${crate}/src/${path}`, crates), "utf8")),
+    );
+  const sources = read((path) => path.endsWith(".rs") && path !== "hooks.rs");
+  // The module `hooks` is hidden, and so are the functions that it exports from other files.
+  const exports = read((path) => path === "hooks.rs").flatMap((source) => source.match(/pub use [^;]*/g) ?? []);
+  const hooks = exports.flatMap((statement) => statement.split(/\W/));
   // The second form is that of the macro `setters!`.
   const setter = /\/\/\/.*\n((?: *#\[.*\n)*) *(?:pub (?:const )?fn (with_\w+)|fn (with_\w+)\(\w+: .*\);)/g;
   const found = sources.flatMap((source) => [...source.matchAll(setter)]);
   const visible = found.filter(([, attributes]) => !attributes.includes("hidden"));
-  return [...new Set(visible.map((match) => match[2] ?? match[3]))];
+  return [...new Set(visible.map((match) => match[2] ?? match[3]))].filter((name) => !hooks.includes(name));
 }
 
 test("a question finds its page among the first three results", async () => {
