@@ -16,6 +16,7 @@ pub(crate) const RELEASES: &[&str] = &[
     "931218f059e52de1af99f1f2c2960e17679e9988",
     "48670b01d428c07ba6c8045b1a2de99b03b0889c",
     "e2e513683697e0caa7a8d18cf65bfd6db218f0bb",
+    "8623cbc86b48ab51084d59676653befc214efda5",
 ];
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
