@@ -1,0 +1,64 @@
+"""Starts the real server, whose path is in WINGBEAT_BINARY."""
+
+import os
+import signal
+import socket
+import subprocess
+
+import pytest
+
+
+class Server:
+    """`wingbeat serve` with the API enabled. Its port stays reserved, so it can stop and start again."""
+
+    secret = "the-token-secret-of-the-python-tests"
+    key = "the-api-key-of-the-python-tests"
+
+    def __init__(self, flags):
+        self.flags = flags
+        self.process = None
+        # A socket that is bound but does not listen keeps the port from others, and refuses connections.
+        self._reservation = socket.socket()
+        self._reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self._reservation.bind(("127.0.0.1", 0))
+        self.port = self._reservation.getsockname()[1]
+        self.address = f"127.0.0.1:{self.port}"
+        self.url = f"http://{self.address}"
+        self.socket_url = f"ws://{self.address}/socket"
+
+    def start(self):
+        """Starts the server, and waits until it listens."""
+        binary = os.environ.get("WINGBEAT_BINARY")
+        assert binary, "expected the variable WINGBEAT_BINARY; run the suite with `cargo xtask test`"
+        command = [binary, "serve", "--listen", self.address, *self.flags]
+        secrets = {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key}
+        self.process = subprocess.Popen(command, env=os.environ | secrets, stdout=subprocess.PIPE, text=True)
+        is_listening = any(line.startswith("listening on ") for line in self.process.stdout)
+        assert is_listening, f"the server ended before it listened: {command}"
+
+    def stop(self, how=signal.SIGKILL):
+        """Sends a signal, and waits until the server has ended."""
+        if self.process:
+            self.process.send_signal(how)
+            self.process.communicate()
+            self.process = None
+
+    def close(self):
+        self.stop()
+        self._reservation.close()
+
+
+@pytest.fixture
+def serve():
+    """A function that starts a `Server` with the given flags. The server stops when the test ends."""
+    servers = []
+
+    def start(*flags):
+        server = Server(flags)
+        servers.append(server)
+        server.start()
+        return server
+
+    yield start
+    for server in servers:
+        server.close()
