@@ -17,6 +17,7 @@ export { LongPoll } from "./wingbeat/longpoll.js";
 export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
 export { follow } from "./wingbeat/follow.js";
+export { cachedToken } from "./wingbeat/cache.js";
 
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */

@@ -21,6 +21,7 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat.js", include_str!("../../js/wingbeat.js")),
     ("/wingbeat/backoff.js", include_str!("../../js/wingbeat/backoff.js")),
     ("/wingbeat/base64.js", include_str!("../../js/wingbeat/base64.js")),
+    ("/wingbeat/cache.js", include_str!("../../js/wingbeat/cache.js")),
     ("/wingbeat/callbacks.js", include_str!("../../js/wingbeat/callbacks.js")),
     ("/wingbeat/channel.js", include_str!("../../js/wingbeat/channel.js")),
     ("/wingbeat/connector.js", include_str!("../../js/wingbeat/connector.js")),
