@@ -1,4 +1,4 @@
-// The recipes with which libraries follow server-sent events. They come from the guide and the files that it links to,
+// The recipes with which libraries follow server-sent events. They are the files that the guide links to,
 // so the tests use exactly the code that users copy.
 
 import { readFileSync } from "node:fs";
@@ -8,21 +8,14 @@ const FILES = {
   "@microsoft/fetch-event-source": "fetch-event-source.js",
   "event-source-polyfill": "event-source-polyfill.js",
   eventsource: "eventsource.js",
+  "httpx-sse": "with_httpx.py",
   requests: "with_requests.py",
 };
 
-/** @param {string} path relative to this file */
-function read(path) {
-  return readFileSync(new URL(path, import.meta.url), "utf8");
-}
-
 /** Returns the code that defines `subscribe(url, token, onEvent)` with this library. @param {string} library */
 export function recipe(library) {
-  if (library in FILES) return read(`../sse/recipes/${FILES[library]}`);
-  if (library !== "httpx-sse") throw new Error(`expected a library with a recipe, found ${library}`);
-  const code = /^```python\n(.*?)^```$/ms.exec(read("../../docs/guide/sse.md"))?.[1];
-  if (!code) throw new Error("expected the recipe for httpx-sse in docs/guide/sse.md");
-  return code;
+  if (!(library in FILES)) throw new Error(`expected a library with a recipe, found ${library}`);
+  return readFileSync(new URL(`../sse/recipes/${FILES[library]}`, import.meta.url), "utf8");
 }
 
 /** The recipe for npm `eventsource`, with an import that works anywhere. @param {4 | 5} version */
