@@ -98,8 +98,8 @@ paths:
   /api/revoke:
     post:
       operationId: revoke
-      summary: Refuses the earlier tokens of users, and closes their connections or removes them from one topic
-      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. The response takes up to a second, for any number of ids. With a broker, the call must fit into one of its messages, so split a list that gets 413.
+      summary: Refuses the earlier tokens of users, and closes their connections or removes them from topics
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. A call without `topic` and `topics` logs the users out. It takes at most 1,000 pairs of id and topic, and each counts towards the rate limit. The response takes up to a second, for any number of them. With a broker, the call must fit into one of its messages, so split a list that gets 413.
       requestBody:
         required: true
         content:
@@ -112,6 +112,8 @@ paths:
                   properties:
                     id: { $ref: "#/components/schemas/Id" }
                     topic: { $ref: "#/components/schemas/RevokedTopic" }
+                    topics: { $ref: "#/components/schemas/RevokedTopics" }
+                  not: { required: [topic, topics] }
                 - type: object
                   required: [ids]
                   additionalProperties: false
@@ -121,6 +123,8 @@ paths:
                       maxItems: 1000
                       items: { $ref: "#/components/schemas/Id" }
                     topic: { $ref: "#/components/schemas/RevokedTopic" }
+                    topics: { $ref: "#/components/schemas/RevokedTopics" }
+                  not: { required: [topic, topics] }
             example: { ids: ["7", "8"], topic: "team:1" }
       responses:
         "200": { $ref: "#/components/responses/Done" }
@@ -287,6 +291,11 @@ components:
         anyOf:
           - { type: string, pattern: '^phx_|\*(:|$)|\{[0-9A-Fa-f-]*[^0-9A-Fa-f{}-][^{}]*\}' }
           - const: phoenix
+    RevokedTopics:
+      description: Several topics, instead of `topic`. Null or an empty list revokes nothing, and logs nobody out.
+      type: [array, "null"]
+      maxItems: 1000
+      items: { $ref: "#/components/schemas/RevokedTopic" }
     Event:
       type: string
       minLength: 1

@@ -102,7 +102,8 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
   });
 
   // Later releases can revoke for a topic.
-  const unlessUnable = skip || !basename(folder).startsWith("01ed9062");
+  const isUnable = basename(folder).startsWith("01ed9062");
+  const unlessUnable = skip || !isUnable;
   test(`a revocation for a topic waits for ${release}, and logs nobody out there`, { ...limit, skip: unlessUnable }, async (t) => {
     const { startOld, startNew } = await prepare(t, name);
     const token = sign({ sub: "ann", iat: undefined });
@@ -130,6 +131,19 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
     const last = await startNew();
     assert.equal(await joins(last), false);
     await api(last, "revoke", revocation);
+  });
+
+  test(`${release} enforces a revocation for several topics`, { ...limit, skip: skip || isUnable }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const [old, node] = [await startOld(), await startNew()];
+    const token = sign({ sub: "ann" });
+    const user = await User.connect(old, token);
+    assert.equal((await user.join("inbox:ann")).status, "ok");
+    await api(node, "revoke", { ids: ["ann", "bob"], topics: ["inbox:all", "inbox:ann", "inbox:bob"] });
+    await user.first("inbox:ann", "phx_close");
+    assert.equal((await user.join("inbox:ann")).status, "error");
+    const late = await User.connect(await startOld(), token);
+    assert.equal((await late.join("inbox:ann")).status, "error");
   });
 
   test(`online reports continue through a deploy and its rollback beside ${release}`, { ...limit, skip }, async (t) => {

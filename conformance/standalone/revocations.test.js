@@ -1,4 +1,4 @@
-// Tests revocations of several users and for one topic.
+// Tests revocations of several users, and for topics.
 
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
@@ -16,6 +16,9 @@ import { User } from "./user.js";
 
 const TOPICS = ["team:1", "team:2"];
 const FLAGS = "--allow team:* --history team:*";
+
+/** The topics of the teams from 1 to `length`. @param {number} length */
+const teams = (length) => Array.from({ length }, (_, index) => `team:${index + 1}`);
 
 /** Sends a note to both teams, in order. @param {{ url: string }} node @param {number} n */
 const tell = (node, n) => api(node, "broadcast", { topics: TOPICS, event: "note", payload: { n } });
@@ -61,6 +64,24 @@ describe("revocations", { concurrency: 4 }, () => {
     for (const token of [first, last]) await assert.rejects(User.connect(node, token), /403.*token is revoked/);
     await tell(node, 1);
     await bystander.first("team:1", "note");
+  });
+
+  test("topics that are null or empty revoke nothing, and log nobody out", limit, async (t) => {
+    const node = await serve(t, FLAGS);
+    const token = sign({ sub: "7", iat: now() - 5 });
+    const user = await member(node, token);
+    for (const topics of [null, []]) assert.deepEqual(await api(node, "revoke", { id: 7, topics }), {});
+    await tell(node, 1);
+    for (const topic of TOPICS) await user.first(topic, "note");
+    await member(node, token);
+  });
+
+  test("each pair of an id and a topic counts towards the rate", limit, async (t) => {
+    const node = await serve(t, FLAGS, { WINGBEAT_API_RATE: "1/s" });
+    await api(node, "revoke", { ids: [...Array(20).keys()], topics: teams(50) });
+    const refused = await call(node, "kick", { id: 7, topic: "team:1" });
+    assert.equal(refused.status, 429);
+    assert.ok(Number(refused.headers.get("retry-after")) > 500);
   });
 
   test("a token that is signed right after the close is valid, or its refusal says when to retry", limit, async (t) => {
@@ -161,6 +182,30 @@ describe("revocations", { concurrency: 4 }, () => {
   });
 
   for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
+    test(`a thousand pairs share one wait, on each node and a later one: ${name}`, { ...limit, skip }, async (t) => {
+      const flags = `${FLAGS} ${optionOf(name)} ${(await Broker.start(t, name)).url}`;
+      const nodes = await Promise.all([serve(t, flags), serve(t, flags)]);
+      for (const [ids, topics] of [[["ann"], teams(1_000)], [["bob", "eve"], teams(500)]]) {
+        const token = sign({ sub: ids.at(-1) });
+        const lost = [...topics.slice(0, 20), ...topics.slice(-20)];
+        const users = await Promise.all(nodes.map((node) => User.connect(node, token)));
+        for (const user of users) {
+          for (const topic of [...lost, "team:0"]) assert.equal((await user.join(topic)).status, "ok");
+        }
+        // A second for each topic would exceed the time limit of the test.
+        await api(nodes[0], "revoke", { ids, topics });
+        await api(nodes[0], "broadcast", { topics: [...lost, "team:0"], event: "note" });
+        for (const user of users) {
+          await user.first("team:0", "note");
+          const heard = user.heard.map(({ topic, event }) => `${topic} ${event}`);
+          assert.deepEqual(heard.toSorted(), [...lost.map((topic) => `${topic} phx_close`), "team:0 note"].toSorted());
+        }
+        const late = await User.connect(await serve(t, flags), token);
+        for (const topic of lost) assert.equal((await late.join(topic)).status, "error");
+        assert.equal((await late.join("team:0")).status, "ok");
+      }
+    });
+
     test(`a topic is lost on another node, one that was cut off, and a later one: ${name}`, { ...limit, skip }, async (t) => {
       const broker = await Broker.start(t, name);
       const relay = await FaultyProxy.start(broker.url, t);

@@ -14,7 +14,8 @@ const MAX_BYTES: usize = 512 << 10;
 pub fn api(data: &[u8]) {
     if let Ok(request) = revoke(data) {
         assert!(request.ids.iter().all(|id| !id.is_empty()));
-        assert!(request.topic.is_none_or(|topic| !topic.is_empty() && !topic.ends_with('*')));
+        assert!(request.count() <= 1_000);
+        assert!(request.topics.iter().flatten().all(|topic| !topic.is_empty() && !topic.ends_with('*')));
     }
     compare_scan_with_serde(&String::from_utf8_lossy(data));
     let single = broadcast(data, MAX_BYTES);

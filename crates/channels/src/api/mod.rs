@@ -224,17 +224,17 @@ impl Api {
             }
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
-                self.confirm_removal(&[id], None).await
+                self.confirm_removal(&[id], &[]).await
             }
-            ApiCall::Revoke(request) if request.ids.is_empty() => Ok("{}".into()),
+            ApiCall::Revoke(request) if request.count() == 0 => Ok("{}".into()),
             ApiCall::Revoke(request) => {
                 Box::pin(self.revoke(&request)).await?;
-                self.confirm_removal(&request.ids, request.topic.as_deref()).await
+                self.confirm_removal(&request.ids, request.topics.as_deref().unwrap_or_default()).await
             }
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
                 self.handle.kick(&id, topic.as_str())?;
-                self.confirm_removal(&[id], Some(&topic)).await
+                self.confirm_removal(&[id], &[topic]).await
             }
         }
     }
@@ -247,14 +247,14 @@ impl Api {
         }
     }
 
-    /// Waits until this node has carried out a disconnect, or a kick from `topic`, and until the broker has taken it.
+    /// Waits until this node has carried out a disconnect, or kicks from `topics`, and until the broker has taken it.
     /// Returns the body of the response.
-    async fn confirm_removal(&self, ids: &[String], topic: Option<&str>) -> Result<Bytes, ApiFailure> {
+    async fn confirm_removal(&self, ids: &[String], topics: &[String]) -> Result<Bytes, ApiFailure> {
         // The users have lost their access already, so a stuck worker is no error. But until their workers have come to
         // the removal, it would also end a new connection or join.
         let _ = Box::pin(timeout(CONFIRM_TIMEOUT, self.handle.pubsub().local().wait_for_workers_of(ids))).await;
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
-        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topic))).await {
+        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(topics))).await {
             Ok(true) => Ok("{}".into()),
             _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
         }
@@ -366,7 +366,7 @@ impl ApiCall {
     fn weight(&self) -> usize {
         match self {
             Self::Send(messages, _) => messages.len().max(1),
-            Self::Revoke(request) => request.ids.len().max(1),
+            Self::Revoke(request) => request.count().max(1),
             _ => 1,
         }
     }

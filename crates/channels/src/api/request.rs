@@ -14,8 +14,8 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::hooks::{check_readable, scan_array, scan_object, scan_value};
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
-/// The most messages, topics or ids of a call. A whole batch fits into a client's output queue, which holds 1,024
-/// messages by default.
+/// The most messages, topics, ids or revocations of a call. A whole batch fits into a client's output queue, which
+/// holds 1,024 messages by default.
 pub(crate) const MAX_MESSAGES: usize = 1_000;
 
 /// The longest topic, event or id.
@@ -45,8 +45,15 @@ pub(crate) struct ApiMessage {
 pub(crate) struct RevokeRequest {
     /// Sorted, and without duplicates.
     pub(crate) ids: Vec<String>,
-    /// `None` revokes the tokens everywhere.
-    pub(crate) topic: Option<String>,
+    /// Sorted, and without duplicates. `None` revokes the tokens everywhere, and an empty list nowhere.
+    pub(crate) topics: Option<Vec<String>>,
+}
+
+impl RevokeRequest {
+    /// The number of revocations: one for each user, or for each pair of a user and a topic.
+    pub(crate) fn count(&self) -> usize {
+        self.ids.len() * self.topics.as_ref().map_or(1, Vec::len)
+    }
 }
 
 /// An invalid request, which the caller has to correct: the field at fault, and the reason.
@@ -89,11 +96,7 @@ fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Res
         return Ok(vec![message([topic, event, payload])?]);
     }
 
-    // If one of `topic` and `topics` has a value, a `null` in the other counts as a missing field. Without a `topic`,
-    // a `null` in `topics` is an empty list.
-    let topic = if topics.null_as("").is_given() { topic.null_as("") } else { topic };
-    let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
-    let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
+    let names = topic_or_topics(topic, &topics, |topic| topic.name(check_topic))?;
     let event = event.name(check_event)?;
     let payload = payload.object()?;
     let bytes = names.iter().map(|name| name.len() + event.len() + payload.get().len()).fold(0, usize::saturating_add);
@@ -102,6 +105,18 @@ fn message_to_each_topic(fields: [RequestField<'_>; 4], max_bytes: usize) -> Res
         return Err(topics.too_large(why));
     }
     Ok(names.into_iter().map(|topic| ApiMessage { topic, event: event.clone(), payload: payload.clone() }).collect())
+}
+
+/// Reads whichever of the two fields has a value; a `null` in the other counts as a missing field. Without a `topic`, a
+/// `null` in `topics` is an empty list.
+fn topic_or_topics(
+    topic: RequestField<'_>,
+    topics: &RequestField<'_>,
+    read: ReadField<String>,
+) -> Result<Vec<String>, InvalidField> {
+    let topic = if topics.null_as("").is_given() { topic.null_as("") } else { topic };
+    let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
+    topic.or_list(&topics, read)
 }
 
 /// Reads `{"messages": [..]}`.
@@ -134,17 +149,30 @@ pub(crate) fn parse_batch(text: &str) -> Result<Vec<ApiMessage>, InvalidField> {
     messages.null_as("[]").list(|item| message(fields(item.json, item.name, MESSAGE_FIELDS)?))
 }
 
-/// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake
-/// of the caller must not log the users out.
+/// Reads `{"id" or "ids"}`, with an optional `"topic"` or `"topics"`. Only a body that has neither field logs the users
+/// out, so that a caller's `null` or empty value never does.
 pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
     let text = text(body)?;
-    let [id, ids, topic] = fields(&text, "", ["id", "ids", "topic"])?;
+    let [id, ids, topic, topics] = fields(&text, "", ["id", "ids", "topic", "topics"])?;
     #[allow(clippy::redundant_closure_for_method_calls, reason = "the method's path would fix the field's lifetime")]
-    let mut ids = id.or_list(&ids, |id| id.id())?;
-    ids.sort_unstable();
-    ids.dedup();
-    let topic = if topic.is_given() { Some(topic.name(check_single_topic)?) } else { None };
-    Ok(RevokeRequest { ids, topic })
+    let ids = distinct(id.or_list(&ids, |id| id.id())?);
+    if !topic.is_given() && !topics.is_given() {
+        return Ok(RevokeRequest { ids, topics: None });
+    }
+    let names = distinct(topic_or_topics(topic, &topics, |topic| topic.name(check_single_topic))?);
+    let request = RevokeRequest { ids, topics: Some(names) };
+    let pairs = request.count();
+    if pairs > MAX_MESSAGES {
+        return Err(topics.too_large(format!("expected at most {MAX_MESSAGES} pairs of id and topic, found {pairs}")));
+    }
+    Ok(request)
+}
+
+/// Sorts the names, and removes duplicates.
+fn distinct(mut names: Vec<String>) -> Vec<String> {
+    names.sort_unstable();
+    names.dedup();
+    names
 }
 
 /// Reads `{"id"}`.

@@ -1,4 +1,4 @@
-//! Revokes the tokens of users, everywhere or in one topic, and removes their clients.
+//! Revokes the tokens of users, everywhere or in some topics, and removes their clients.
 
 use std::sync::Arc;
 
@@ -12,11 +12,10 @@ use crate::history::{self, Priority, Revocation, RevocationBroadcast, Revocation
 
 impl Api {
     /// Returns only when the broker has the revocations, and late enough that a token which the caller signs afterwards
-    /// is valid. All ids share one entry of the shared log, and one wait.
-    pub(super) async fn revoke(&self, RevokeRequest { ids, topic }: &RevokeRequest) -> Result<(), ApiFailure> {
-        let topic = topic.as_deref();
-        let keys = Vec::from_iter(ids.iter().map(|id| RevocationKey::new(id, topic)));
-        if topic.is_some() {
+    /// is valid. All revocations of a call share one entry of the shared log, and one wait.
+    pub(super) async fn revoke(&self, request: &RevokeRequest) -> Result<(), ApiFailure> {
+        let keys = keys_of(request);
+        if request.topics.is_some() {
             self.check_enforcement().await?;
         } else if !keys.iter().all(RevocationKey::is_storable) {
             return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
@@ -38,11 +37,11 @@ impl Api {
         // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
         // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
         let mut removed = Ok(());
-        for (id, key) in ids.iter().zip(&keys) {
+        for key in &keys {
             feed.handle_confirmed_revocation(key, revocation, history::now());
-            let result = match topic {
-                Some(topic) => self.handle.kick(id, topic),
-                None => self.handle.disconnect(id),
+            let result = match &key.topic {
+                Some(topic) => self.handle.kick(&key.user, topic.clone()),
+                None => self.handle.disconnect(&key.user),
             };
             // Keep the first error, but still remove the other users.
             removed = removed.and(result);
@@ -67,6 +66,11 @@ impl Api {
              release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
         )))
     }
+}
+
+fn keys_of(RevokeRequest { ids, topics }: &RevokeRequest) -> Vec<RevocationKey> {
+    let Some(topics) = topics else { return ids.iter().map(|id| RevocationKey::new(id, None)).collect() };
+    ids.iter().flat_map(|id| topics.iter().map(|topic| RevocationKey::new(id, Some(topic)))).collect()
 }
 
 /// Lets the worker serve its clients before each of its calls goes on. The broker confirms many calls together, and

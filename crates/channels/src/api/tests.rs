@@ -77,10 +77,10 @@ fn several_topics_have_the_limits_of_a_batch() {
 }
 
 #[test]
-fn a_revocation_has_one_id_or_several_and_at_most_one_plain_topic() {
+fn a_revocation_has_ids_and_optionally_plain_topics() {
     for (body, expected) in [
         (json!({ "id": 7 }), json!([["7"], null])),
-        (json!({ "ids": [8, "7", 7], "topic": "team:1" }), json!([["7", "8"], "team:1"])),
+        (json!({ "ids": [8, "7", 7], "topic": "team:1" }), json!([["7", "8"], ["team:1"]])),
         (json!({ "ids": [] }), json!([[], null])),
         (json!({ "topic": "team:1" }), json!("id")),
         (json!({ "id": 7, "ids": [] }), json!("ids")),
@@ -93,12 +93,32 @@ fn a_revocation_has_one_id_or_several_and_at_most_one_plain_topic() {
         (json!({ "id": 7, "topic": "group:{cognito:groups}" }), json!("topic")),
         (json!({ "id": 7, "topic": "org:{auth0_org}" }), json!("topic")),
         (json!({ "id": 7, "topic": "org:*:chat" }), json!("topic")),
-        (json!({ "id": 7, "topic": "team:m*a*s*h" }), json!([["7"], "team:m*a*s*h"])),
-        (json!({ "id": 7, "topic": "doc:{af-4e}" }), json!([["7"], "doc:{af-4e}"])),
-        (json!({ "id": 7, "topics": ["team:1"] }), json!("topics")),
+        (json!({ "id": 7, "topic": "team:m*a*s*h" }), json!([["7"], ["team:m*a*s*h"]])),
+        (json!({ "id": 7, "topic": "doc:{af-4e}" }), json!([["7"], ["doc:{af-4e}"]])),
+        (json!({ "id": 7, "topics": ["b", "a", "b"] }), json!([["7"], ["a", "b"]])),
+        (json!({ "id": 7, "topics": ["a"], "topic": null }), json!([["7"], ["a"]])),
+        (json!({ "id": 7, "topics": null, "topic": "a" }), json!([["7"], ["a"]])),
+        (json!({ "id": 7, "topics": [] }), json!([["7"], []])),
+        (json!({ "id": 7, "topics": null }), json!([["7"], []])),
+        (json!({ "id": 7, "topics": null, "topic": null }), json!("topic")),
+        (json!({ "id": 7, "topics": ["a"], "topic": "b" }), json!("topics")),
+        (json!({ "id": 7, "topics": "a" }), json!("topics")),
+        (json!({ "id": 7, "topics": ["a", "b:*"] }), json!("topics[1]")),
+        (json!({ "id": 7, "topics": [null] }), json!("topics[0]")),
     ] {
         let read = revoke(body.to_string().as_bytes());
-        assert_eq!(read.map_or_else(|it| json!(it.field), |it| json!([it.ids, it.topic])), expected);
+        assert_eq!(read.map_or_else(|it| json!(it.field), |it| json!([it.ids, it.topics])), expected);
+    }
+}
+
+#[test]
+fn a_revocation_has_a_limited_number_of_pairs() {
+    for (ids, topics, fits) in [(1, 1_000, true), (1_000, 1, true), (40, 25, true), (7, 143, false), (1, 1_001, false)]
+    {
+        let names = |count: usize| Vec::from_iter((0..count).map(|number| number.to_string()));
+        let read = revoke(json!({ "ids": names(ids), "topics": names(topics) }).to_string().as_bytes());
+        let expected = if fits { Ok(MAX_MESSAGES) } else { Err(true) };
+        assert_eq!(read.map(|it| it.count()).map_err(|it| it.is_too_large), expected, "{ids} ids, {topics} topics");
     }
 }
 

@@ -153,13 +153,13 @@ impl Cluster {
     }
 
     /// Waits for the adapter to send its queue. Returns whether the broker has taken the envelopes for all nodes, and
-    /// those that are routed by the topic `route`.
-    pub(crate) async fn confirm_sent(&self, route: Option<&str>) -> bool {
+    /// those that are routed by one of the topics `routes`.
+    pub(crate) async fn confirm_sent(&self, routes: &[String]) -> bool {
         // Flush twice. A flush also ends when its envelopes are lost, a moment before the adapter reports the lost
         // connection. The second flush ends only after that report.
         for _ in 0..2 {
             self.adapter.flush().await;
-            if !self.adapter.is_connected() || route.is_some_and(|topic| self.adapter.is_topic_down(topic)) {
+            if !self.adapter.is_connected() || routes.iter().any(|topic| self.adapter.is_topic_down(topic)) {
                 return false;
             }
         }

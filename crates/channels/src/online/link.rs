@@ -59,6 +59,6 @@ impl OnlineLink {
 
     /// Waits for the adapter to send its queue. Returns whether the broker has received everything in it.
     pub(super) async fn confirm_sent(&self) -> bool {
-        self.is_connected() && timeout(CONFIRM_TIMEOUT, self.cluster.confirm_sent(None)).await == Ok(true)
+        self.is_connected() && timeout(CONFIRM_TIMEOUT, self.cluster.confirm_sent(&[])).await == Ok(true)
     }
 }
