@@ -1,4 +1,4 @@
-# Builds the archives and the image. For a tag, it also drafts a release and pushes the image. See
+# Builds the archives, the Python wheel and the image. For a tag, it also drafts a release and pushes the image. See
 # docs/internals/releases.md.
 name: release
 
@@ -66,6 +66,29 @@ jobs:
           path: target/dist/*.tar.gz*
           if-no-files-found: error
 
+  wheel:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - name: Build the wheel, and import the package from it
+        run: |
+          python3 -m venv "$RUNNER_TEMP/venv"
+          "$RUNNER_TEMP/venv/bin/pip" wheel --no-deps --wheel-dir wheel ./python
+          cd wheel
+          wheel=$(echo wingbeat-*.whl)
+          "$RUNNER_TEMP/venv/bin/pip" install "./${wheel}[client]"
+          "$RUNNER_TEMP/venv/bin/python" -c "import wingbeat.client"
+          sha256sum "$wheel" >"$wheel.sha256"
+      - name: Compare its version with the tag
+        if: github.ref_type == 'tag'
+        run: ls "wheel/wingbeat-${GITHUB_REF_NAME#v}-py3-none-any.whl"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: archive-python
+          path: wheel/*
+          if-no-files-found: error
+
   image:
     needs: archive
     runs-on: ubuntu-latest
@@ -122,7 +145,7 @@ jobs:
 
   draft:
     if: github.ref_type == 'tag'
-    needs: archive
+    needs: [archive, wheel]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     permissions:
