@@ -1,5 +1,6 @@
-//! `cargo xtask client-types`: renews the files that are generated from the browser client. Servers send the client
-//! as one module. The npm package has the types, which `tsc` makes from the JSDoc, and copies of the licences.
+//! `cargo xtask client-types`: renews the files that are generated from our JavaScript. Servers send the browser client
+//! as one module. The npm package also has its other entries as one module each, the types, which `tsc` makes from the
+//! JSDoc, and copies of the licences.
 //!
 //! Each file is committed in the crate that includes it, because the crates must build without Node.js.
 
@@ -14,8 +15,8 @@ use crate::workspace::{Failure, Workspace};
 const SERVED_FOLDER: &str = "crates/channels/js/generated";
 const PACKAGE_FOLDER: &str = "crates/cli/src/client/generated";
 
-/// The first line of a bundle, which has no JSDoc.
-const BANNER: &str = "// @ts-nocheck: generated from wingbeat.js; the types are in wingbeat.d.ts";
+/// The entries of the npm package that no endpoint serves.
+const OTHER_ENTRIES: [&str; 2] = ["backend", "stream"];
 
 /// The text of files, by their path in a folder.
 type Files = BTreeMap<String, String>;
@@ -45,16 +46,19 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn generate(workspace: &Workspace) -> Result<[(&'static str, Files); 2], Failure> {
-    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace)?)]);
+    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace, "wingbeat")?)]);
     Ok([(SERVED_FOLDER, served), (PACKAGE_FOLDER, package_files(workspace)?)])
 }
 
-/// Returns the client as one ES module. `wingbeat client` derives the package's CommonJS file from it.
-fn bundle(workspace: &Workspace) -> Result<String, Failure> {
+/// Returns an entry as one ES module. `wingbeat client` derives the entry's CommonJS file from it.
+fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
+    // A bundle has no JSDoc.
+    let banner = format!("// @ts-nocheck: generated from {entry}.js; the types are in {entry}.d.ts");
     let file = workspace.target.join("npm/esm.js");
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.args(["crates/channels/js/wingbeat.js", "--format", "esm", "--strict", "--no-comments", "--file"]);
-    workspace.run(rolldown.arg(&file).args(["--banner", BANNER]))?;
+    rolldown.arg(format!("crates/channels/js/{entry}.js"));
+    rolldown.args(["--format", "esm", "--strict", "--no-comments", "--file"]);
+    workspace.run(rolldown.arg(&file).args(["--banner", &banner]))?;
     Ok(fs::read_to_string(file)?)
 }
 
@@ -66,6 +70,9 @@ fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
     let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
     let mut files = read(&output)?;
+    for entry in OTHER_ENTRIES {
+        files.insert(format!("{entry}.js"), bundle(workspace, entry)?);
+    }
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
     }

@@ -1,13 +1,13 @@
-//! Converts the bundle of the browser client from an ES module to CommonJS, which Jest needs.
+//! Converts the bundle of an entry of the package from an ES module to CommonJS, which Jest needs.
 //!
-//! The bundle has no imports. Its first line is a comment, and its last line lists all exports. So only its start and
+//! A bundle has no imports. Its first line is a comment, and its last line lists all exports. So only its start and
 //! its end differ between the two formats.
 
 use std::fmt::Write as _;
 
 const PROLOGUE: &str = "\"use strict\";\nObject.defineProperty(exports, Symbol.toStringTag, { value: \"Module\" });\n";
 
-/// Panics if `bundle` has another form. The bundle is compiled in, and a test converts it.
+/// Panics if `bundle` has another form. The bundles are compiled in, and a test converts them.
 pub(super) fn from_bundle(bundle: &str) -> String {
     let (comment, code) = bundle.split_once('\n').expect("the bundle begins with a comment");
     let (definitions, export_list) = code.rsplit_once("export { ").expect("the bundle ends with its exports");

@@ -1,7 +1,8 @@
-//! `wingbeat client`: writes the browser client as an npm package.
+//! `wingbeat client`: writes the npm package.
 //!
-//! The package has the same JavaScript modules that every endpoint serves. It adds TypeScript declarations, which
-//! `cargo xtask client-types` writes to the folder `generated`, and the served bundle converted to CommonJS.
+//! Its main entry is the browser client, which every endpoint serves. `cargo xtask client-types` writes the entries
+//! `wingbeat/backend` and `wingbeat/stream`, and the TypeScript declarations, to the folder `generated`. The bundle of
+//! each entry is also converted to CommonJS.
 
 mod commonjs;
 mod update;
@@ -18,7 +19,7 @@ use wingbeat::channels::hooks::{CLIENT_BUNDLE, CLIENT_MODULES};
 use crate::exit::BoxError;
 use crate::{files, output};
 
-/// Path and text of the types and the licences.
+/// Path and text of the other entries, the types and the licences.
 const GENERATED: &[(&str, &str)] = include!("generated/files.rs");
 
 const MANIFEST: &str = "package.json";
@@ -54,6 +55,9 @@ pub(crate) fn package() -> BTreeMap<&'static str, String> {
     let mut files: BTreeMap<_, _> =
         others.map(|(path, text)| (path.trim_start_matches('/'), (*text).to_owned())).collect();
     files.insert("wingbeat.cjs", commonjs::from_bundle(CLIENT_BUNDLE));
+    for (module, converted) in [("backend.js", "backend.cjs"), ("stream.js", "stream.cjs")] {
+        files.insert(converted, commonjs::from_bundle(&files[module]));
+    }
     let paths = files.keys().copied().collect::<Vec<_>>().join("\",\n    \"");
     let manifest = include_str!("package.json").replace("{{version}}", env!("CARGO_PKG_VERSION"));
     files.insert(MANIFEST, manifest.replace("{{files}}", &paths));
