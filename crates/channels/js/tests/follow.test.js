@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import { follow } from "../wingbeat.js";
+import { fakePage } from "./fake.js";
 
 beforeEach(() => {
   mock.timers.reset();
@@ -170,4 +171,75 @@ test("no two requests have the same URL or Accept, even with the same token", as
   assert.notEqual(run.nonces[0], run.nonces[1]);
   assert.notEqual(run.accepts[0], run.accepts[1]);
   assert.match(run.accepts[0] ?? "", /^text\/event-stream; nonce=[a-z0-9]+$/);
+});
+
+/** @param {import("node:test").TestContext} t */
+function pageFor(t) {
+  const page = fakePage();
+  t.after(page.remove);
+  return page;
+}
+
+test("a page in the back/forward cache has no request, and resumes from its last id when it returns", async (t) => {
+  const page = pageFor(t);
+  const run = await new Run().start();
+  await run.send(`${said("one")}id: 1\n\n${said("cut")}`);
+  page.leave();
+  assert.ok(run.signal?.aborted);
+  await run.send("id: 2\n\n");
+  for (const ms of [35_000, 5000]) await pass(ms);
+  assert.equal(run.urls.length, 1);
+
+  // A browser reports the return with several events.
+  page.show();
+  page.comeBack();
+  await settle();
+  await run.send(`${said("two")}id: 2\n\n`);
+  assert.deepEqual(run.urls.slice(1), ["/sse?topic=a&last_event_id=1&token=t1"]);
+  assert.deepEqual([run.texts, run.errors], [["one", "two"], []]);
+});
+
+test("a hidden tab keeps its stream", async (t) => {
+  const page = pageFor(t);
+  const run = await new Run().start();
+  page.hide();
+  page.show();
+  page.goOnline();
+  await settle();
+  assert.deepEqual([run.signal?.aborted, run.urls.length], [false, 1]);
+});
+
+test("a page that was left between two requests makes none while it is away, and still waits when it returns", async (t) => {
+  const page = pageFor(t);
+  const run = await new Run().start();
+  await run.send("retry: 20000\n\n").then(() => run.end());
+  page.leave();
+  await pass(20_000);
+  page.comeBack();
+  await pass(19_999);
+  assert.equal(run.urls.length, 1);
+  await pass(1);
+  assert.equal(run.urls.length, 2);
+});
+
+test("a call that was to skip the cache is repeated if the user leaves the page during it", async (t) => {
+  const page = pageFor(t);
+  const run = await Object.assign(new Run(), { status: 403 }).start();
+  run.token = () => new Promise(() => {});
+  await pass(5000);
+  page.leave();
+  run.token = async (skipCache) => (skipCache ? "fresh" : "cached");
+  page.comeBack();
+  await settle();
+  assert.equal(run.urls[1], "/sse?topic=a&token=fresh");
+});
+
+test("a stopped stream does not return with its page", async (t) => {
+  const page = pageFor(t);
+  const run = await new Run().start();
+  page.leave();
+  run.stop();
+  page.comeBack();
+  await pass(5000);
+  assert.equal(run.urls.length, 1);
 });

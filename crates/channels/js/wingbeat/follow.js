@@ -5,6 +5,7 @@
 
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
+import { watchPage } from "./page.js";
 import { nonce } from "./request.js";
 import { TokenState } from "./token.js";
 
@@ -29,26 +30,52 @@ const MAX_RETRY_MS = 3_600_000;
  * @returns {() => void}
  */
 export function follow(url, token, onEvent, { onError = () => {} } = {}) {
-  /** Limits the silence during a request, and times the delay between two requests. */
-  const deadline = new Deadline();
-  /** @type {AbortController} */
-  let request;
-  let lastId = "";
-  let retryMs = 0;
-  const state = new TokenState();
+  const follower = new Follower(url, token, onEvent, onError);
+  const unwatch = watchPage(() => follower.suspend(), () => follower.resume(), () => {});
+  follower.open();
+  return () => {
+    unwatch?.();
+    follower.hangUp();
+  };
+}
 
-  function open() {
-    request = new AbortController();
-    retryMs = 1000 + Math.random() * 4000;
-    const { signal } = request;
-    expectInput();
-    read(signal).catch((error) => {
-      if (!signal.aborted) fail(error);
+class Follower {
+  /** Limits the silence during a request, and times the delay between two requests. */
+  deadline = new Deadline();
+  /** The latest request. It is aborted between two requests. */
+  request = new AbortController();
+  lastId = "";
+  retryMs = 0;
+  state = new TokenState();
+  /** @type {"request" | "delay" | undefined} what the user has interrupted by leaving the page, until the page is back */
+  suspended;
+
+  /**
+   * @param {string} url
+   * @param {(skipCache?: boolean) => Token} token
+   * @param {(event: StreamEvent) => void} onEvent
+   * @param {(error: Error) => void} onError
+   */
+  constructor(url, token, onEvent, onError) {
+    this.url = url;
+    this.token = token;
+    this.onEvent = onEvent;
+    this.onError = onError;
+  }
+
+  open() {
+    this.request = new AbortController();
+    this.retryMs = 1000 + Math.random() * 4000;
+    const { signal } = this.request;
+    this.expectInput();
+    this.read(signal).catch((error) => {
+      if (!signal.aborted) this.fail(error);
     });
   }
 
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
-  async function read(signal) {
+  async read(signal) {
+    const { lastId, state, token } = this;
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
     const fresh = await (state.takeSkipCache() ? token(true) : token());
     if (!signal.aborted) state.handleFetched();
@@ -57,7 +84,7 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     query.set("_wingbeat_nonce", nonce());
     // A service worker may also ignore the query, but the response has `Vary: accept`.
     const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
-    const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
+    const response = await fetch(`${this.url}&${query}`, { headers, signal, cache: "no-store" });
     const { status, body } = response;
     if (status === 401 || status === 403) {
       const isTemporary = (await response.json().catch(() => null))?.retry_after_ms >= 0;
@@ -69,40 +96,59 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     const reader = body.getReader();
     const parse = blockParser();
     while (!signal.aborted) {
-      expectInput();
+      this.expectInput();
       const { value } = await reader.read();
       if (!value) break;
-      for (const block of parse(value)) if (!signal.aborted) handleBlock(block);
+      for (const block of parse(value)) if (!signal.aborted) this.handleBlock(block);
     }
     throw new Error("the server has ended the stream");
   }
 
   /** Servers of release 0.1.0 also send blocks without data, and without an id. @param {Record<string, string>} block */
-  function handleBlock({ data, event, id, retry }) {
+  handleBlock({ data, event, id, retry }) {
     // A block with an event name concerns the stream itself, such as a keep-alive.
     const message = data && !event && JSON.parse(data);
-    if (message?.event === "phx_close" && message.payload?.reason) state.expire();
-    if (message) callSafely(onEvent, message);
-    if (id) lastId = id;
-    if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+    if (message?.event === "phx_close" && message.payload?.reason) this.state.expire();
+    if (message) callSafely(this.onEvent, message);
+    if (id) this.lastId = id;
+    if (Number(retry) > 0) this.retryMs = Math.min(Number(retry), MAX_RETRY_MS);
   }
 
-  function expectInput() {
-    deadline.start(MAX_SILENCE_MS, () => fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`)));
+  expectInput() {
+    const expire = () => this.fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`));
+    this.deadline.start(MAX_SILENCE_MS, expire);
   }
 
   /** @param {Error} error */
-  function fail(error) {
-    request.abort();
-    deadline.start(state.limit(retryMs), open, () => false);
-    callSafely(onError, error);
+  fail(error) {
+    this.request.abort();
+    this.openLater();
+    callSafely(this.onError, error);
   }
 
-  open();
-  return () => {
-    request.abort();
-    deadline.cancel();
-  };
+  openLater() {
+    this.deadline.start(this.state.limit(this.retryMs), () => this.open(), () => false);
+  }
+
+  hangUp() {
+    this.request.abort();
+    this.deadline.cancel();
+  }
+
+  /** A page in the back/forward cache would keep its request, and so one of the browser's six connections to the host. */
+  suspend() {
+    this.suspended ??= this.request.signal.aborted ? "delay" : "request";
+    if (this.suspended === "request") this.state.handleInterruption();
+    this.hangUp();
+  }
+
+  /** A return to the page does not shorten a delay, because the server may have asked for it. */
+  resume() {
+    const { suspended } = this;
+    this.suspended = undefined;
+    if (suspended === "request") this.open();
+    else if (suspended === "delay") this.openLater();
+  }
 }
 
 /** Returns a function that takes the next bytes of a stream, and yields the fields of each block that they complete. */
