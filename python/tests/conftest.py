@@ -31,8 +31,10 @@ class Server:
         binary = os.environ.get("WINGBEAT_BINARY")
         assert binary, "expected the variable WINGBEAT_BINARY; run the suite with `cargo xtask test`"
         command = [binary, "serve", "--listen", self.address, *self.flags]
-        secrets = {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key}
-        self.process = subprocess.Popen(command, env=os.environ | secrets, stdout=subprocess.PIPE, text=True)
+        # The server refuses variables of its prefix that are not settings, such as WINGBEAT_BINARY.
+        env = {name: value for name, value in os.environ.items() if not name.startswith("WINGBEAT_")}
+        env |= {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key}
+        self.process = subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True)
         is_listening = any(line.startswith("listening on ") for line in self.process.stdout)
         assert is_listening, f"the server ended before it listened: {command}"
 

@@ -1,0 +1,136 @@
+"""The client of the HTTP API for asyncio. It runs `Api` in threads, so that each rule exists once."""
+
+import asyncio
+import contextvars
+import json
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Self, TypeVar
+
+from wingbeat._answer import Chunk
+from wingbeat._api import Api
+from wingbeat._arguments import Topics, User, Users, is_list, text, wrong_type
+from wingbeat._call import Call, started_call
+
+_Result = TypeVar("_Result")
+
+
+class AsyncApi:
+    """Calls the HTTP API of a Wingbeat server from asyncio. It has the arguments, methods and rules of `Api`.
+
+        api = AsyncApi("http://127.0.0.1:4000", os.environ["WINGBEAT_API_KEY"])
+        await api.broadcast("inbox:7", "mail", {"unread": 3})
+
+    It belongs to no event loop, so you can create it on import. Up to 32 calls run at a time, and the wait for a turn
+    counts towards `timeout`. A cancelled call makes no further attempt, but the current one may still take effect.
+    """
+
+    def __init__(
+        self, url: str, key: str, *, timeout: float = 5, encoder: type[json.JSONEncoder] | None = None
+    ) -> None:
+        self._api = Api(url, key, timeout=timeout, encoder=encoder)
+        self._sessions = self._api._sessions
+
+    async def broadcast(self, topics: Topics, event: str, payload: Mapping[str, Any] | None = None) -> None:
+        """Send a message to all members of one topic or of several. See `Api.broadcast`."""
+        await self._run(lambda: self._api.broadcast(topics, event, payload))
+
+    async def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
+        """Send up to 1,000 messages in order, either all or none. See `Api.batch`."""
+        await self._run(lambda: self._api.batch(messages))
+
+    async def revoke(self, users: Users) -> None:
+        """Log users out. See `Api.revoke`."""
+        await self._run(lambda: self._api.revoke(users))
+
+    async def revoke_topics(self, users: Users, topics: Topics) -> None:
+        """Remove users from topics, and keep them out. See `Api.revoke_topics`."""
+        await self._run(lambda: self._api.revoke_topics(users, topics))
+
+    async def disconnect(self, user: User) -> None:
+        """Close all connections of a user. See `Api.disconnect`."""
+        await self._run(lambda: self._api.disconnect(user))
+
+    async def kick(self, user: User, topic: str) -> None:
+        """Remove all connections of a user from a topic. See `Api.kick`."""
+        await self._run(lambda: self._api.kick(user, topic))
+
+    async def presence(self, topic: str) -> dict[str, Any]:
+        """Return everybody who is listed in a topic. See `Api.presence`."""
+        return await self._run(lambda: self._api.presence(topic))
+
+    async def online(self) -> set[str]:
+        """Return the ids of all users who are online. See `Api.online`."""
+        return await self._run(self._api.online)
+
+    async def topic_info(self, topic: str) -> dict[str, Any]:
+        """Return the number of a topic's members, and the state of its history. See `Api.topic_info`."""
+        return await self._run(lambda: self._api.topic_info(topic))
+
+    async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
+        """Send an answer to a topic while it is produced. See `Api.stream`.
+
+        To stop an answer, cancel its task: pages then get the text so far as a complete answer. When your program
+        shuts down, call `close` before tasks are cancelled, so that pages see their answers fail instead.
+
+        An async iterator needs no thread. Any other iterator gets one of its own, because it may block.
+        """
+        if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
+            raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
+        sender = self._sessions.current().sender
+        stream = sender.open(text("topic", topic))
+        try:
+            async for chunk in chunks if isinstance(chunks, AsyncIterable) else _in_thread(chunks):
+                sender.write(stream, chunk)
+        except asyncio.CancelledError:
+            await asyncio.wrap_future(sender.finish(stream, "ok"))
+            raise
+        except Exception:
+            await asyncio.wrap_future(sender.finish(stream, "failed"))
+            raise
+        except BaseException:  # After GeneratorExit, a coroutine must not wait.
+            sender.finish(stream, "failed")
+            raise
+        if error := await asyncio.wrap_future(sender.finish(stream, "ok")):
+            raise error
+
+    async def close(self) -> None:
+        """Wait for the running calls, and then close as `Api.close` does."""
+        await asyncio.to_thread(self._api.close)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    def __repr__(self) -> str:
+        return f"Async{self._api!r}"
+
+    async def _run(self, method: Callable[[], _Result]) -> _Result:
+        # Calls get their threads in order, and earlier calls have earlier deadlines. So no call waits beyond its own.
+        call = Call(self._sessions.timeout)
+        context = contextvars.copy_context()
+        context.run(started_call.set, call)
+        try:
+            return await asyncio.wrap_future(self._sessions.current().threads.submit(context.run, method))
+        finally:
+            call.cancelled.set()
+
+
+async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:
+    """Takes all chunks in one thread, because an iterator may use what belongs to a thread, such as a database."""
+
+    def read() -> Generator[Chunk, None, None]:
+        yield from chunks
+
+    reader = read()
+    end: Any = object()
+    context = contextvars.copy_context()
+    thread = ThreadPoolExecutor(1, "wingbeat-iterator")
+    try:
+        while (chunk := await asyncio.wrap_future(thread.submit(context.run, lambda: next(reader, end)))) is not end:
+            yield chunk
+    finally:
+        thread.submit(context.run, reader.close)
+        thread.shutdown(wait=False)

@@ -1,0 +1,29 @@
+"""The one exception of the API."""
+
+
+class WingbeatError(Exception):
+    """The server refused a call, or could not be reached in time.
+
+    Attributes:
+        code: The server's `error`, such as `invalid` or `rate_limited`. It is `timeout` if no response came in time,
+            and `connection` if the connection failed or the response was not Wingbeat's, such as a proxy's 502.
+        status: The HTTP status of the last attempt, or None if it got no response.
+        retry_after: The seconds that the last response asked to wait, or None.
+        maybe_done: Whether the call may have taken effect despite the error.
+    """
+
+    # All but the message have defaults, because pickle and Celery rebuild an exception from its message.
+    def __init__(
+        self,
+        message: str,
+        *,
+        code: str = "connection",
+        status: int | None = None,
+        retry_after: float | None = None,
+        maybe_done: bool = False,
+    ) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = status
+        self.retry_after = retry_after
+        self.maybe_done = maybe_done
