@@ -84,7 +84,8 @@ function answerWithToken(request, response) {
   }
   const sub = request.headers.cookie.replace("user=", "");
   const claims = JSON.parse(/^```json\n(.*?)^```/ms.exec(guide)[1]);
-  response.end(JSON.stringify({ token: sign({ ...claims, sub, iat: now(), exp: now() + 600, info: { name: sub } }) }));
+  const token = sign({ ...claims, sub, iat: now(), exp: now() + 600, info: { name: sub } });
+  response.end(JSON.stringify({ token, id: sub }));
 }
 
 const browser = await chromiumForFile();
@@ -184,7 +185,7 @@ test("the guide's inbox goes to the login page when the session has ended", asyn
   await page.evaluate(() => app.show.React({ id: "dora" }));
   await page.getByText(/Online: .*dora/).waitFor();
   await page.context().clearCookies();
-  await api(server, "disconnect", { id: "dora" });
+  await api(server, "revoke", { id: "dora" });
   await page.waitForURL("**/login");
 });
 

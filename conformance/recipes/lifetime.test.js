@@ -34,7 +34,7 @@ async function startBackend(t) {
   const backend = createHttpServer((_, response) => {
     const topics = { "team:1": ["presence"], "chat:1": ["join"], "doc:12": ["join"] };
     const token = sign({ sub: "7", exp: now() + TOKEN_SECONDS, info: { name: "Ann" }, topics });
-    response.setHeader("Access-Control-Allow-Origin", "*").end(JSON.stringify({ token }));
+    response.setHeader("Access-Control-Allow-Origin", "*").end(JSON.stringify({ token, id: "7" }));
   });
   await once(backend.listen(0, "127.0.0.1"), "listening");
   t.after(() => backend.close().closeAllConnections());

@@ -19,7 +19,7 @@ export function blocksOf(page) {
 }
 
 /** @param {string} page @param {string} words that only this block of the page has */
-function block(page, words) {
+export function block(page, words) {
   const [found, ...others] = blocksOf(page).filter(({ code }) => code.includes(words));
   if (!found || others.length) throw new Error(`expected one block with "${words}" in ${page}`);
   return found.code;
@@ -92,13 +92,6 @@ const PAGES = {
   ],
   history: [SOCKET, block("browser-client.md", "token_refused"), block("history.md", "// runs for missed messages")],
   "history-reload": [SOCKET, block("history.md", "pagehide"), 'channel.on("said", show); channel.join();'],
-  "cached-token": [
-    `import { Socket } from "wingbeat";
-    let cached;
-    const getToken = async (skipCache) => (cached = !skipCache && cached ? cached : await fetchToken());`,
-    block("browser-client.md", "getToken(skipCache)"),
-    'socket.connect(); socket.onMessage(show); socket.channel("chat:1").join();',
-  ],
   "topic-token": [SOCKET, block("server.md", 'fetchToken("doc:12")'), 'channel.on("said", show); channel.join();'],
   follow: [block("sse.md", "follow(").replace('"/wingbeat.js"', '"wingbeat"').replace('"/socket/', '"/live/socket/')],
   "fetch-event-source": [sseRecipe("fetch-event-source"), SUBSCRIBE],
