@@ -1,0 +1,171 @@
+package com.example.app;
+
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.io.IOException;
+import java.util.*;
+import java.util.concurrent.*;
+import okhttp3.*;
+import okio.BufferedSource;
+import org.json.*;
+
+/** Follows topics with server-sent events, and reconnects until it is stopped. */
+public final class WingbeatStream {
+  public interface Listener {
+    /** The payload is a JSONObject, or a base64 String if it is binary. */
+    void onMessage(String topic, String event, Object payload) throws Exception;
+
+    /** The app may lack messages of this topic, and should load its data. */
+    void onGap(String topic) throws Exception;
+
+    /** A connection has ended or failed, or another callback has thrown. */
+    void onError(Exception error);
+  }
+
+  private static final int MAX_SILENCE_SECONDS = 35; // two missed keep-alives
+  private static final int MAX_LINE_BYTES = 16 << 20;
+  private static final long MIN_BACKOFF_MS = 1_000;
+  private static final long MAX_BACKOFF_MS = 16_000;
+  private static final long MAX_RETRY_MS = 3_600_000;
+
+  // Keeps no idle connection, because it may be dead by the next attempt.
+  private final OkHttpClient client = new OkHttpClient.Builder()
+      .connectionPool(new ConnectionPool(0, 1, SECONDS))
+      .readTimeout(MAX_SILENCE_SECONDS, SECONDS)
+      .followRedirects(false)
+      .build();
+  private final ExecutorService threads = Executors.newCachedThreadPool();
+  private final HttpUrl url;
+  private final Set<String> topics;
+  private final Callable<String> fetchToken;
+  private final Executor executor;
+  private final Listener listener;
+  private volatile String lastId;
+  private volatile String token;
+  private Call call;
+  private long backoffMs = MIN_BACKOFF_MS;
+  private long retryMs;
+
+  /** Connects at once. fetchToken may block. The listener runs on the executor. */
+  public WingbeatStream(String url, List<String> topics, String lastId,
+      Callable<String> fetchToken, Executor executor, Listener listener) {
+    this.url = HttpUrl.get(url);
+    this.topics = new LinkedHashSet<>(topics);
+    this.lastId = Objects.requireNonNull(lastId);
+    this.fetchToken = fetchToken;
+    this.executor = executor;
+    this.listener = listener;
+    threads.execute(this::run);
+  }
+
+  /** A new stream with this id continues after the last delivered message. */
+  public String getLastId() {
+    return lastId;
+  }
+
+  /** Waits for a listener that is running on another thread, and calls it no more. */
+  public synchronized void stop() {
+    threads.shutdownNow();
+    if (call != null) call.cancel();
+  }
+
+  private void run() {
+    try {
+      while (true) {
+        connect();
+        if (threads.isShutdown()) return;
+        Thread.sleep(retryMs);
+      }
+    } catch (InterruptedException stopped) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void connect() throws InterruptedException {
+    retryMs = (long) (backoffMs * (1 + Math.random()));
+    backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS);
+    try (Response response = newCall(token()).execute()) {
+      int status = response.code();
+      if (status == 401 || status == 403) token = null;
+      if (status != 200) throw new IOException("expected the status 200, got " + status);
+      read(response.body().source());
+    } catch (Exception error) {
+      deliver(() -> listener.onError(error));
+    }
+  }
+
+  private String token() throws Exception {
+    if (token != null) return token;
+    String fresh = threads.invokeAny(Collections.singleton(fetchToken), MAX_SILENCE_SECONDS, SECONDS);
+    // OkHttp's own error could quote the token.
+    if (!fresh.matches("[!-~]*")) throw new IOException("expected a token of visible ASCII characters");
+    token = fresh;
+    return fresh;
+  }
+
+  private synchronized Call newCall(String token) {
+    HttpUrl.Builder target = url.newBuilder().addQueryParameter("last_event_id", lastId);
+    for (String topic : topics) target.addQueryParameter("topic", topic);
+    Request.Builder request = new Request.Builder().url(target.build()).header("Accept", "text/event-stream");
+    if (!token.isEmpty()) request.header("Authorization", "Bearer " + token);
+    call = client.newCall(request.build());
+    if (threads.isShutdown()) call.cancel();
+    return call;
+  }
+
+  private void read(BufferedSource source) throws IOException, InterruptedException {
+    Map<String, String> fields = new HashMap<>();
+    while (!source.exhausted()) {
+      String line = source.readUtf8LineStrict(MAX_LINE_BYTES);
+      String[] field = line.split(": ?", 2);
+      if (field.length == 2 && field[0].matches("data|event|id|retry")) fields.put(field[0], field[1]);
+      if (!line.isEmpty()) continue; // Only an empty line completes an event.
+      if (fields.containsKey("retry")) {
+        retryMs = Math.min(Long.parseLong(fields.get("retry")), MAX_RETRY_MS);
+        backoffMs = MIN_BACKOFF_MS;
+      }
+      String id = fields.containsKey("id") ? fields.get("id") : lastId;
+      String data = fields.containsKey("event") ? null : fields.get("data"); // Skips keep-alives.
+      if (lastId.isEmpty() && !id.isEmpty()) {
+        for (String topic : topics) deliver(() -> listener.onGap(topic));
+      }
+      deliver(() -> handle(id, data));
+      fields.clear();
+    }
+    throw new IOException("the server has ended the stream");
+  }
+
+  private void handle(String id, String data) throws Exception {
+    lastId = id;
+    if (data == null) return;
+    JSONObject message = new JSONObject(data);
+    String topic = message.getString("topic");
+    String event = message.getString("event");
+    // After an expiry or a revocation, the old token is useless.
+    if (event.equals("phx_close") || event.equals("phx_error")) token = null;
+    if (!event.equals("phx_history")) listener.onMessage(topic, event, message.get("payload"));
+    else if (message.getJSONObject("payload").optString("state").equals("gap")) listener.onGap(topic);
+  }
+
+  private interface Callback {
+    void run() throws Exception;
+  }
+
+  /** Waits until the callback has run, so that events stay in order and never pile up. */
+  private void deliver(Callback callback) throws InterruptedException {
+    if (threads.isShutdown()) throw new InterruptedException();
+    CountDownLatch done = new CountDownLatch(1);
+    executor.execute(() -> {
+      synchronized (this) {
+        try {
+          if (!threads.isShutdown()) callback.run();
+        } catch (Exception error) {
+          if (!threads.isShutdown()) listener.onError(error);
+        } finally {
+          done.countDown();
+        }
+      }
+    });
+    done.await();
+  }
+}

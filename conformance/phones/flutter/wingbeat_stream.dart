@@ -1,0 +1,151 @@
+import 'dart:async';
+import 'dart:convert';
+import 'dart:io';
+import 'dart:math';
+
+const _maxSilence = Duration(seconds: 35); // two missed keep-alives
+const _maxEventBytes = 16 << 20;
+const _minBackoffMs = 1000;
+const _maxBackoffMs = 16000;
+const _maxRetryMs = 3600000;
+final _field = RegExp(r'^(data|event|id|retry): ?');
+
+/// Follows topics with server-sent events, and reconnects until it is stopped.
+class WingbeatStream {
+  WingbeatStream(
+    this.url, {
+    required Iterable<String> topics,
+    required this.fetchToken,
+    required this.onMessage,
+    required this.onGap,
+    required this.onError,
+    String lastId = '',
+  }) : _topics = topics.toSet(),
+       _lastId = lastId {
+    _timer = Timer(Duration.zero, _connect);
+  }
+
+  final Uri url;
+  final Future<String> Function() fetchToken;
+
+  /// The payload is a map, or a base64 string if it is binary.
+  final void Function(String topic, String event, dynamic payload) onMessage;
+
+  /// The app may lack messages of this topic, and should load its data.
+  final void Function(String topic) onGap;
+
+  /// A connection has ended or failed, or another callback has thrown.
+  final void Function(Object error) onError;
+
+  final Set<String> _topics;
+  String _lastId;
+  String? _token;
+  HttpClient? _client; // null between attempts, and after stop
+  Timer? _timer; // limits the silence, or delays the next attempt
+  int _backoffMs = _minBackoffMs;
+  int _retryMs = 0;
+
+  /// A new stream with this id continues after the last delivered message.
+  String get lastId => _lastId;
+
+  /// No callback runs afterwards.
+  void stop() {
+    final client = _client;
+    _client = null; // First, because closing reports an error at once.
+    _timer?.cancel();
+    client?.close(force: true);
+  }
+
+  Future<void> _connect() async {
+    final client = _client = HttpClient();
+    _retryMs = _backoffMs + Random().nextInt(_backoffMs);
+    _backoffMs = min(2 * _backoffMs, _maxBackoffMs);
+    try {
+      _expectInput();
+      final token = _token ?? await fetchToken();
+      if (client != _client) return;
+      // Dart's own error would quote the token.
+      if (token.contains(RegExp('[^!-~]'))) {
+        throw const FormatException('expected a token of visible ASCII characters');
+      }
+      _token = token;
+      await _read(client, await _request(client, token));
+      throw const HttpException('the server has ended the stream');
+    } catch (error) {
+      if (client == _client) _fail(error);
+    }
+  }
+
+  Future<HttpClientResponse> _request(HttpClient client, String token) async {
+    final query = {...url.queryParametersAll, 'topic': _topics, 'last_event_id': _lastId};
+    final request = await client.getUrl(url.replace(queryParameters: query));
+    request.followRedirects = false;
+    request.headers.set('Accept', 'text/event-stream');
+    if (token.isNotEmpty) request.headers.set('Authorization', 'Bearer $token');
+    final response = await request.close();
+    final status = response.statusCode;
+    if (status == 401 || status == 403) _token = null;
+    if (status != 200) throw HttpException('expected the status 200, got $status');
+    return response;
+  }
+
+  Future<void> _read(HttpClient client, Stream<List<int>> body) async {
+    final fields = <String, String>{};
+    var eventBytes = 0;
+    final input = body.map((bytes) {
+      if (client == _client) _expectInput();
+      eventBytes += bytes.length;
+      if (eventBytes <= _maxEventBytes) return bytes;
+      throw const HttpException('expected an event of at most $_maxEventBytes bytes');
+    });
+    await for (final line in input.transform(utf8.decoder).transform(const LineSplitter())) {
+      if (client != _client) return;
+      final field = _field.matchAsPrefix(line);
+      if (field != null) fields[field[1]!] = line.substring(field.end);
+      if (line.isNotEmpty) continue; // Only an empty line completes an event.
+      if (fields['retry'] case final retry?) {
+        _retryMs = min(int.parse(retry), _maxRetryMs);
+        _backoffMs = _minBackoffMs;
+      }
+      final id = fields['id'] ?? _lastId;
+      final data = fields.containsKey('event') ? null : fields['data']; // Skips keep-alives.
+      if (_lastId.isEmpty && id.isNotEmpty) {
+        for (final topic in _topics) {
+          _deliver(() => onGap(topic));
+        }
+      }
+      _deliver(() => _handle(id, data));
+      fields.clear();
+      eventBytes = 0;
+    }
+  }
+
+  void _handle(String id, String? data) {
+    _lastId = id;
+    if (data == null) return;
+    final {'topic': String topic, 'event': String event, 'payload': payload} = jsonDecode(data) as Map;
+    // After an expiry or a revocation, the old token is useless.
+    if (event == 'phx_close' || event == 'phx_error') _token = null;
+    if (event != 'phx_history') return onMessage(topic, event, payload);
+    if (payload case {'state': 'gap'}) onGap(topic);
+  }
+
+  void _deliver(void Function() callback) {
+    try {
+      if (_client != null) callback();
+    } catch (error) {
+      if (_client != null) onError(error);
+    }
+  }
+
+  void _expectInput() {
+    _timer?.cancel();
+    _timer = Timer(_maxSilence, () => _fail(TimeoutException('no input', _maxSilence)));
+  }
+
+  void _fail(Object error) {
+    stop();
+    _timer = Timer(Duration(milliseconds: _retryMs), _connect);
+    onError(error);
+  }
+}
