@@ -1,11 +1,16 @@
 """Starts the real server, whose path is in WINGBEAT_BINARY."""
 
+import contextlib
 import os
 import signal
 import socket
 import subprocess
 
 import pytest
+from api_proxy import ApiProxy
+from topic_reader import TopicReader
+
+from wingbeat import Api
 
 
 class Server:
@@ -64,3 +69,28 @@ def serve():
     yield start
     for server in servers:
         server.close()
+
+
+@pytest.fixture
+def server(serve):
+    """A server on which everybody can read the topics `t:*`, which have a history."""
+    return serve("--public", "t:*", "--history", "t:*=10000/15m/256MiB")
+
+
+@pytest.fixture
+def api(server):
+    with Api(server.url, server.key, timeout=60) as api:
+        yield api
+
+
+@pytest.fixture
+def api_proxy(server):
+    with contextlib.closing(ApiProxy(server.address)) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def read(server):
+    """A function that joins a topic of `server`, and returns its `TopicReader`."""
+    with contextlib.ExitStack() as stack:
+        yield lambda topic, token=None: TopicReader(stack.enter_context(TopicReader.connect(server, token)), topic)

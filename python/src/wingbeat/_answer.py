@@ -1,6 +1,7 @@
 """Cuts the text of one streamed answer into numbered pieces. This file does no IO."""
 
 import codecs
+import math
 from typing import Literal, NotRequired, TypeAlias, TypedDict
 
 from wingbeat._arguments import wrong_type
@@ -35,7 +36,7 @@ class Answer:
         self._buffer = bytearray()
         self._next_number = 0
         self._unsent: Piece | None = None
-        self._last_piece_at = 0.0
+        self._last_piece_at = -math.inf
 
     @property
     def has_started(self) -> bool:
@@ -53,7 +54,7 @@ class Answer:
 
     def poll_piece(self, now: float) -> Piece | None:
         """Returns the piece to send now, if there is one."""
-        is_due = not self.has_started or now >= self._last_piece_at + KEEP_ALIVE_SECONDS
+        is_due = now >= self._last_piece_at + KEEP_ALIVE_SECONDS
         if self._unsent is None and (self._buffer or self.end or is_due):
             self._unsent = self._cut_piece()
             self._last_piece_at = now

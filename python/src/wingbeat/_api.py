@@ -101,7 +101,7 @@ class Api:
         try:
             self._post("revoke", {"ids": ids, **_topic_field(names)}, call)
         except WingbeatError as error:
-            if error.code != "invalid" or "returned 400: topics: unknown field" not in str(error):
+            if not (error.code == "invalid" and "topics: unknown field" in str(error)):
                 raise
         else:
             return
@@ -157,7 +157,7 @@ class Api:
 
     def close(self) -> None:
         """Close the connections, and end the answers that are still streaming as failed. A later call reconnects."""
-        self._sessions.close()
+        self._sessions.current().close()
 
     def __enter__(self) -> Self:
         return self

@@ -11,7 +11,7 @@ from wingbeat._pool import MAX_RESPONSE_BYTES, NoResponse, Request, Response
 
 _RETRIED_STATUSES = {408, 429, 502, 503, 504}
 # After a 503, these routes may still reach some clients.
-_PARTIAL_ROUTES = {"disconnect", "kick"}
+_PARTIAL_ROUTES = {"disconnect", "kick", "revoke"}
 _MAX_MESSAGE_CHARACTERS = 1_000
 _FIRST_PAUSE_SECONDS = 0.1
 _MAX_PAUSE_SECONDS = 1.0
@@ -48,16 +48,15 @@ def judge(url: str, request: Request, outcome: Response | NoResponse) -> dict[st
     if status == 200 and body is not None:
         return body
     match body:
-        case {"error": str(code), "message": str(reason)}:
-            is_unknown = status == 504 or (status == 503 and request.route in _PARTIAL_ROUTES)
+        case {"error": str(code), "field": _, "message": str(reason)}:
+            is_unknown = request.route in _PARTIAL_ROUTES if status == 503 else status >= 500
         case _:
             # A proxy's page is not quoted, because it may show the request's headers.
             code = "connection"
             reason = _describe_foreign(outcome)
             is_unknown = not 300 <= status < 500
     message = f"{target} returned {status}: {reason[:_MAX_MESSAGE_CHARACTERS]}"
-    retry_after = _seconds(outcome.retry_after)
-    return Failure(message, code, status in _RETRIED_STATUSES, is_command and is_unknown, status, retry_after)
+    return Failure(message, code, status in _RETRIED_STATUSES, is_command and is_unknown, status, outcome.retry_after)
 
 
 def pauses() -> Iterator[float]:
@@ -82,10 +81,3 @@ def _describe_foreign(response: Response) -> str:
     if 300 <= response.status < 400:
         return "expected the API, found a redirect; pass the URL to which it leads"
     return "expected the JSON of Wingbeat's API, found another response; check the URL, the proxy and --api-key"
-
-
-def _seconds(retry_after: str | None) -> float | None:
-    """Wingbeat sends whole seconds. The date that a proxy may send instead is ignored."""
-    if retry_after and retry_after.isascii() and retry_after.isdigit():
-        return float(retry_after)
-    return None

@@ -41,7 +41,7 @@ class Request:
 @dataclass(frozen=True)
 class Response:
     status: int
-    retry_after: str | None
+    retry_after: float | None
     # None if it has more than MAX_RESPONSE_BYTES.
     body: bytes | None
 
@@ -139,7 +139,15 @@ class Pool:
             while len(body) <= MAX_RESPONSE_BYTES and (block := response.read(2**20)):
                 body += block
             is_whole = len(body) <= MAX_RESPONSE_BYTES
-            return Response(response.status, response.headers.get("Retry-After"), body if is_whole else None)
+            return Response(response.status, _retry_after(response), body if is_whole else None)
+
+
+def _retry_after(response: urllib3.BaseHTTPResponse) -> float | None:
+    """Wingbeat sends seconds, but a proxy may send a date (RFC 9110 §10.2.3)."""
+    try:
+        return urllib3.Retry().get_retry_after(response)
+    except (urllib3.exceptions.InvalidHeader, ValueError, OverflowError):
+        return None
 
 
 def _close_all(connections: deque[HTTPConnection]) -> None:

@@ -6,6 +6,7 @@ import os
 import threading
 import time
 import weakref
+from collections import OrderedDict
 from collections.abc import Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
@@ -20,6 +21,8 @@ from wingbeat._pool import Request
 INTERVAL_SECONDS = 0.1
 MAX_BATCH_BYTES = 256 * 2**10
 MAX_BATCH_MESSAGES = 1_000
+# A proxy's maintenance page may ask for an hour, which would hold up every answer of the process.
+_MAX_RETRY_AFTER_SECONDS = 10
 _EMPTY_BATCH = b'{"messages":[%b]}'
 # One message can cause these statuses for its whole batch.
 _STATUSES_OF_ONE_MESSAGE = {400, 413}
@@ -64,7 +67,8 @@ class Sender:
         self._process_id = os.getpid()
         # Guards the streams, their answers and `_thread`.
         self._changed = threading.Condition()
-        self._streams: list[Stream] = []
+        # An ordered set. The stream that was served last is at its end, so none starves under a rate limit.
+        self._streams: OrderedDict[Stream, None] = OrderedDict()
         self._thread: threading.Thread | None = None
         self._outage: _Outage | None = None
         _senders.add(self)
@@ -78,7 +82,7 @@ class Sender:
                 thread = threading.Thread(target=self._run, name="wingbeat-streams", daemon=True)
                 thread.start()
                 self._thread = thread
-            self._streams.append(stream)
+            self._streams[stream] = None
             self._changed.notify()
         return stream
 
@@ -142,7 +146,9 @@ class Sender:
 
     def _send_round(self, streams: list[Stream]) -> None:
         if self._outage is None or time.monotonic() >= self._outage.retry_at:
-            all(self._send(batch) for batch in _batches(self._poll_messages(streams)))
+            for batch in _batches(self._poll_messages(streams)):
+                if not self._send(batch):
+                    break
         if outage := self._outage:
             for stream in streams:
                 if time.monotonic() >= max(stream.ended_at, outage.began_at) + self._timeout:
@@ -169,7 +175,8 @@ class Sender:
         if failure and failure.is_temporary:
             outage = self._outage = self._outage or _Outage(failure, began_at)
             outage.failure = failure
-            outage.retry_at = time.monotonic() + next(outage.backoff) + (failure.retry_after or 0)
+            retry_after = min(failure.retry_after or 0, _MAX_RETRY_AFTER_SECONDS)
+            outage.retry_at = time.monotonic() + next(outage.backoff) + retry_after
             return False
         self._outage = None
         if failure and failure.status in _STATUSES_OF_ONE_MESSAGE and len(batch) > 1:
@@ -182,6 +189,7 @@ class Sender:
     def _settle(self, batch: list[_Message], refusal: Failure | None) -> None:
         with self._changed:
             for message in batch:
+                self._streams.move_to_end(message.stream)
                 if refusal:
                     message.stream.answer.handle_refused(refusal.error(maybe_done=False))
                 else:
@@ -193,7 +201,7 @@ class Sender:
         with self._changed:
             if stream.done.done():
                 return
-            self._streams.remove(stream)
+            del self._streams[stream]
             if error:
                 error.maybe_done = stream.maybe_done
             stream.done.set_result(error)

@@ -21,7 +21,9 @@ class Session:
 
     def close(self) -> None:
         self.sender.close()
-        self.threads.shutdown()
+        threads = self.threads
+        self.threads = ThreadPoolExecutor(_ASYNC_THREADS, "wingbeat")
+        threads.shutdown()
         self.pool.close()
 
 
@@ -41,7 +43,3 @@ class Sessions:
         for inherited in self._by_process.copy().keys() - {process_id}:
             self._by_process.pop(inherited, None)
         return self._by_process.setdefault(process_id, Session(self.server, self.timeout))
-
-    def close(self) -> None:
-        if session := self._by_process.pop(os.getpid(), None):
-            session.close()

@@ -1,5 +1,6 @@
 """Signs the tokens with which clients connect."""
 
+import math
 import time
 from collections.abc import Iterable, Mapping
 from datetime import datetime
@@ -53,13 +54,13 @@ def sign_token(
             raise ValueError(f"claims: expected no {claim!r}; use the argument `{argument}` instead")
     payload["sub"] = user_id(user)
     payload["iat"] = int(_timestamp(issued_at))
-    payload["exp"] = payload["iat"] + int(seconds("lifetime", lifetime, _MAX_LIFETIME_SECONDS))
+    payload["exp"] = payload["iat"] + math.ceil(seconds("lifetime", lifetime, _MAX_LIFETIME_SECONDS))
     if topics is not None:
         granted = _mapping("topics", topics).items()
         payload["topics"] = {text("topics", topic): texts("permissions", names) for topic, names in granted}
     if info is not None:
         payload["info"] = _mapping("info", info)
-    return jwt.PyJWS().encode(to_json(payload), key, "HS256")
+    return jwt.PyJWS().encode(to_json(payload), jwt.Key.from_secret(key, "HS256"), "HS256")
 
 
 def _mapping(name: str, value: object) -> dict[str, Any]:

@@ -1,0 +1,259 @@
+import json
+import math
+import pickle
+import socket
+import subprocess
+import threading
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date
+from types import MappingProxyType
+from uuid import uuid4
+
+import pytest
+from api_proxy import response
+
+from wingbeat import Api, AsyncApi, WingbeatError
+
+KEY = "a-key-that-must-stay-secret"
+
+
+def failure(call, *arguments):
+    with pytest.raises(WingbeatError) as caught:
+        call(*arguments)
+    return caught.value
+
+
+def test_ids_and_lists_may_have_pythons_types(server, api_proxy):
+    user = uuid4()
+    api = Api(api_proxy.url, server.key, timeout=60)
+    api.kick(user, "t:1")
+    api.revoke(id for id in [user, 7, "ann"])
+    api.broadcast({"t:1": 0, "t:2": 0}.keys(), "e", MappingProxyType({"id": user}))
+    api.batch(MappingProxyType({"topic": "t:1", "event": "e"}) for _ in range(1))
+    assert [request.json for request in api_proxy.requests] == [
+        {"id": str(user), "topic": "t:1"},
+        {"ids": [str(user), "7", "ann"]},
+        {"topics": ["t:1", "t:2"], "event": "e", "payload": {"id": str(user)}},
+        {"messages": [{"topic": "t:1", "event": "e"}]},
+    ]
+
+
+def test_a_string_is_not_a_list(server, api_proxy):
+    Api(api_proxy.url, server.key, timeout=60).revoke_topics("123", "t:12")
+    assert api_proxy.next_request().json == {"ids": ["123"], "topic": "t:12"}
+
+
+def test_invalid_arguments_and_empty_lists_send_nothing(server, api_proxy):
+    api = Api(api_proxy.url, server.key, timeout=60)
+    for call, *arguments in [
+        (api.revoke_topics, 7, None),
+        (api.revoke_topics, 7, [None]),
+        (api.revoke_topics, [], None),
+        (api.revoke, None),
+        (api.revoke, b"12"),
+        (api.revoke, {"id": 7}),
+        (api.revoke, [True]),
+        (api.disconnect, [7]),
+        (api.disconnect, 7.0),
+        (api.kick, 7, None),
+        (api.presence, None),
+        (api.broadcast, None, "e"),
+        (api.broadcast, "t:1", {"text": "the event is missing"}),
+        (api.broadcast, "t:1", "e", {"day": date.min}),
+        (api.batch, {"topic": "t:1", "event": "e"}),
+        (api.batch, [("t:1", "e")]),
+        (api.stream, "t:1", "text"),
+        (api.stream, None, []),
+    ]:
+        with pytest.raises(TypeError):
+            call(*arguments)
+    for number in [math.nan, math.inf]:
+        with pytest.raises(ValueError, match="JSON"):
+            api.broadcast("t:1", "e", {"deep": [number]})
+    api.revoke_topics(7, iter([]))
+    api.revoke_topics(set(), "t:1")
+    api.revoke(())
+    api.broadcast([], "e")
+    api.batch(iter([]))
+    assert api_proxy.requests == []
+
+
+def test_the_encoder_writes_payloads(server, read):
+    class Encoder(json.JSONEncoder):
+        def default(self, o):
+            return o.isoformat()
+
+    api = Api(server.url, server.key, timeout=60, encoder=Encoder)
+    api.broadcast("t:1", "e", {"day": date(2026, 1, 2)})
+    api.batch([{"topic": "t:1", "event": "e", "payload": {"day": date(2026, 1, 3)}}])
+    reader = read("t:1")
+    assert [reader.next("e"), reader.next("e")] == [{"day": "2026-01-02"}, {"day": "2026-01-03"}]
+
+
+def test_a_lone_surrogate_does_not_fail_a_broadcast(api, read):
+    api.broadcast("t:1", "e", {"text": "cut \ud83d"})
+    assert read("t:1").next("e") == {"text": "cut \ud83d"}
+
+
+def test_a_topic_stays_text_in_a_url(api):
+    topic = "t:a b&after=%41+#é"
+    api.broadcast(topic, "e")
+    assert api.topic_info(topic)["history"]["messages"] == 1
+
+
+@pytest.mark.parametrize(("path", "expected"), [("/", "/api/kick"), ("/live/", "/live/api/kick")])
+def test_the_url_may_have_a_path(api_proxy, path, expected):
+    api_proxy.intercept = lambda _: response(200, b"{}")
+    Api(api_proxy.url + path, KEY, timeout=60).kick(7, "t:1")
+    assert api_proxy.next_request().path == expected
+
+
+def test_the_key_goes_to_no_proxy_of_the_environment(server, api_proxy, monkeypatch):
+    for name in ["http_proxy", "HTTP_PROXY", "ALL_PROXY"]:
+        monkeypatch.setenv(name, api_proxy.url)
+    for name in ["no_proxy", "NO_PROXY"]:
+        monkeypatch.delenv(name, raising=False)
+    Api(server.url, server.key, timeout=60).broadcast("t:1", "e")
+    assert api_proxy.requests == []
+
+
+def test_calls_share_a_connection_until_the_api_is_closed(server, api_proxy):
+    with Api(api_proxy.url, server.key, timeout=60) as api:
+        api.broadcast("t:1", "e")
+        failure(api.broadcast, "t:1", "phx_reserved")
+        api.presence("t:1")
+    api.presence("t:1")
+    first, second, third, after_closing = (request.client_port for request in api_proxy.requests)
+    assert first == second == third != after_closing
+
+
+def test_threads_that_share_an_api_get_their_own_responses(api):
+    def last_events(thread):
+        api.broadcast(f"t:{thread}", f"e{thread}")
+        return {api.topic_info(f"t:{thread}")["history"]["last_event"] for _ in range(20)}
+
+    with ThreadPoolExecutor(8) as threads:
+        assert list(threads.map(last_events, range(8))) == [{f"e{thread}"} for thread in range(8)]
+
+
+@pytest.mark.parametrize(
+    "start", [b"HTTP/1.1 200 OK\r\nSlow: ", b"HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n"], ids=["head", "body"]
+)
+def test_the_timeout_ends_a_response_that_drips(api_proxy, start):
+    def drip(_):
+        yield start
+        while not api_proxy.closed.wait(0.02):
+            yield b" "
+
+    api_proxy.intercept = drip
+    assert failure(Api(api_proxy.url, KEY, timeout=0.3).broadcast, "t:1", "e").code == "timeout"
+
+
+def test_the_timeout_ends_a_request_that_nobody_reads():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        api = Api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=0.3)
+        assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).code == "timeout"
+
+
+def test_the_timeout_ends_the_lookup_of_a_name(server, monkeypatch):
+    test_ended = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_: test_ended.wait() and [])
+    error = failure(Api(server.url, KEY, timeout=0.1).broadcast, "t:1", "e")
+    test_ended.set()
+    assert (error.code, error.maybe_done) == ("timeout", False)
+
+
+def test_the_timeout_ends_a_list_without_a_last_page(api_proxy):
+    api_proxy.intercept = lambda _: response(200, b'{"users": ["7"], "next": "7"}')
+    assert failure(Api(api_proxy.url, KEY, timeout=0.2).online).code == "timeout"
+
+
+def test_a_response_has_a_size_limit(api_proxy):
+    def flood(_):
+        yield b"HTTP/1.1 200 OK\r\n\r\n"
+        while True:
+            yield b" " * 2**20
+
+    api_proxy.intercept = flood
+    assert "at most 16777216 bytes" in str(failure(Api(api_proxy.url, KEY, timeout=60).online))
+
+
+def test_the_json_of_another_program_is_no_list(api_proxy):
+    api_proxy.intercept = lambda _: response(200, b'{"status": "up"}')
+    assert "expected a page" in str(failure(Api(api_proxy.url, KEY, timeout=60).online))
+
+
+def test_a_body_that_is_refused_before_its_end_gets_the_servers_error(api):
+    assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).code == "too_large"
+
+
+def test_a_certificate_error_is_not_retried(serve, tmp_path, monkeypatch):
+    certificate, key = str(tmp_path / "certificate.pem"), str(tmp_path / "key.pem")
+    request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
+    names = ["-addext", "subjectAltName=IP:127.0.0.1"]
+    subprocess.run([*request.split(), *names, "-out", certificate, "-keyout", key], check=True, capture_output=True)
+    server = serve("--standalone", "--tls-cert", certificate, "--tls-key", key)
+    lookups = []
+    look_up = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *query: lookups.append(query) or look_up(*query))
+
+    api = Api(f"https://{server.address}", server.key, timeout=60)
+    error = failure(api.broadcast, "t:1", "e")
+    assert "certificate" in str(error)
+    assert (error.code, error.maybe_done, len(lookups)) == ("connection", False, 1)
+
+    monkeypatch.setenv("SSL_CERT_FILE", certificate)
+    api.broadcast("t:1", "e", {"text": "x" * 100_000})
+    api.broadcast("t:1", "e")
+    assert len(lookups) == 2
+    assert "mismatch" in str(failure(Api(f"https://localhost:{server.port}", server.key, timeout=60).online))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"key": f"{KEY},{KEY}"}, "OLD,NEW"),
+        ({"key": f"{KEY}\n"}, "line break"),
+        ({"key": ""}, "found none"),
+        ({"key": None}, "found None"),
+        ({"url": KEY}, "expected http://HOST"),
+        ({"url": None}, "found None"),
+        ({"url": "ws://127.0.0.1/socket"}, "expected http://HOST"),
+        ({"url": f"http://127.0.0.1:{KEY}"}, "expected http://HOST"),
+        ({"url": f"http://me:{KEY}@127.0.0.1"}, "found a user"),
+        ({"timeout": 61}, "at most 60"),
+        ({"timeout": None}, "found None"),
+        ({"encoder": json.JSONEncoder()}, "a subclass"),
+    ],
+)
+def test_an_invalid_setting_is_refused_without_the_key(arguments, message):
+    with pytest.raises((TypeError, ValueError), match=message) as caught:
+        Api(**{"url": "http://127.0.0.1", "key": KEY, **arguments})
+    assert KEY not in "".join(traceback.format_exception(caught.value))
+
+
+@pytest.mark.parametrize(
+    "intercept",
+    [
+        lambda _: None,
+        lambda request: response(500, str(request.headers).encode()),
+        lambda request: [f"{request.headers}\r\n".encode()],
+    ],
+    ids=["wrong key", "page with the headers", "no HTTP"],
+)
+def test_the_key_is_not_even_in_the_variables_of_a_traceback(api_proxy, intercept):
+    api_proxy.intercept = intercept
+    error = failure(Api(api_proxy.url, KEY, timeout=0.3).broadcast, "t:1", "e")
+    report = "".join(traceback.TracebackException.from_exception(error, capture_locals=True).format())
+    assert KEY not in report + repr(error) + repr(vars(error))
+
+
+def test_a_repr_shows_only_the_url():
+    assert repr(AsyncApi("http://127.0.0.1:4000/", KEY)) == "AsyncApi('http://127.0.0.1:4000')"
+
+
+def test_an_error_can_be_pickled_for_a_task_queue(api):
+    error = failure(api.broadcast, "t:1", "phx_reserved")
+    copy = pickle.loads(pickle.dumps(error))
+    assert (str(copy), copy.code, copy.status) == (str(error), "invalid", 400)

@@ -1,0 +1,214 @@
+import asyncio
+import contextlib
+import threading
+
+import pytest
+from api_proxy import PATIENCE, response
+
+from wingbeat import Api, AsyncApi, WingbeatError, _sender
+
+
+@pytest.fixture(params=["Api", "AsyncApi"])
+def stream(request, server):
+    """Streams an ordinary iterator with either client."""
+    if request.param == "Api":
+        return Api(server.url, server.key, timeout=60).stream
+    return lambda topic, chunks: asyncio.run(AsyncApi(server.url, server.key, timeout=60).stream(topic, chunks))
+
+
+async def words(*chunks, after=None):
+    if after:
+        await after()
+    for chunk in chunks:
+        yield chunk
+
+
+def test_text_is_sent_while_the_iterator_blocks(stream, read):
+    reader = read("t:1")
+
+    def chunks():
+        assert reader.next("piece") == {"n": 0, "text": ""}
+        yield "a€".encode()[:2]
+        assert reader.next("piece") == {"n": 1, "text": "a"}
+        yield "a€".encode()[2:]
+
+    stream("t:1", chunks())
+    assert read("t:1").answer() == ("a€", "ok")
+
+
+def test_an_exception_ends_the_answer_and_stays_in_the_backend(stream, read):
+    def chunks():
+        yield "a"
+        raise LookupError("confidential")
+
+    with pytest.raises(LookupError):
+        stream("t:1", chunks())
+    assert read("t:1").answer() == ("a", "failed")
+    assert "confidential" not in str(read("t:1").pieces())
+
+
+def test_a_chunk_that_is_no_text_fails_the_answer(stream, read):
+    with pytest.raises(TypeError, match="expected strings or bytes, found None"):
+        stream("t:1", ["a", None, "b"])
+    assert read("t:1").answer() == ("a", "failed")
+
+
+def test_an_async_iterator_needs_the_async_client(api):
+    with pytest.raises(TypeError, match="AsyncApi"):
+        api.stream("t:1", words())
+
+
+def test_a_chunk_of_two_mebibytes_arrives_whole(api, read, monkeypatch):
+    monkeypatch.setattr(_sender, "INTERVAL_SECONDS", 0.001)
+    text = "😀a€" * 2**18
+    api.stream("t:1", [text])
+    assert read("t:1").answer() == (text, "ok")
+
+
+def test_cancelling_ends_the_iterator_and_then_the_answer(server, read):
+    steps = []
+
+    async def chunks():
+        try:
+            yield "a"
+            await asyncio.Future()
+        finally:
+            steps.append("stored")
+
+    async def main():
+        api = AsyncApi(server.url, server.key, timeout=60)
+        task = asyncio.create_task(api.stream("t:1", chunks()))
+        await asyncio.to_thread(read("t:1").until, "a")
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+        assert steps == ["stored"]
+
+    asyncio.run(main())
+    assert read("t:1").answer() == ("a", "ok")
+
+
+def test_cancelling_twice_still_ends_the_answer_and_closes_a_blocked_iterator(server, read):
+    may_go_on, is_closed = threading.Event(), threading.Event()
+
+    def blocking():
+        try:
+            yield "a"
+            may_go_on.wait(PATIENCE)
+            yield "b"
+            pytest.fail("the iterator was not closed")
+        except GeneratorExit:
+            is_closed.set()
+
+    async def main():
+        task = asyncio.create_task(AsyncApi(server.url, server.key, timeout=60).stream("t:1", chunks))
+        await asyncio.to_thread(read("t:1").until, "a")
+        while task.cancel():
+            await asyncio.sleep(0)
+
+    chunks = blocking()
+    asyncio.run(main())
+    assert read("t:1").answer() == ("a", "ok")
+    may_go_on.set()
+    assert is_closed.wait(PATIENCE)
+
+
+def test_closing_fails_a_running_answer(api, read):
+    def chunks():
+        yield "a"
+        api.close()
+        assert read("t:1").answer() == ("a", "failed")
+        yield "b"
+
+    with pytest.raises(WingbeatError, match="closed"):
+        api.stream("t:1", chunks())
+
+
+def test_many_answers_share_one_thread_and_few_calls(server, api_proxy, read):
+    count = 1_500
+
+    async def main():
+        api = AsyncApi(api_proxy.url, server.key, timeout=60)
+        threads_before = set(threading.enumerate())
+        all_started = asyncio.Barrier(count + 1)
+        streams = [api.stream(f"t:{n}", words(str(n), after=all_started.wait)) for n in range(count)]
+        running = asyncio.gather(*streams)
+        await all_started.wait()
+        names = {thread.name for thread in set(threading.enumerate()) - threads_before}
+        assert {name for name in names if name.startswith("wingbeat")} <= {"wingbeat-streams", "wingbeat-connect"}
+        await running
+
+    asyncio.run(main())
+    sizes = [len(request.json["messages"]) for request in api_proxy.requests]
+    assert 100 < max(sizes) <= 1_000
+    assert not any("Idempotency-Key" in request.headers for request in api_proxy.requests)
+    for n in [0, 999, count - 1]:
+        assert read(f"t:{n}").answer() == (str(n), "ok")
+
+
+def stream_together(api_proxy, key, texts):
+    """Streams one text to each topic, so that their pieces share batches. Returns the errors."""
+
+    async def main():
+        api = AsyncApi(api_proxy.url, key, timeout=60)
+        first = asyncio.create_task(api.stream("t:first", words()))
+        await asyncio.to_thread(api_proxy.next_request)
+        streams = [asyncio.create_task(api.stream(topic, words(text))) for topic, text in texts.items()]
+        await asyncio.sleep(0)
+        all_written.set()
+        await first
+        return dict(zip(texts, await asyncio.gather(*streams, return_exceptions=True), strict=True))
+
+    all_written = threading.Event()
+    intercept = api_proxy.intercept
+    api_proxy.intercept = lambda request: all_written.wait() and intercept(request)
+    return asyncio.run(main())
+
+
+def test_batches_are_limited_by_their_escaped_size(server, api_proxy, read):
+    text = "\0" * 2**15
+    errors = stream_together(api_proxy, server.key, {f"t:{n}": text for n in range(4)})
+    assert not any(errors.values())
+    assert 6 * 2**15 < max(len(request.body) for request in api_proxy.requests) <= 256 * 2**10
+    assert read("t:3").answer() == (text, "ok")
+
+
+def test_a_refused_answer_harms_no_other(server, api_proxy, read):
+    api_proxy.intercept = lambda request: response(413) if len(request.body) > 10_000 else None
+    texts = {"t:1": "one", "phx_reserved": "two", "t:3": "three", "t:large": "x" * 40_000, "t:5": "five"}
+    errors = stream_together(api_proxy, server.key, texts)
+    assert {topic: error.status for topic, error in errors.items() if error} == {"phx_reserved": 400, "t:large": 413}
+    for topic in ["t:1", "t:3", "t:5"]:
+        assert read(topic).answer() == (texts[topic], "ok")
+    assert read("t:large").pieces() == [{"n": 1, "text": "", "end": "ok"}]
+
+
+def test_an_answer_outlasts_an_outage_that_is_longer_than_the_timeout(server, api_proxy, read):
+    def chunks():
+        api_proxy.next_request()
+        yield "a"
+        for _ in range(3):  # The three pauses take at least 0.35 s.
+            api_proxy.next_request()
+        yield "b"
+        api_proxy.intercept = lambda _: None
+        read("t:1").until("ab")
+
+    api_proxy.intercept = lambda _: response(502)
+    with contextlib.suppress(WingbeatError):  # On a busy machine, the last piece may miss so short a timeout.
+        Api(api_proxy.url, server.key, timeout=0.3).stream("t:1", chunks())
+
+
+def test_without_a_server_the_iterator_finishes_before_the_error(server):
+    server.stop()
+    chunks = iter(["a", "b"])
+    with pytest.raises(WingbeatError) as caught:
+        Api(server.url, server.key, timeout=0.2).stream("t:1", chunks)
+    assert list(chunks) == []
+    assert not caught.value.maybe_done
+
+
+def test_a_long_retry_after_does_not_hold_up_the_error(server, api_proxy):
+    api_proxy.intercept = lambda _: response(503, headers="Retry-After: 3600\r\n")
+    with pytest.raises(WingbeatError):
+        Api(api_proxy.url, server.key, timeout=0.5).stream("t:1", ["a"])
+    assert len(api_proxy.requests) <= 1
