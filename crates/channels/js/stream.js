@@ -7,12 +7,6 @@
 
 /** @import { Channel, Socket } from "./wingbeat.js" */
 
-/**
- * The payload of the event `piece`. `n` counts from 0, and only the last piece has `end`.
- * @typedef {{n: number, text: string, end?: "ok" | "failed"}} Piece
- * @internal
- */
-
 /** @typedef {Error & {code: "silent" | "incomplete" | "failed" | "no_history" | "refused"}} StreamError */
 
 /** Six times the interval of a sender's empty pieces. */
@@ -158,7 +152,7 @@ class Answer {
   /**
    * Takes only the next piece. After a hole, the answer fails at its last piece and no earlier: by then the backend has
    * stored the answer, so the page can load it.
-   * @param {Piece} piece
+   * @param {{n: number, text: string, end?: "ok" | "failed"}} piece `n` counts from 0, and only the last piece has `end`
    */
   handlePiece({ n, text, end }) {
     this.awaitPiece();

@@ -315,3 +315,11 @@ test("a body that nobody reads holds 16 MiB, and one that is read has no limit",
   await assert.rejects(unread.text(), { code: "incomplete", message: /16777216 bytes of the body unread/ });
   assert.deepEqual([answer.text.length, answer.outcome], [17 * text.length, "whole"]);
 });
+
+test("time does not count for the first resume while the second one joins", async () => {
+  const first = await joined();
+  await pass(59_999);
+  await read(first.socket);
+  await pass(1);
+  assert.equal(first.outcome, "open");
+});
