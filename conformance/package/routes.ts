@@ -1,10 +1,15 @@
 // An application with the types that `crates/channels/tests/typescript` generates. `tsc` reports each
 // `@ts-expect-error` without an error.
 
-import { type Channel, Presence, Socket } from "wingbeat";
+import { cachedToken, type Channel, Presence, Socket } from "wingbeat";
+import { resumableFetch } from "wingbeat/stream";
 import type { BoardTopic, Routes } from "../../crates/channels/tests/typescript/channels.js";
 
-const socket = new Socket<Routes>("/socket");
+const authToken = cachedToken(() => fetch("/token"), { user: 7, onLogout: () => socket.disconnect() });
+const socket: Socket<Routes> = new Socket<Routes>("/socket", { authToken });
+
+// An SDK declares its option as `typeof fetch`.
+export const fetchAnswer: typeof fetch = resumableFetch(socket);
 
 export async function talk(id: number, kind: "board:1" | "board:2") {
   const board: Channel<BoardTopic> = socket.channel(`board:${id}`, async () => ({ name: "Ada" }), { history: true });
