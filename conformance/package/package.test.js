@@ -87,9 +87,11 @@ test("passes the tests of its sources", async () => {
   // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
   await rm(join(home, "tests/refusal.test.js"));
-  // This test imports the kit, which the application lacks.
+  // These tests import the kit, which the application lacks.
   await rm(join(home, "tests/two_users"), { recursive: true });
+  await rm(join(home, "tests/backend"), { recursive: true });
   await writeFile(join(home, "wingbeat.js"), 'export * from "wingbeat";');
+  await writeFile(join(home, "stream.js"), 'export * from "wingbeat/stream";');
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_OPTIONS: undefined };
   const { stdout } = await run("node", ["--test", "--test-reporter=tap"], { cwd: home, env }).catch((failed) => failed);
   assert.deepEqual(stdout.match(/^ *not ok .*/gm) ?? [], []);
@@ -99,8 +101,19 @@ test("passes the tests of its sources", async () => {
 
 test("loads as CommonJS where require cannot load ES modules, as in Jest", async () => {
   const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
-  const { stdout } = await run("node", [...flags, "--print", 'Object.keys(require("wingbeat")).sort().join()'], { cwd: home });
-  assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(entry))).join());
+  for (const [name, file] of [["wingbeat", "wingbeat.js"], ["wingbeat/backend", "backend.js"], ["wingbeat/stream", "stream.js"]]) {
+    const { stdout } = await run("node", [...flags, "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
+    assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(join(dirname(entry), file)))).join());
+  }
+});
+
+test("keeps its entries apart, so that a page loads only what it imports", async () => {
+  const marks = { wingbeat: "heartbeatIntervalMs", "wingbeat/backend": "idempotency-key", "wingbeat/stream": "no_history" };
+  for (const name of Object.keys(marks)) {
+    await writeFile(join(home, "page.js"), `export * from "${name}";`);
+    const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
+    assert.deepEqual(Object.keys(marks).filter((other) => stdout.includes(marks[other])), [name]);
+  }
 });
 
 test("with a path but no page, reports one error and lets the process end", async () => {

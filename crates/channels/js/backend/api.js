@@ -225,7 +225,12 @@ function topicFields(topics) {
   return topics.length === 1 ? { topic: topics[0] } : { topics };
 }
 
-/** Tries every topic, and then throws the first failure. @param {Call} call @param {string[]} ids @param {string[]} topics */
+/**
+ * Tries every topic, and then throws the first failure.
+ * @param {Call} call
+ * @param {string[]} ids
+ * @param {string[]} topics
+ */
 async function revokeEachTopic(call, ids, topics) {
   const results = [];
   for (let start = 0; start < topics.length; start += MAX_CONCURRENT_REVOCATIONS) {

@@ -49,7 +49,11 @@ export function checkObject(what, value) {
   if (classOf(value) !== "Object") throw wrongType(`${what} as an object`, value);
 }
 
-/** Throws on an unknown option, which would otherwise be ignored silently. @param {object} options @param {string[]} known */
+/**
+ * Throws on an unknown option, which would otherwise be ignored silently.
+ * @param {object} options
+ * @param {string[]} known
+ */
 export function checkOptions(options, known) {
   checkObject("the options", options);
   const unknown = Object.keys(options).find((name) => !known.includes(name));

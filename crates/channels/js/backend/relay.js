@@ -11,9 +11,11 @@ const INTERVAL_MS = 100;
 /** An empty piece after this long tells the page that the worker is alive. */
 const KEEP_ALIVE_MS = 10_000;
 
-/** The limits of the pause before a piece gets another call. */
-const MIN_RETRY_MS = 500;
-const MAX_RETRY_MS = 10_000;
+/** The pause before a piece gets another call, to which `Retry-After` adds. */
+const RETRY_MS = 500;
+
+/** A longer `Retry-After` is shortened, because `setTimeout` fires at once if its delay is huge. */
+const MAX_RETRY_AFTER_MS = 120_000;
 
 /** @typedef {import("./pieces.js").Piece} Piece */
 
@@ -97,7 +99,7 @@ export class Relay {
           this.#pieces.leaveHole();
           return;
         }
-        const pauseMs = MIN_RETRY_MS + Math.min(failure.retryAfterMs ?? 0, MAX_RETRY_MS);
+        const pauseMs = RETRY_MS + Math.min(failure.retryAfterMs ?? 0, MAX_RETRY_AFTER_MS);
         await pause(pauseMs, this.#reading.signal);
       } finally {
         this.maybeDone ||= call.maybeDone;

@@ -73,7 +73,7 @@ function baseUrl(url) {
   return parsed.origin + parsed.pathname.replace(/\/+$/, "");
 }
 
-/** Returns the body if it is a JSON object of an acceptable size, and otherwise `undefined`. @param {Response} response */
+/** Returns the body if it is a JSON object within the size limit, or else `undefined`. @param {Response} response */
 async function readObject(response) {
   if (!response.body) return undefined;
   const reader = response.body.getReader();

@@ -2,7 +2,7 @@
 
 import { encodeBase64 } from "../wingbeat/base64.js";
 import { classOf } from "../wingbeat/json.js";
-import { checkObject, checkOptions, singleSecret, toJson, userId, wrongType } from "./arguments.js";
+import { checkObject, checkOptions, oneOrMany, singleSecret, text, toJson, userId, wrongType } from "./arguments.js";
 
 /** RFC 7518 §3.2: the key must be at least as long as the hash. */
 const MIN_SECRET_BYTES = 32;
@@ -13,7 +13,7 @@ const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
 /**
  * @typedef {object} TokenOptions
  * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600
- * @property {Record<string, readonly string[]>} [topics] permissions by pattern, such as `{ "doc:12": ["join"] }`
+ * @property {Record<string, string | readonly string[]>} [topics] permissions by pattern: `{ "doc:12": ["join"] }`
  * @property {object} [info] what other users see in presence lists
  * @property {Record<string, unknown>} [claims] further claims, such as `aud`
  * @property {Date} [issuedAt] by default now. Take this time before you read the user's permissions, so that a
@@ -64,19 +64,23 @@ function allClaims(user, options) {
 
   const info = options.info ?? undefined;
   if (info !== undefined) checkObject("info", info);
-  const topics = options.topics ?? undefined;
-  if (topics !== undefined) checkObject("topics", topics);
-  for (const permissions of Object.values(topics ?? {})) {
-    if (!Array.isArray(permissions)) throw wrongType('permissions as an array, such as ["join"]', permissions);
-  }
+  const topics = topicsClaim(options.topics);
 
   // Round down: a token that is dated too late would escape a revocation.
   const iat = Math.floor(issuedAt.getTime() / 1000);
   return { ...claims, sub, iat, exp: iat + Math.ceil(lifetimeSeconds), topics, info };
 }
 
-/** @param {string} text */
-const utf8 = (text) => new TextEncoder().encode(text);
+/** @param {TokenOptions["topics"]} topics */
+function topicsClaim(topics) {
+  if (topics === undefined || topics === null) return undefined;
+  checkObject("topics", topics);
+  const permission = (/** @type {unknown} */ name) => text("a permission", name);
+  return Object.fromEntries(Object.entries(topics).map(([pattern, names]) => [pattern, oneOrMany(names, permission)]));
+}
+
+/** @param {string} string */
+const utf8 = (string) => new TextEncoder().encode(string);
 
 /** @param {Uint8Array} bytes */
 const base64url = (bytes) => encodeBase64(bytes).replaceAll("=", "").replaceAll("+", "-").replaceAll("/", "_");
