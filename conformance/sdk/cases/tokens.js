@@ -1,0 +1,59 @@
+// Tokens that the server accepts, with the claims that the caller asked for.
+
+import assert from "node:assert/strict";
+
+import { now, SECRET, serve } from "../../standalone/server.js";
+import { special } from "../driver.js";
+
+/** @param {string} token */
+const claimsOf = (token) => JSON.parse(`${Buffer.from(token.split(".")[1] ?? "", "base64url")}`);
+
+/** @type {import("../scene.js").Cases} */
+export const TOKENS = {
+  async "a token names its user, and lasts ten minutes"({ driver, connect }) {
+    const before = now();
+    const token = await driver.signToken(SECRET, 7);
+    const { iat, ...rest } = claimsOf(token);
+    assert.deepEqual(rest, { sub: "7", exp: iat + 600 });
+    assert.ok(before <= iat && iat <= now(), `${iat}`);
+    const client = await connect(token);
+    assert.equal((await client.join("inbox:7")).status, "ok");
+    assert.equal((await client.join("inbox:8")).status, "error");
+  },
+
+  async "a token carries topics, info and further claims"({ driver, connect, topic }) {
+    const options = { topics: { [topic]: ["presence"] }, info: { name: "Zoë 🐦" }, claims: { org: "acme" } };
+    const client = await connect(await driver.signToken(SECRET, "zoë", options));
+    assert.equal((await client.join("org:acme:news")).status, "ok");
+    assert.equal((await client.join(topic)).status, "ok");
+    await client.first(topic, "presence_state");
+    const { joins } = await client.first(topic, "presence_diff");
+    assert.equal(joins.zoë.metas[0].name, "Zoë 🐦");
+  },
+
+  async "a string is one permission, not a list of characters"({ driver, user }) {
+    const token = await driver.signToken(SECRET, user, { topics: { "room:1": "join" } });
+    assert.deepEqual(claimsOf(token).topics, { "room:1": ["join"] });
+  },
+
+  async "the lifetime counts from issuedAt, which is rounded down"({ driver, connect, user }) {
+    const issued = now() - 100;
+    const token = await driver.signToken(SECRET, user, { issuedAt: special.time(issued + 0.9), lifetimeSeconds: 30 });
+    assert.deepEqual(claimsOf(token), { sub: user, iat: issued, exp: issued + 30 });
+    await assert.rejects(connect(token), /403/);
+  },
+
+  async "a revocation also refuses a later token that is dated before it"({ driver, api, connect, user }) {
+    const issuedAt = special.time(Date.now() / 1000);
+    await api.call("revoke", user);
+    await assert.rejects(connect(await driver.signToken(SECRET, user, { issuedAt })), /403/);
+    await connect(await driver.signToken(SECRET, user));
+  },
+
+  async "a secret can be bytes, even with a comma"({ t, driver, connect, user }) {
+    const secret = Buffer.from(Array.from({ length: 32 }, (_, index) => (44 + 37 * index) % 256));
+    const variables = { WINGBEAT_JWT_SECRET: undefined, WINGBEAT_JWT_SECRET_BASE64: secret.toString("base64") };
+    const node = await serve(t, "--allow inbox:{sub}", variables);
+    await connect(await driver.signToken(special.bytes(secret), user), node);
+  },
+};

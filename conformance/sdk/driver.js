@@ -1,0 +1,94 @@
+// Controls a program in `drivers`, which uses one of the backend packages. Commands and replies are lines of JSON, and
+// commands run concurrently.
+
+import { randomUUID } from "node:crypto";
+import { EventEmitter, once } from "node:events";
+
+import { Program } from "../kit/program.js";
+import { PATIENCE } from "../kit/wait.js";
+import { API_KEY } from "../standalone/server.js";
+
+/** Values that JSON lacks. A driver turns them into those of its language. */
+export const special = {
+  /** `None` in Python. */
+  undefined: { $: "undefined" },
+  number: (/** @type {"NaN" | "Infinity"} */ value) => ({ $: "number", value }),
+  set: (/** @type {unknown[]} */ value) => ({ $: "set", value }),
+  bytes: (/** @type {Buffer} */ bytes) => ({ $: "bytes", value: bytes.toString("hex") }),
+  time: (/** @type {number} */ seconds) => ({ $: "time", value: seconds }),
+  repeat: (/** @type {string} */ text, /** @type {number} */ count) => ({ $: "repeat", value: [text, count] }),
+};
+
+export class Driver {
+  #replies = new EventEmitter().setMaxListeners(0);
+  #program;
+
+  /** @param {string[]} command @param {Record<string, string>} [variables] */
+  constructor(command, variables = {}) {
+    // The variables of this process could name a proxy.
+    this.#program = new Program(command, { env: { PATH: process.env.PATH, ...variables } });
+    this.#program.on("stdout", (line) => {
+      const reply = JSON.parse(line);
+      this.#replies.emit(reply.id, reply);
+    });
+  }
+
+  stop() {
+    return this.#program.stop();
+  }
+
+  /** @param {unknown} secret @param {unknown} user @returns {Promise<string>} */
+  signToken(secret, user, options = {}) {
+    return this.#send({ command: "sign", secret, user, options });
+  }
+
+  /** Creates an `Api`, whose calls have JavaScript's names. @param {unknown} url @param {object} [options] */
+  async open(url, options = {}) {
+    const api = randomUUID();
+    await this.#send({ command: "open", api, url, key: API_KEY, timeoutMs: PATIENCE, ...options });
+    return {
+      /** @param {string} name @param {unknown[]} args */
+      call: (name, ...args) => this.#send({ command: "call", api, name, args }),
+      /** What a log or a debugger shows of the object. */
+      describe: () => this.#send({ command: "describe", api }),
+      /** @param {string} topic */
+      stream: (topic) => this.#stream(api, topic),
+    };
+  }
+
+  /**
+   * Starts a stream. Its iterator blocks until it gets a step, and each step resolves when the iterator has taken it.
+   * @param {string} api
+   * @param {string} topic
+   */
+  #stream(api, topic) {
+    const result = this.#send({ command: "stream", api, topic });
+    // The test awaits the result later.
+    result.catch(() => {});
+    /** @param {string} step @param {unknown} [chunk] */
+    const feed = (step, chunk) => this.#send({ command: "feed", topic, step, chunk });
+    return {
+      result,
+      yield: (/** @type {unknown} */ chunk) => feed("yield", chunk),
+      raise: (/** @type {string} */ message) => feed("raise", message),
+      end: () => feed("end"),
+      /** Stops the answer in the way of the language: an AbortError, a cancelled task, or the iterator's end. */
+      stop: () => feed("stop"),
+    };
+  }
+
+  /**
+   * Returns the command's value. Its error has the `kind` `wingbeat`, `argument` or `other`, the fields of a
+   * `WingbeatError`, and in `report` all that a log would show.
+   * @param {object} command
+   * @returns {Promise<any>}
+   */
+  async #send(command) {
+    const id = randomUUID();
+    this.#program.child.stdin.write(`${JSON.stringify({ id, ...command })}\n`);
+    const ended = this.#program.exited.then(() => [{ error: { message: "the driver has ended" } }]);
+    const [{ value, error }] = await Promise.race([once(this.#replies, id), ended]);
+    if (error) throw Object.assign(new Error(error.message), error);
+    return value;
+  }
+}

@@ -1,0 +1,68 @@
+// Carries out the commands of `../driver.js` with wingbeat/backend, on Node.js, Deno or Bun.
+
+import { Buffer } from "node:buffer";
+import { EventEmitter, on } from "node:events";
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { inspect } from "node:util";
+
+import { Api, signToken, WingbeatError } from "../../../crates/channels/js/backend.js";
+
+/** @type {Map<string, any>} */
+const apis = new Map();
+
+/** Emits each step of an iterator under the topic of its stream. */
+const steps = new EventEmitter().setMaxListeners(0);
+
+/** @type {Record<string, (value: any) => unknown>} the values that JSON lacks */
+const SPECIAL = {
+  undefined: () => undefined,
+  number: Number,
+  set: (items) => new Set(items),
+  bytes: (hex) => Uint8Array.from(Buffer.from(hex, "hex")),
+  time: (seconds) => new Date(seconds * 1000),
+  repeat: ([text, count]) => text.repeat(count),
+};
+
+/** @param {AsyncIterable<any[]>} queue */
+async function* chunks(queue) {
+  for await (const [{ step, chunk }, taken] of queue) {
+    taken();
+    if (step === "end") return;
+    if (step === "stop") throw new DOMException("the user has stopped the answer", "AbortError");
+    if (step === "raise") throw new Error(chunk);
+    yield chunk;
+  }
+}
+
+/** @type {Record<string, (command: any) => unknown>} */
+const COMMANDS = {
+  open: ({ api, url, key, timeoutMs }) => void apis.set(api, new Api(url, key, { timeoutMs })),
+  describe: ({ api }) => inspect(apis.get(api), { depth: 10, showHidden: true }) + JSON.stringify(apis.get(api)),
+  call: ({ api, name, args }) => apis.get(api)[name](...args),
+  sign: ({ secret, user, options }) => signToken(secret, user, options),
+  stream: ({ api, topic }) => apis.get(api).stream(topic, chunks(on(steps, topic))),
+  feed: (command) => new Promise((taken) => steps.emit(command.topic, command, taken)),
+};
+
+/** @param {any} error */
+function describeError(error) {
+  const details = { message: error.message, report: inspect(error, { depth: 10 }) };
+  if (error instanceof WingbeatError) return { ...error, ...details, kind: "wingbeat" };
+  return { ...details, kind: error instanceof TypeError || error instanceof RangeError ? "argument" : "other" };
+}
+
+/** @param {string} line */
+async function answer(line) {
+  const command = JSON.parse(line, (_, value) => (value?.$ ? SPECIAL[value.$]?.(value.value) : value));
+  try {
+    const value = await COMMANDS[command.command]?.(command);
+    return { id: command.id, value: value instanceof Set ? { $: "set", value: [...value].sort() } : value };
+  } catch (error) {
+    return { id: command.id, error: describeError(error) };
+  }
+}
+
+createInterface({ input: process.stdin })
+  .on("line", async (line) => process.stdout.write(`${JSON.stringify(await answer(line))}\n`))
+  .on("close", () => process.exit());

@@ -1,0 +1,120 @@
+"""Carries out the commands of `../driver.js` with the Python package. The argument is `Api` or `AsyncApi`."""
+
+import asyncio
+import json
+import os
+import re
+import sys
+import traceback
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import wingbeat
+
+IS_ASYNC = sys.argv[1] == "AsyncApi"
+
+# The values that JSON lacks.
+SPECIAL: dict[str, Callable[[Any], Any]] = {
+    "undefined": lambda _: None,
+    "number": float,
+    "set": set,
+    "bytes": bytes.fromhex,
+    "time": float,
+    "repeat": lambda value: value[0] * value[1],
+}
+
+TOKEN_OPTIONS = {"lifetimeSeconds": "lifetime", "issuedAt": "issued_at"}
+
+apis: dict[str, Any] = {}
+streams: dict[str, "Steps"] = {}
+
+
+class Steps:
+    """The iterator of a stream. It blocks until the test feeds it a step."""
+
+    def __init__(self) -> None:
+        self.queue: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
+        self.loop = asyncio.get_running_loop()
+        self.task = asyncio.current_task()
+
+    async def take(self) -> Any:
+        """Returns the next chunk, or `StopIteration` at the end."""
+        command = await self.queue.get()
+        self.queue.task_done()
+        if command["step"] == "raise":
+            raise RuntimeError(command["chunk"])
+        if command["step"] == "stop" and IS_ASYNC and self.task:
+            self.task.cancel()
+            await asyncio.Event().wait()
+        return command.get("chunk") if command["step"] == "yield" else StopIteration
+
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        while (chunk := await self.take()) is not StopIteration:
+            yield chunk
+
+    def blocking(self) -> Iterator[Any]:
+        while (chunk := asyncio.run_coroutine_threadsafe(self.take(), self.loop).result()) is not StopIteration:
+            yield chunk
+
+
+async def call(api: str, name: str, *args: Any) -> Any:
+    method = getattr(apis[api], re.sub("[A-Z]", lambda capital: f"_{capital[0].lower()}", name))
+    return await (method(*args) if IS_ASYNC else asyncio.to_thread(method, *args))
+
+
+async def carry_out(command: dict[str, Any]) -> Any:
+    match command["command"]:
+        case "open":
+            kind = getattr(wingbeat, sys.argv[1])
+            apis[command["api"]] = kind(command["url"], command.get("key"), timeout=command["timeoutMs"] / 1000)
+        case "describe":
+            api = apis[command["api"]]
+            return f"{api!r} {api} {getattr(api, '__dict__', '')}"
+        case "call":
+            return await call(command["api"], command["name"], *command["args"])
+        case "sign":
+            options = {TOKEN_OPTIONS.get(name, name): value for name, value in command["options"].items()}
+            return wingbeat.sign_token(command["secret"], command["user"], **options)
+        case "stream":
+            steps = streams[command["topic"]] = Steps()
+            try:
+                await call(command["api"], "stream", command["topic"], steps if IS_ASYNC else steps.blocking())
+            except asyncio.CancelledError:
+                return None
+        case "feed":
+            queue = streams[command["topic"]].queue
+            queue.put_nowait(command)
+            await queue.join()
+    return None
+
+
+def describe_error(error: Exception) -> dict[str, Any]:
+    details = {"message": str(error), "report": "".join(traceback.format_exception(error)) + repr(error)}
+    if not isinstance(error, wingbeat.WingbeatError):
+        return {**details, "kind": "argument" if isinstance(error, TypeError | ValueError) else "other"}
+    wait = None if error.retry_after is None else error.retry_after * 1000
+    fields = {"code": error.code, "status": error.status, "retryAfterMs": wait, "maybeDone": error.maybe_done}
+    return {**details, **fields, "kind": "wingbeat"}
+
+
+async def answer(line: str) -> None:
+    command = json.loads(line, object_hook=lambda it: SPECIAL[it["$"]](it.get("value")) if "$" in it else it)
+    try:
+        value = await carry_out(command)
+        reply = {"value": {"$": "set", "value": sorted(value)} if isinstance(value, set) else value}
+    except Exception as error:  # noqa: BLE001 - the test judges it
+        reply = {"error": describe_error(error)}
+    print(json.dumps({"id": command["id"], **reply}), flush=True)
+
+
+async def main() -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(100))
+    async with asyncio.TaskGroup() as tasks:
+        while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+            tasks.create_task(answer(line.decode()))
+        # A stream's thread may still wait for a step.
+        os._exit(0)
+
+
+asyncio.run(main())

@@ -1,0 +1,51 @@
+// What one case works with: an `Api` of the package under test, the gateway in front of the server, and clients.
+
+import { randomUUID } from "node:crypto";
+
+import { api as callDirectly, sign } from "../standalone/server.js";
+import { User } from "../standalone/user.js";
+import { Gateway } from "./gateway.js";
+
+/** @typedef {import("../kit/program.js").Program} Server */
+/** @typedef {Awaited<ReturnType<typeof setUp>>} Scene */
+/** @typedef {Record<string, (scene: Scene) => Promise<void>>} Cases by their names */
+
+/**
+ * Cases share the server, so each has topics and users of its own.
+ * @param {import("node:test").TestContext} t
+ * @param {import("./driver.js").Driver} driver
+ * @param {Server} server
+ */
+export async function setUp(t, driver, server) {
+  const gateway = await Gateway.start(t, server);
+  const user = randomUUID();
+
+  /** Connects with a token. @param {string} token */
+  async function connect(token, node = server) {
+    const client = await User.connect(node, token);
+    t.after(() => client.socket.terminate());
+    return client;
+  }
+
+  /** Connects a user, and joins the topics. @param {string[]} topics */
+  async function member(topics, sub = `${user}`, node = server) {
+    const token = sign({ sub, topics: { "*": ["join"] } });
+    const client = await connect(token, node);
+    for (const topic of topics) {
+      const reply = await client.join(topic);
+      if (reply.status !== "ok") throw new Error(`expected to join ${topic}, got ${JSON.stringify(reply)}`);
+    }
+    return Object.assign(client, { token });
+  }
+
+  /** Returns the payloads of all that was sent so far, which a last message marks. @param {User} client */
+  async function received(client, topic = `room:${user}`, event = "news") {
+    const mark = randomUUID();
+    await callDirectly(server, "broadcast", { topic, event: mark });
+    await client.first(topic, mark);
+    return client.all(topic, event);
+  }
+
+  const api = await driver.open(gateway.url);
+  return { t, driver, server, gateway, api, user, topic: `room:${user}`, connect, member, received };
+}
