@@ -81,18 +81,19 @@ def next_of(heard, *events):
 
 def test_the_examples_of_the_guide_reach_a_client():
     guide = (DOCS / "guide/publishing.md").read_text()
-    examples = dict(re.findall(r"```(\w+)\n(.*?)```", guide, re.DOTALL))
+    commands = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
+    [error] = re.findall(r"```json\n(.*?)\n```", guide, re.DOTALL)
     with serve() as url:
         heard = join_lobby(url)
         next_of(heard, "presence_state")
-        for language, program, expected in [("sh", "sh", '{"sent":1}'), ("python", sys.executable, "{'sent': 2}\n")]:
-            code, count = re.subn(r"http://127\.0\.0\.1:4000", url, examples[language])
+        for example, expected in zip(commands, ['{"sent":1}', '{"sent":2}'], strict=True):
+            code, count = re.subn(r"http://127\.0\.0\.1:4000", url, example)
             assert count == 1, code
-            assert run([program, "-c", code]) == expected
+            assert run(["sh", "-c", code]) == expected
         expected = [("news", {"text": "hello"}), ("progress", {"percent": 50}), ("progress", {"percent": 100})]
         assert [next_of(heard, "news", "progress") for _ in expected] == expected
         wrong = {"messages": [MESSAGE, MESSAGE, MESSAGE | {"payload": "hello"}]}
-        assert curl(f"{url}/api/batch", "-H", AUTHORIZATION, body=wrong)[1:] == ("400", examples["json"].strip())
+        assert curl(f"{url}/api/batch", "-H", AUTHORIZATION, body=wrong)[1:] == ("400", error)
 
 
 def test_bodies_as_curl_sends_them_over_tls_and_both_versions_of_http():

@@ -1,10 +1,23 @@
 // Follows a tutorial as a reader does: saves its files, and runs its commands in bash.
 
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { Program } from "../kit/program.js";
+
+/**
+ * Creates the reader's clone in `parent`, and returns its path. It has only what readers install from it. Their project
+ * goes next to it, and so stays out of the checkout.
+ * @param {string} parent
+ */
+export function makeClone(parent) {
+  const clone = join(parent, "clone");
+  mkdirSync(clone, { recursive: true });
+  symlinkSync(fileURLToPath(new URL("../../python", import.meta.url)), join(clone, "python"));
+  return clone;
+}
 
 export class Reader {
   #t;

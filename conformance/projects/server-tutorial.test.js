@@ -1,8 +1,8 @@
-// Follows docs/guide/server-tutorial.md with each backend, in an empty folder, with `wingbeat` in the PATH.
+// Follows docs/guide/server-tutorial.md with each backend, next to a clone, with `wingbeat` in the PATH.
 // The test runs every block of the pages, and changes nothing in them but the two ports.
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
@@ -13,7 +13,7 @@ import { variable } from "../kit/program.js";
 import { checkField, checkUserText } from "../kit/text.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
 import { now, sign } from "../standalone/server.js";
-import { Reader } from "./reader.js";
+import { makeClone, Reader } from "./reader.js";
 import { say, shows } from "./user.js";
 
 /** @typedef {import("playwright-core").Page} Page */
@@ -21,7 +21,7 @@ import { say, shows } from "./user.js";
 
 /** `install` and `start` find the blocks with these commands. */
 const BACKENDS = [
-  { language: "python", file: "app.py", install: "pip install", start: "flask run" },
+  { language: "python", file: "app.py", install: "pip install", start: "uvicorn app:app" },
   { language: "node", file: "app.mjs", install: "npm install", start: "node app.mjs" },
 ];
 
@@ -38,10 +38,9 @@ after(async () => {
 
 /** Steps 1 to 3. @param {import("node:test").TestContext} t @param {(typeof BACKENDS)[number]} backend */
 async function setUp(t, { language, file, install, start }) {
-  const folder = join(temporary, language);
-  mkdirSync(folder);
+  const clone = makeClone(join(temporary, language));
   const ports = { 4000: await holdPort(), 8000: await holdPort() };
-  const reader = new Reader(t, folder, "server-tutorial.md", ports);
+  const reader = new Reader(t, clone, "server-tutorial.md", ports);
   // A reader skips the other languages.
   for (const other of BACKENDS.filter((backend) => backend.language !== language)) {
     reader.take(other.install);
@@ -55,9 +54,10 @@ async function setUp(t, { language, file, install, start }) {
   const startServer = () => reader.start(serve).untilListening();
   const server = await startServer();
   reader.save("index.html");
+  if (language === "python") reader.folder = clone;
   await reader.run(reader.take(install));
   reader.save(file);
-  const backend = await reader.start(reader.take(start)).untilListening(/Running on (http:\S+)/);
+  const backend = await reader.start(reader.take(start)).untilListening(/running on (http:\S+)/i);
   return { reader, server, startServer, backend };
 }
 
@@ -115,14 +115,19 @@ async function tryIt(tutorial, ann) {
   assert.deepEqual(reader.unused, []);
 }
 
+/** @param {Tutorial} tutorial @param {string} user */
+function revoke({ server, reader }, user) {
+  const curl = `curl --fail ${server.url}/api/revoke -H "Authorization: Bearer $WINGBEAT_API_KEY"`;
+  return reader.run(`source .env; ${curl} -d '{"id": "${user}"}'`);
+}
+
 /** After a revocation, the page gets in only with a new token that has an `iat`. @param {Tutorial} tutorial @param {Page} ann */
 async function reconnect(tutorial, ann) {
   const cleo = await open(tutorial, "cleo");
   await notify(ann, "cleo", "Before");
   await hasInbox(cleo, ["Ann: Before"]);
   await cleo.route("**/token", (route) => route.abort());
-  const revoke = `curl --fail ${tutorial.server.url}/api/revoke -H "Authorization: Bearer $WINGBEAT_API_KEY"`;
-  await tutorial.reader.run(`source .env; ${revoke} -d '{"id": "cleo"}'`);
+  await revoke(tutorial, "cleo");
   await shows(cleo, "Connecting…");
   await notify(ann, "cleo", "Meanwhile");
   await cleo.unrouteAll();
@@ -140,7 +145,7 @@ async function outlastToken(tutorial, ann) {
     const exp = now() + 4;
     expiries.push(exp);
     const token = sign({ sub: "bob", exp, info: { name: "Bob" }, topics: { "team:1": ["presence"] } }, secret);
-    return route.fulfill({ json: { id: "bob", name: "Bob", token } });
+    return route.fulfill({ json: { id: "bob", token } });
   });
   await bob.goto(`${tutorial.backend.url}/?user=bob`);
   await shows(bob, "Online: Ann, Bob");
@@ -151,6 +156,19 @@ async function outlastToken(tutorial, ann) {
   await bob.close();
 }
 
+/** Bob logs out in another tab, and Cleo logs in there. @param {Tutorial} tutorial @param {Page} ann */
+async function changeAccount(tutorial, ann) {
+  const bob = await open(tutorial, "bob");
+  await shows(ann, "Online: Ann, Bob");
+  await bob.getByRole("listitem").first().waitFor();
+  await bob.route("**/token", (route) => route.continue({ headers: { "X-Fake-User": "cleo" } }));
+  await revoke(tutorial, "bob");
+  await bob.getByRole("alert").getByText("You are not logged in.").waitFor();
+  for (const role of /** @type {const} */ (["listitem", "textbox"])) assert.equal(await bob.getByRole(role).count(), 0);
+  await shows(ann, "Online: Ann");
+  await bob.close();
+}
+
 /** @param {Tutorial} tutorial */
 async function refuseBadRequests(tutorial) {
   const ann = { "X-Fake-User": "ann" };
@@ -158,10 +176,10 @@ async function refuseBadRequests(tutorial) {
   const event = { type: "user.offline", data: { id: "ann" } };
   for (const [path, fields, body, expected] of /** @type {const} */ ([
     ["/notify", {}, { to: "bob", text: "a" }, 401],
-    ["/notify", ann, { to: "bob:x", text: "a" }, 400],
-    ["/notify", ann, { to: "bob", text: ["a"] }, 400],
-    ["/notify", ann, { to: "bob", text: "a".repeat(501) }, 400],
-    ["/notify", ann, [], 400],
+    ["/notify", ann, { to: "bob:x", text: "a" }, 422],
+    ["/notify", ann, { to: "bob", text: ["a"] }, 422],
+    ["/notify", ann, { to: "bob", text: "a".repeat(501) }, 422],
+    ["/notify", ann, [], 422],
     ["/webhook", {}, event, 401],
     ["/webhook", wronglySigned, event, 401],
   ])) {
@@ -170,21 +188,24 @@ async function refuseBadRequests(tutorial) {
     assert.equal(status, expected, `${path} ${JSON.stringify(body)}`);
   }
   const stranger = await open(tutorial, "nobody");
-  await stranger.getByRole("alert").getByText("You could not be logged in.").waitFor();
-  await stranger.route("**/token", (route) => route.fulfill({ json: { id: "ann", name: "Ann", token: "forged" } }));
-  await stranger.reload();
+  await stranger.getByRole("alert").getByText("You are not logged in.").waitFor();
+  await stranger.route("**/token", (route) => route.fulfill({ json: { id: "ann", token: "forged" } }));
+  await stranger.goto(`${tutorial.backend.url}/?user=ann`);
   await stranger.getByRole("alert").getByText("Your login was refused.").waitFor();
   await stranger.close();
 }
 
 /** @param {Tutorial} tutorial @param {Page} ann */
 async function restart({ server, startServer }, ann) {
+  let tokenRequests = 0;
+  ann.on("request", (request) => request.url().endsWith("/token") && tokenRequests++);
   assert.equal(await server.stop("SIGINT"), 0);
   await say(ann, "Lost");
   await ann.getByRole("alert").getByText("Your message was not sent. Please try again.").waitFor();
   await startServer();
   await hasInbox(ann, []);
   await shows(ann, "Online: Ann");
+  assert.equal(tokenRequests, 0);
 }
 
 // The tests mostly wait, so they run at the same time.
@@ -196,12 +217,13 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
       await t.test("a page reconnects with a new token, and gets what it has missed once", () => reconnect(tutorial, ann));
       await t.test("a page outlasts its token", () => outlastToken(tutorial, ann));
+      await t.test("an old tab does not go on as the next user", () => changeAccount(tutorial, ann));
       await t.test("the backend refuses strangers, bad messages and unsigned events", () => refuseBadRequests(tutorial));
       await t.test("a notification has its own direction, and stays in its place", async () => {
         await checkField(ann.getByRole("textbox"));
         await checkUserText(ann, (text) => notify(ann, "ann", text), { maxLength: 200 });
       });
-      await t.test("a restart of the server empties the inbox", () => restart(tutorial, ann));
+      await t.test("a restart of the server empties the inbox, and costs no token", () => restart(tutorial, ann));
     });
   }
 });

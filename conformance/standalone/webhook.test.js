@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { Webhook } from "standardwebhooks";
 import { WebSocket } from "ws";
 
@@ -16,6 +17,7 @@ import { API_KEY, api, serve, sign, startBackend, WEBHOOK_SECRET } from "./serve
 import { User } from "./user.js";
 
 const { Socket } = await client("wingbeat");
+const PYTHON = fileURLToPath(new URL("../sdk/.venv/bin/python", import.meta.url));
 const USERS = Number(process.env.USERS ?? 1_000);
 
 /** All tabs share one thread. On a busy machine, it needs more than the default of 10 s to reconnect them. */
@@ -76,16 +78,15 @@ test("the manual's function repairs a list that an earlier server has left", lim
   await eventually("the users are listed", async () => (await api(server, "online")).users.length === 2);
   const manual = readFileSync(new URL("../../docs/guide/online.md", import.meta.url), "utf8");
   const [, recipe] = manual.match(/```python\n(.*?)```/s);
-  const program = `${recipe.replace("http://127.0.0.1:4000/api/online?", `${server.url}/api/online?limit=1&`)}
-import sqlite3
+  const program = `${recipe}
+import json, sqlite3, wingbeat
 db = sqlite3.connect(":memory:")
 db.execute("CREATE TABLE statuses (id, is_online, changed_at)")
 rows = [("back & +", 1, 0), ("gone", 1, 0), ("moved", 0, 0), ("newer", 1, time.time())]
 db.executemany("INSERT INTO statuses VALUES (?, ?, ?)", rows)
-repair(db)
+repair(wingbeat.Api("${server.url}", "${API_KEY}", timeout=60), db)
 print(json.dumps([user for user, in db.execute("SELECT id FROM statuses WHERE is_online")]))`;
-  const env = { ...process.env, WINGBEAT_API_KEY: API_KEY, no_proxy: "*" };
-  assert.deepEqual(JSON.parse(execFileSync("python3", ["-c", program], { env })), ["back & +", "moved", "newer"]);
+  assert.deepEqual(JSON.parse(execFileSync(PYTHON, ["-c", program])), ["back & +", "moved", "newer"]);
 });
 
 /** A page that follows the inbox of its user. `route` chooses the node for each connection, as a load balancer does. */

@@ -1,4 +1,4 @@
-// Sets up the application of docs/guide/team-chat.md in target/team-chat, with two nodes on Redis.
+// Sets up the application of docs/guide/team-chat.md in target/django, with two nodes on Redis.
 
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
@@ -7,21 +7,23 @@ import { dirname, join } from "node:path";
 import { Broker } from "../../kit/brokers.js";
 import { holdPort } from "../../kit/port.js";
 import { variable } from "../../kit/program.js";
-import { Reader } from "../reader.js";
+import { makeClone, Reader } from "../reader.js";
 
 /** @typedef {Awaited<ReturnType<typeof setUp>>} Site */
 
 const LOG = "info,wingbeat_channels::api=debug";
-const FILES = ["models.py", "wingbeat.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
+const FILES = ["models.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
 
 /** Follows the page until Django runs. @param {import("node:test").TestContext} t */
 export async function setUp(t) {
-  const folder = join(variable("WINGBEAT_TARGET"), "team-chat");
+  const parent = join(variable("WINGBEAT_TARGET"), "django");
+  const folder = join(parent, "team-chat");
   mkdirSync(folder, { recursive: true });
+  rmSync(join(parent, "clone"), { recursive: true, force: true });
   // The packages of an earlier run stay, because some disks take half a minute to delete Django's thousands of folders.
   for (const name of readdirSync(folder)) if (name !== ".venv") rmSync(join(folder, name), { recursive: true });
   const ports = { 4000: await holdPort(), 8000: await holdPort() };
-  const reader = new Reader(t, folder, "team-chat.md", ports);
+  const reader = new Reader(t, makeClone(parent), "team-chat.md", ports);
   // Python then compiles only the modules that it imports, and each only once, which saves seconds.
   delete process.env.PYTHONDONTWRITEBYTECODE;
   await reader.run(`export PIP_COMPILE=false\n${reader.take("pip install")}`);

@@ -12,6 +12,7 @@ import { checkField, checkUserText } from "../../kit/text.js";
 import { eventually, PATIENCE } from "../../kit/wait.js";
 import { User } from "../../standalone/user.js";
 import { listenInEachWay } from "./listener.js";
+import { outlastHang, outlastStop } from "./outage.js";
 import { call, request, setUp, shell } from "./site.js";
 import { Tab } from "./tab.js";
 
@@ -164,7 +165,7 @@ async function signDuringRemoval(chat) {
 async function refuseOtherTokens(chat) {
   const { access, refresh } = chat.ofBob;
   const tab = new Tab(await browser.newPage());
-  await tab.page.route("**/refresh", (route) => route.fulfill({ json: { access: refresh } }));
+  await tab.page.route("**/refresh", (route) => route.fulfill({ json: { token: refresh, id: 2 } }));
   await tab.page.goto(chat.url);
   await tab.logIn("bob");
   await tab.page.getByRole("alert").getByText("The chat has refused your login.").waitFor();
@@ -249,14 +250,37 @@ async function outlastTokens(t, site, tabs) {
   t.diagnostic(`each tab has got all ${sent.length} messages`);
 }
 
-/** @param {Site} site @param {[Tab, Tab]} tabs */
-async function outlastRestart(site, tabs) {
+/** @param {TestContext} t @param {Chat} site @param {[Tab, Tab]} tabs */
+async function outlastRestart(t, site, tabs) {
+  // The tokens of a new tab are far from their renewal.
+  const ann = await Tab.open(t, browser, site, { user: "ann", node: site.nodes[0] });
+  for (const team of ["Design", "Lunch"]) await ann.team(team).getByText("Online:").waitFor();
   const [node] = site.nodes;
+  /** @type {string[]} */
+  const tokenRequests = [];
+  ann.page.on("request", (request) => /\/(token|refresh)$/.test(request.url()) && tokenRequests.push(request.url()));
   await node.stop("SIGTERM");
-  await site.startNode(node.port);
+  site.nodes[0] = await site.startNode(node.port);
   const { access } = await call(site, "", "POST /login", { username: "cleo", password: "demo" });
   await call(site, access, "POST /teams/3/messages", { text: "Restarted" });
   for (const tab of tabs) await tab.shows("Night", "cleo: Restarted");
+  await post(site, 2, "Restarted");
+  await ann.shows("Lunch", "ann: Restarted");
+  assert.deepEqual(tokenRequests, []);
+}
+
+/** Bob's login has ended, or now belongs to another user. @param {TestContext} t @param {Chat} chat */
+async function leaveOldTabs(t, chat) {
+  const visit = { user: "bob", node: chat.nodes[0] };
+  const [loggedOut, replaced] = [await Tab.open(t, browser, chat, visit), await Tab.open(t, browser, chat, visit)];
+  const { refresh } = await call(chat, "", "POST /login", { username: "ann", password: "demo" });
+  await loggedOut.page.route("**/refresh", (route) => route.continue({ postData: { refresh: "ended" } }));
+  await replaced.page.route("**/refresh", (route) => route.continue({ postData: { refresh } }));
+  await shell(chat, ["from chat.views import api", "api.revoke(2)", 'print("revoked")']).untilPrints(/^revoked/);
+  for (const tab of [loggedOut, replaced]) {
+    await tab.page.getByRole("button", { name: "Log in" }).waitFor();
+    assert.equal(await tab.team("Lunch").count(), 0);
+  }
 }
 
 /** @param {TestContext} t @param {Chat} chat */
@@ -286,5 +310,8 @@ test("the team chat with Django", { concurrency: true, timeout: 10 * PATIENCE },
     t.test("ten expiries of a team's token lose no message, and change no list of presences", (t) => outlastTokens(t, site, tabs)),
     t.test("members change", { concurrency: false }, (t) => changeMembers(t, chat)),
   ]);
-  await t.test("the pages get messages after a restart of a node", () => outlastRestart(site, tabs));
+  await t.test("after a restart, the pages get messages and need no token", (t) => outlastRestart(t, chat, tabs));
+  await t.test("while Wingbeat is stopped, a message succeeds and a removal fails", (t) => outlastStop(t, chat));
+  await t.test("while Wingbeat hangs, a message succeeds and a removal fails", (t) => outlastHang(t, chat));
+  await t.test("an old tab shows the login, and does not go on as another user", (t) => leaveOldTabs(t, chat));
 });
