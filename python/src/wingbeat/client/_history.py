@@ -1,0 +1,32 @@
+"""A channel's position in the history of its topic (docs/guide/protocol.md). This file does no IO."""
+
+from ._wire import field
+
+
+class Position:
+    """The newest position that is in the application's queue. The next join asks for all that came after it."""
+
+    def __init__(self, last: int) -> None:
+        self._request: dict[str, object] = {"last": last} if last else {}
+        self.is_following = False
+        """Whether the current join has got its starting position. Earlier positions belong to another join."""
+
+    def begin_join(self) -> dict[str, object]:
+        """Returns the field `phx_history` for a new join."""
+        self.is_following = False
+        return self._request
+
+    def handle_history(self, payload: object) -> None:
+        """Handles the event `phx_history`. Without a state, it only moves the position."""
+        if field(payload, "state") is None:
+            self.move_to(field(payload, "at"))
+            return
+        for name in ("at", "self"):
+            if value := field(payload, name):
+                self._request[name] = value
+        # If the topic has no history, the positions in the replies to heartbeats belong to other topics.
+        self.is_following = field(payload, "kept") is not False
+
+    def move_to(self, at: object) -> None:
+        if self.is_following and isinstance(at, str):
+            self._request["at"] = at
