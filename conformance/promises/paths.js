@@ -4,6 +4,7 @@ import { ALL_BROKERS } from "../kit/brokers.js";
 import { client } from "../kit/clients.js";
 import { inNode } from "./drivers/node.js";
 import { inPage } from "./drivers/page.js";
+import { inPython } from "./drivers/python.js";
 import { inRust } from "./drivers/rust.js";
 import { withStreams } from "./drivers/streams/driver.js";
 import { nodeHost, pageHost, pythonHost } from "./drivers/streams/hosts.js";
@@ -56,6 +57,7 @@ export const CLIENTS = [
     misses: { ...(await client("phoenix 1.7")).misses, slowRequests },
   },
   { name: "Rust", start: inRust },
+  { name: "Python", start: inPython, transports: ["WebSocket"] },
   { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
   { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { repeatedPolls, slowRequests } },
   // The clients of one host share a page or a process, so they take part in each scenario.
