@@ -184,8 +184,16 @@ def test_the_json_of_another_program_is_no_list(api_proxy):
     assert "expected a page" in str(failure(Api(api_proxy.url, KEY, timeout=60).online))
 
 
-def test_a_body_that_is_refused_before_its_end_gets_the_servers_error(api):
-    assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).code == "too_large"
+def test_a_body_that_a_proxy_refuses_before_its_end_gets_the_proxys_status():
+    def refuse():
+        with listener.accept()[0] as connection:
+            connection.recv(1)
+            connection.sendall(*response(413))
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=refuse, daemon=True).start()
+        api = Api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=20)
+        assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).status == 413
 
 
 def test_a_certificate_error_is_not_retried(serve, tmp_path, monkeypatch):
