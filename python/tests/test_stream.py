@@ -88,6 +88,25 @@ def test_cancelling_ends_the_iterator_and_then_the_answer(server, read):
     assert read("t:1").answer() == ("a", "ok")
 
 
+@pytest.mark.parametrize("ending", ["return", "exception"])
+def test_the_end_of_the_event_loop_fails_a_running_answer(server, read, ending):
+    async def chunks():
+        yield "a"
+        await asyncio.Future()
+
+    async def main():
+        tasks.append(asyncio.create_task(AsyncApi(server.url, server.key, timeout=60).stream("t:1", chunks())))
+        await asyncio.to_thread(read("t:1").until, "a")
+        if ending == "exception":
+            raise LookupError
+
+    tasks = []
+    with contextlib.suppress(LookupError):
+        asyncio.run(main())
+    assert tasks[0].cancelled()
+    assert read("t:1").answer() == ("a", "failed")
+
+
 def test_cancelling_twice_still_ends_the_answer_and_closes_a_blocked_iterator(server, read):
     may_go_on, is_closed = threading.Event(), threading.Event()
 

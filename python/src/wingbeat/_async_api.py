@@ -70,8 +70,8 @@ class AsyncApi:
     async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced. See `Api.stream`.
 
-        To stop an answer, cancel its task: pages then get the text so far as a complete answer. When your program
-        shuts down, call `close` before tasks are cancelled, so that pages see their answers fail instead.
+        To stop an answer, cancel its task: pages then get the text so far as a complete answer. If the end of
+        the event loop cancels the task, pages see the answer fail instead.
 
         An async iterator needs no thread. Any other iterator gets one of its own, because it may block.
         """
@@ -79,11 +79,13 @@ class AsyncApi:
             raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
         sender = self._sessions.current().sender
         stream = sender.open(text("topic", topic))
+        # A loop that ends cancels all tasks together, and so also this one, which no application knows.
+        bystander = asyncio.create_task(asyncio.Event().wait())
         try:
             async for chunk in chunks if isinstance(chunks, AsyncIterable) else _in_thread(chunks):
                 sender.write(stream, chunk)
         except asyncio.CancelledError:
-            await asyncio.wrap_future(sender.finish(stream, "ok"))
+            await asyncio.wrap_future(sender.finish(stream, "failed" if bystander.cancelling() else "ok"))
             raise
         except Exception:
             await asyncio.wrap_future(sender.finish(stream, "failed"))
@@ -91,6 +93,8 @@ class AsyncApi:
         except BaseException:  # After GeneratorExit, a coroutine must not wait.
             sender.finish(stream, "failed")
             raise
+        finally:
+            bystander.cancel()
         if error := await asyncio.wrap_future(sender.finish(stream, "ok")):
             raise error
 
