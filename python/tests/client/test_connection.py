@@ -116,6 +116,24 @@ def url_of(mock):
     return f"ws://127.0.0.1:{mock.sockets[0].getsockname()[1]}/socket"
 
 
+async def test_a_part_of_a_message_is_a_sign_of_life(monkeypatch):
+    monkeypatch.setattr(_connection, "HEARTBEAT_SECONDS", 1)
+
+    async def trickle(connection):
+        """Plays a slow link: each heartbeat gets only a few more bytes of one frame."""
+        text = b'[null,null,"chat:1","phx_close",{}]'
+        frame = bytes([0x81, len(text)]) + text
+        await connection.recv()
+        for start in range(0, len(frame), 20):
+            assert '"heartbeat"' in await connection.recv()
+            connection.transport.write(frame[start : start + 20])
+        await connection.wait_closed()
+
+    async with serve_mock(trickle, "127.0.0.1", 0) as mock, Socket(url_of(mock)) as socket:
+        socket.join("chat:1")
+        assert await anext(socket) == Message("chat:1", "phx_close", {})
+
+
 @pytest.fixture
 def requested_delays(monkeypatch):
     """The waits that the server asks for. The client then pauses for the rest of the test."""

@@ -1,12 +1,14 @@
 """Pushes keep their order, wait for the join, and are never repeated."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 from client.kit import Link, failure_of, join, next_of, read_until, socket_of
 
 from wingbeat import WingbeatError
 from wingbeat.client import Socket, _pushes
+from wingbeat.client._wire import Outgoing
 
 
 async def shouts_until(socket, last):
@@ -72,6 +74,14 @@ async def test_a_push_that_times_out_or_is_cancelled_before_the_join_is_not_sent
         link.is_passing.set()
         await socket.push("room:1", "shout_ok", {"n": 3}, timeout=60)
         assert await shouts_until(socket, 3) == [3]
+
+
+async def test_a_push_that_is_cancelled_just_before_the_reply_to_the_join_is_not_sent():
+    connection = Mock()
+    pushes = _pushes.Pushes()
+    pushes.add(Outgoing("room:1", "shout", {}), 60, None).cancel()
+    pushes.send_waiting("room:1", _pushes.Join(connection, "1"))
+    connection.write.assert_not_called()
 
 
 async def test_a_crash_fails_only_the_pushes_of_its_channel_which_then_rejoins(app):

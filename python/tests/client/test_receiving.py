@@ -84,13 +84,12 @@ async def test_a_history_recovers_binary_broadcasts_once(app):
         await join(sender, "log:1")
         await sender.push("log:1", "say", b"1")
         assert await next_of(socket, "said") == b"1"
-        await socket.push("log:1", "say", b"2")
-        # This reply comes after the event with the position of the second broadcast.
-        await socket.push("log:1", "say", {})
+        # The reply to this join comes after the event with the broadcast's position.
+        await join(socket, "room:1")
         link.cut()
         await next_of(socket, "phx_close")
-        await sender.push("log:1", "say", b"3")
-        assert await next_of(socket, "said") == b"3"
+        await sender.push("log:1", "say", b"2")
+        assert await next_of(socket, "said") == b"2"
 
 
 async def test_last_asks_for_recent_messages(server):
