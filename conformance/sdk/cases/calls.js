@@ -142,7 +142,9 @@ export const CALLS = {
 
   async "another refusal of topics causes no single calls"({ api, gateway, user, topic }) {
     await assert.rejects(api.call("revokeTopics", user, ["room:*", topic]), { code: "invalid", maybeDone: false });
-    assert.equal(gateway.requests.length, 1);
+    const topics = Array.from({ length: 501 }, (_, n) => `${topic}:${n}`);
+    await assert.rejects(api.call("revokeTopics", [user, `${user}-2`], topics), { code: "too_large" });
+    assert.equal(gateway.requests.length, 2);
   },
 
   async "after disconnect, the token still works"({ api, connect, member, user }) {
