@@ -2357,28 +2357,45 @@ var Socket = class {
 const MAX_SILENCE_MS = 35e3;
 const MAX_RETRY_MS = 36e5;
 function follow(url, token, onEvent, { onError = () => {} } = {}) {
-	const deadline = new Deadline();
-	let request;
-	let lastId = "";
-	let retryMs = 0;
-	const state = new TokenState();
-	function open() {
-		request = new AbortController();
-		retryMs = 1e3 + Math.random() * 4e3;
-		const { signal } = request;
-		expectInput();
-		read(signal).catch((error) => {
-			if (!signal.aborted) fail(error);
+	const follower = new Follower(url, token, onEvent, onError);
+	const unwatch = watchPage(() => follower.suspend(), () => follower.resume(), () => {});
+	follower.open();
+	return () => {
+		unwatch?.();
+		follower.hangUp();
+	};
+}
+var Follower = class {
+	deadline = new Deadline();
+	request = new AbortController();
+	lastId = "";
+	retryMs = 0;
+	state = new TokenState();
+	suspended;
+	constructor(url, token, onEvent, onError) {
+		this.url = url;
+		this.token = token;
+		this.onEvent = onEvent;
+		this.onError = onError;
+	}
+	open() {
+		this.request = new AbortController();
+		this.retryMs = 1e3 + Math.random() * 4e3;
+		const { signal } = this.request;
+		this.expectInput();
+		this.read(signal).catch((error) => {
+			if (!signal.aborted) this.fail(error);
 		});
 	}
-	async function read(signal) {
+	async read(signal) {
+		const { lastId, state, token } = this;
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
 		const fresh = await (state.takeSkipCache() ? token(true) : token());
 		if (!signal.aborted) state.handleFetched();
 		if (fresh) query.set("token", fresh);
 		query.set("_wingbeat_nonce", nonce());
 		const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
-		const response = await fetch(`${url}&${query}`, {
+		const response = await fetch(`${this.url}&${query}`, {
 			headers,
 			signal,
 			cache: "no-store"
@@ -2393,34 +2410,48 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		const reader = body.getReader();
 		const parse = blockParser();
 		while (!signal.aborted) {
-			expectInput();
+			this.expectInput();
 			const { value } = await reader.read();
 			if (!value) break;
-			for (const block of parse(value)) if (!signal.aborted) handleBlock(block);
+			for (const block of parse(value)) if (!signal.aborted) this.handleBlock(block);
 		}
 		throw new Error("the server has ended the stream");
 	}
-	function handleBlock({ data, event, id, retry }) {
+	handleBlock({ data, event, id, retry }) {
 		const message = data && !event && JSON.parse(data);
-		if (message?.event === "phx_close" && message.payload?.reason) state.expire();
-		if (message) callSafely(onEvent, message);
-		if (id) lastId = id;
-		if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+		if (message?.event === "phx_close" && message.payload?.reason) this.state.expire();
+		if (message) callSafely(this.onEvent, message);
+		if (id) this.lastId = id;
+		if (Number(retry) > 0) this.retryMs = Math.min(Number(retry), MAX_RETRY_MS);
 	}
-	function expectInput() {
-		deadline.start(MAX_SILENCE_MS, () => fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`)));
+	expectInput() {
+		const expire = () => this.fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`));
+		this.deadline.start(MAX_SILENCE_MS, expire);
 	}
-	function fail(error) {
-		request.abort();
-		deadline.start(state.limit(retryMs), open, () => false);
-		callSafely(onError, error);
+	fail(error) {
+		this.request.abort();
+		this.openLater();
+		callSafely(this.onError, error);
 	}
-	open();
-	return () => {
-		request.abort();
-		deadline.cancel();
-	};
-}
+	openLater() {
+		this.deadline.start(this.state.limit(this.retryMs), () => this.open(), () => false);
+	}
+	hangUp() {
+		this.request.abort();
+		this.deadline.cancel();
+	}
+	suspend() {
+		this.suspended ??= this.request.signal.aborted ? "delay" : "request";
+		if (this.suspended === "request") this.state.handleInterruption();
+		this.hangUp();
+	}
+	resume() {
+		const { suspended } = this;
+		this.suspended = void 0;
+		if (suspended === "request") this.open();
+		else if (suspended === "delay") this.openLater();
+	}
+};
 function blockParser() {
 	const decoder = new TextDecoder();
 	let unfinished = "";
@@ -2438,4 +2469,36 @@ function blockParser() {
 		}
 	};
 }
-export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, Serializer, SerializerV1, Socket, Timer, backoff, follow };
+// crates/channels/js/wingbeat/cache.js
+function cachedToken(request, { user, onLogout }) {
+	if (!isId(user)) throw new TypeError(`expected a string or a number as user, got ${typeof user}`);
+	let requests = 0;
+	let cached;
+	let logout;
+	return async (skipCache) => {
+		if (logout) throw logout;
+		if (cached && !skipCache) return cached.token;
+		const number = ++requests;
+		const response = await request();
+		const { status } = response;
+		const { token, id } = response.ok && await response.json().catch(() => {}) || {};
+		if (logout) throw logout;
+		if (cached && cached.number > number) return cached.token;
+		if (status === 401 || isId(id) && `${id}` !== `${user}`) {
+			cached = void 0;
+			logout = new Error("the user has logged out");
+			callSafely(onLogout);
+			throw logout;
+		}
+		if (!isId(id) || !token || typeof token !== "string") throw new Error(`expected JSON with token and id, or the status 401, got another response with the status ${status}`);
+		cached = {
+			token,
+			number
+		};
+		return token;
+	};
+}
+function isId(id) {
+	return typeof id === "string" || typeof id === "number";
+}
+export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, Serializer, SerializerV1, Socket, Timer, backoff, cachedToken, follow };

@@ -7,6 +7,7 @@ export { LongPoll } from "./wingbeat/longpoll.js";
 export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
 export { follow } from "./wingbeat/follow.js";
+export { cachedToken } from "./wingbeat/cache.js";
 export type Topic = import("./wingbeat/channel.js").Topic;
 export type ClientError = import("./wingbeat/push.js").ClientError;
 export type SocketOptions = import("./wingbeat/socket.js").SocketOptions;

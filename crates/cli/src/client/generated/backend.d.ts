@@ -1,0 +1,3 @@
+export { Api } from "./backend/api.js";
+export { WingbeatError } from "./backend/error.js";
+export { signToken } from "./backend/token.js";

@@ -1,0 +1,26 @@
+/** @param {string} expected @param {unknown} value */
+export declare function wrongType(expected: string, value: unknown): TypeError;
+/** @param {string} what such as "a topic" @param {unknown} value */
+export declare function text(what: string, value: unknown): string;
+/** @param {unknown} topic */
+export declare const topicName: (topic: unknown) => string;
+/** Returns a user's id as a string. @param {unknown} user */
+export declare function userId(user: unknown): string;
+/**
+ * Reads one value, an array or a set. Other iterables count as one value: the bytes of an id are not a list of ids.
+ * @param {unknown} values
+ * @param {(value: unknown) => string} read
+ */
+export declare function oneOrMany(values: unknown, read: (value: unknown) => string): string[];
+/** Reads a secret or an API key. @param {string} what @param {unknown} value */
+export declare function singleSecret(what: string, value: unknown): string;
+/** Throws unless `value` is an ordinary object. @param {string} what @param {unknown} value */
+export declare function checkObject(what: string, value: unknown): void;
+/**
+ * Throws on an unknown option, which would otherwise be ignored silently.
+ * @param {object} options
+ * @param {string[]} known
+ */
+export declare function checkOptions(options: object, known: string[]): void;
+/** As `JSON.stringify`, but throws where it would write `null` for NaN, or `{}` for a Map. @param {unknown} value */
+export declare function toJson(value: unknown): string;

@@ -1,0 +1,23 @@
+/** A call of the HTTP API has failed, and was repeated as far as the retry rules allow. */
+export declare class WingbeatError extends Error {
+    /** The server's `error`, such as `invalid`. If Wingbeat did not answer, `connection` or `timeout`. */
+    code: string;
+    /** The HTTP status of the last response, which may be a proxy's; `null` if there was none. */
+    status: number | null;
+    /** How long the server asked callers to wait; `null` if it did not ask. */
+    retryAfterMs: number | null;
+    /** Whether the call may have taken effect, in whole or in part, even though it failed. */
+    maybeDone: boolean;
+    /**
+     * @param {string} message
+     * @param {{ code: string, status?: number | null, retryAfterMs?: number | null, maybeDone?: boolean,
+     *   cause?: unknown }} details
+     */
+    constructor(message: string, { code, status, retryAfterMs, maybeDone, cause }: {
+        code: string;
+        status?: number | null;
+        retryAfterMs?: number | null;
+        maybeDone?: boolean;
+        cause?: unknown;
+    });
+}
