@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::steps::{BROKERS, COMPRESSION_PEERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
-use crate::{guard, install};
+use crate::{guard, install, sdk};
 
 /// Runs the benchmark that the first argument names. Returns whether it succeeded.
 pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result<bool, Failure> {
@@ -22,6 +22,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         install::tools(workspace, COMPRESSION_PEERS)?;
     }
     match name.as_str() {
+        "answers" => answers(workspace, profile, options),
         "nodes" => nodes(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
@@ -38,6 +39,15 @@ fn servers(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result
         return Ok(false);
     }
     Ok(workspace.command(folder(workspace, profile).join("bench")).args(arguments).status()?.success())
+}
+
+/// Measures the standalone server with a backend in Python.
+fn answers(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
+    let build = ["build", "--quiet", "--profile", profile, "--package", "wingbeat-cli"];
+    if !workspace.cargo(build).status()?.success() {
+        return Ok(false);
+    }
+    sdk::bench_answers(workspace, &folder(workspace, profile).join("wingbeat"), options)
 }
 
 /// Measures several nodes and their message broker.

@@ -80,7 +80,9 @@ pub(crate) fn transcripts(
 pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     // Some suites force Node.js to exit, because the timers of clients could keep it running after a failure.
     let options: &[&str] = match suite {
-        "distance" | "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
+        "answers" | "distance" | "nodes" | "promises" | "sdk/installs" | "standalone" | "wasm" | "workers" => {
+            &["--test-force-exit", "--test-concurrency=1"]
+        }
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
         "deploy" | "peers" | "proxies" | "recipes" | "sse" => &["--test-force-exit"],
         _ => &[],

@@ -23,6 +23,7 @@ mod quick;
 mod release;
 mod report;
 mod scripts;
+mod sdk;
 mod semver;
 mod server;
 mod spec;
@@ -98,7 +99,7 @@ enum Command {
         /// The profile of our programs; `release` is that of `cargo install`.
         #[arg(long, default_value = workspace::PROFILE)]
         profile: String,
-        /// The benchmark and its arguments: guard, nodes, or one that `cargo xtask bench help` lists.
+        /// The benchmark and its arguments: answers, guard, nodes, or one that `cargo xtask bench help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },

@@ -1,5 +1,5 @@
 //! Lints new JavaScript and Python, with the recommended rules of Biome and Ruff, and checks the types of new
-//! JavaScript, of the pages and of the browser client.
+//! JavaScript, of the pages, of the browser client and of the Python package.
 //!
 //! `biome.json` and `ruff.toml` list the files that are older than these checks and do not follow them.
 
@@ -7,17 +7,20 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::client_types;
 use crate::conformance::npm_tool;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
+use crate::{client_types, sdk};
 
-const JAVASCRIPT: &[&str] = &["*.js", "*.mjs", "*.cjs", "*.ts"];
+const JAVASCRIPT: &[&str] = &["*.js", "*.mjs", "*.cjs", "*.ts", "*.tsx"];
 const PYTHON: &[&str] = &["*.py"];
 
 /// The folders with a `tsconfig.json` of their own.
 const TYPED_PROJECTS: &[&str] =
     &["crates/channels/js", "conformance/browser", "conformance/inspector", "conformance/projects"];
+
+/// The Python that needs no other dependencies than those of the package.
+const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers"];
 
 /// The compiler's error for a package that has no types. Many packages have none, so it is ignored.
 const NO_TYPES: &str = "error TS7016:";
@@ -36,6 +39,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     for folder in TYPED_PROJECTS {
         results.push(faults(workspace, npm_tool(workspace, "tsc").args(["--project", folder]))?);
     }
+    let mut mypy = sdk::python(workspace);
+    mypy.args(["-m", "mypy", "--strict", "--python-version", "3.11", "--cache-dir"]).arg(workspace.target.join("mypy"));
+    results.push(faults(workspace, mypy.args(TYPED_PYTHON))?);
     results.push(client_types::check(workspace).err().map(|Failure(output)| output));
     let checks = results.len() as u64;
     let faults: Vec<String> = results.into_iter().flatten().collect();

@@ -7,7 +7,7 @@ use crate::unit_tests::{self, Group, Scope};
 use crate::workspace::{Failure, Workspace};
 use crate::{
     autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
-    projects, release, scripts, semver, spec,
+    projects, release, scripts, sdk, semver, spec,
 };
 
 /// A step: one check with its own result.
@@ -77,6 +77,15 @@ pub(crate) const NPM: &[Tool] = &[Tool::Npm("conformance")];
 const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
 /// The packages of the page of the example `editor`.
 const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
+/// The Python package, with the tools that test and check it.
+const PYTHON_PACKAGE: &[Tool] = &[Tool::Python(sdk::FOLDER)];
+/// A JDK, OkHttp, and the JSON library of Android.
+const ANDROID: &[Tool] = &[
+    Tool::System { package: "default-jdk-headless", file: "javac" },
+    Tool::System { package: "libokhttp-java", file: "/usr/share/java/okhttp.jar" },
+    Tool::System { package: "libandroid-json-org-java", file: "/usr/share/java/json-android.jar" },
+    Tool::System { package: "libjsr305-java", file: "/usr/share/java/jsr305.jar" },
+];
 const SOCKET_IO: Tool = Tool::Npm("bench/socket-io");
 const BUN: Tool = Tool::Npm("bench/bun");
 /// The servers that the benchmark of compression compares with. ws is installed with Socket.IO.
@@ -123,6 +132,9 @@ pub(crate) const STEPS: &[Step] = &[
         "the tests of the crates, with real NATS, Redis and PostgreSQL").uses(&[BROKERS, POSTGRES, NODE]),
     Step::new("npm-phoenix", Waits, conformance::npm_phoenix,
         "npm's phoenix, 1.7 and the latest, by WebSocket and long poll").needs(&[NPM]),
+    Step::new("sdk", Waits, sdk::check,
+        "the Python package and npm's wingbeat/backend, with the real server")
+        .needs(&[NPM, PYTHON_PACKAGE, &[program("openssl")]]),
     Step::new("chat", MeasuresTime, conformance::chat,
         "people talk in the chat, in a real browser").needs(&[PAGES]),
     Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Crates),
@@ -160,7 +172,7 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[NPM, EDITOR, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
     Step::new("book", Computes, book::check,
@@ -188,6 +200,18 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("backends", Waits, projects::server_tutorial,
         "the tutorial of the standalone server, with Python and Node, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
+    Step::new("installs", Waits, sdk::installs,
+        "the wheel, a git URL and npm's tarball, outside the checkout; wingbeat/backend on Deno and Bun")
+        .needs(&[PAGES, PYTHON_PACKAGE, &[Tool::Npm("conformance/sdk/installs"), program("openssl")]]),
+    Step::new("workers", Waits, |workspace| sdk::suite(workspace, "workers"),
+        "10,000 broadcasts from gunicorn and from Celery, while two nodes are replaced")
+        .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
+    Step::new("answers", Waits, |workspace| sdk::suite(workspace, "answers"),
+        "the AI chat and its page of the manual, with the AI SDK, two nodes and a real browser")
+        .needs(&[PAGES, BROKERS, &[Tool::Venv, Tool::Npm("conformance/answers")]]),
+    Step::new("phones", MeasuresTime, |workspace| sdk::suite(workspace, "phones"),
+        "the manual's files for Android and Flutter, through expiries, a restart and a killed node")
+        .needs(&[BROKERS, NPM, ANDROID]),
     Step::new("deploy", Waits, conformance::deploy,
         "the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus")
         .needs(&[BROKERS, POSTGRES, NPM, &[Tool::System { package: "prometheus", file: "promtool" }]]),
@@ -211,7 +235,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
     Step::new("promises", MeasuresTime, conformance::promises,
         "the guide's promises on each transport, client and broker (--all: large crowds)")
-        .needs(&[BROKERS, POSTGRES, PAGES, &[Tool::Python("conformance/sse")]]),
+        .needs(&[BROKERS, POSTGRES, PAGES, PYTHON_PACKAGE, &[Tool::Python("conformance/sse")]]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "several nodes on each broker, and the tests of the kit (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
@@ -228,7 +252,7 @@ pub(crate) const STEPS: &[Step] = &[
         "server-sent events through nginx, with cuts and a deploy: Chromium, curl and a Python client resume")
         .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),
     Step::new("recipes", MeasuresTime, conformance::recipes,
-        "the manual's JavaScript and bots: types, an expiry and a restart; service workers with a cache")
+        "the manual's JavaScript and bots: types, tokens, streamed answers and restarts; the browser's caches")
         .needs(&[PAGES, &[Tool::Python("conformance/recipes")]]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")

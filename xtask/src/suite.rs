@@ -17,7 +17,8 @@ type Stage = &'static [&'static [&'static str]];
 const PREPARATION: Stage = &[&["protocols", "build", "build-rest"], &["install"]];
 
 /// The further steps of `cargo xtask test` without options. They show a newcomer that the product works.
-const PRODUCT: &[Stage] = &[&[&["test"], &["npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
+const PRODUCT: &[Stage] =
+    &[&[&["test"], &["npm-phoenix", "sdk"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
 
 /// The steps that `.ci/run` adds to those of the product. All of them together must fit into 50 minutes on two cores.
 /// To take a step out of `.ci/run`, move its name to [`OTHERS`].
@@ -37,7 +38,12 @@ const OTHERS: &[Stage] = &[
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse", "recipes"], &["links"]],
+    &[&["installs", "workers"], &["answers"]],
+    &[
+        &["nodes", "feed", "tools-timed", "phones"],
+        &["phoenix", "supabase", "browser", "wasm", "sse", "recipes"],
+        &["links"],
+    ],
     // These steps have upper bounds on real time, so nothing runs beside them.
     &[&["in-time", "timeouts", "distance"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default

@@ -26,7 +26,7 @@ impl Tally {
         Self { skipped: 1, ..Self::default() }
     }
 
-    /// Adds up the summaries of nextest, `cargo test`, `node --test` and our own runners in an output.
+    /// Adds up the summaries of nextest, `cargo test`, `node --test`, pytest and our own runners in an output.
     pub(crate) fn of(output: &str) -> Self {
         let mut tally = Self::default();
         // nextest prints the output of failed tests, which can contain the summary of the test harness.
@@ -38,7 +38,7 @@ impl Tally {
                 ["#" | "ℹ", "fail", count] => tally.failed += number(count),
                 ["#" | "ℹ", "skipped", count] => tally.skipped += number(count),
                 ["test", "result:", ..] if nextest => {}
-                ["Summary", ..] | ["test", "result:", ..] | [_, "passed", _, "failed", ..] => {
+                ["Summary", ..] | ["test", "result:", ..] | [_, "passed" | "failed", _, ..] => {
                     tally.passed += number_before("passed", &words);
                     tally.failed += number_before("failed", &words) + number_before("timed", &words);
                     // nextest's number of skipped tests is ignored, because it includes the tests that belong to other
@@ -109,6 +109,8 @@ mod tests {
             ("node", "# tests 9\n# pass 8\n# fail 1\n# skipped 0", 8, 1),
             ("node on a terminal", "ℹ tests 9\nℹ pass 9\nℹ fail 0", 9, 0),
             ("ours", "82 passed, 1 failed, 3 skipped", 82, 1),
+            ("pytest", "193 passed in 22.10s", 193, 0),
+            ("pytest, failing", "2 failed, 191 passed, 1 skipped in 65.12s (0:01:05)", 191, 2),
             ("prose", "all of the 12 passed through here", 0, 0),
         ] {
             let tally = Tally::of(output);

@@ -1,0 +1,58 @@
+//! Tests the packages for backends, the Python package and npm's `wingbeat/backend`, and what is built on them.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::conformance::{node_test, together};
+use crate::install::Tool;
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+use crate::{install, pack};
+
+/// The folder whose virtual environment has the Python package, with the tools that test and check it.
+pub(crate) const FOLDER: &str = "conformance/sdk";
+
+/// A command that runs the Python of [`FOLDER`].
+pub(crate) fn python(workspace: &Workspace) -> Command {
+    workspace.command(workspace.root.join(FOLDER).join(".venv/bin/python"))
+}
+
+/// Runs the tests of each package, and the table of cases that both must pass.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    let binary = workspace.build("wingbeat")?;
+    let mut pytest = python(workspace);
+    pytest
+        .args(["-B", "-m", "pytest", "--quiet", "-p", "no:cacheprovider", "python/tests"])
+        .env("WINGBEAT_BINARY", &binary);
+    let mut modules = workspace.command("node");
+    modules.args(["--test", "backend/pieces.test.js", "cache.test.js", "stream.test.js"]);
+    modules.current_dir(workspace.root.join("crates/channels/js/tests"));
+    let mut table = node_test(workspace, "sdk");
+    table.args(["javascript.test.js", "packages.test.js"]).env("WINGBEAT_BINARY", &binary);
+    together([workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?])
+}
+
+/// Installs both packages outside the checkout, and runs the table of cases on Deno and Bun.
+pub(crate) fn installs(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = with_server(workspace, "sdk/installs")?;
+    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_PACKAGE", pack::run(workspace)?))?))
+}
+
+/// Measures many answers that one Python process streams. Returns whether the benchmark succeeded.
+pub(crate) fn bench_answers(workspace: &Workspace, binary: &Path, options: &[String]) -> Result<bool, Failure> {
+    install::tools(workspace, &[Tool::Python(FOLDER)])?;
+    let mut run = python(workspace);
+    run.args(["-B", "bench/answers/run.py"]).args(options).env("WINGBEAT_BINARY", binary);
+    Ok(run.status()?.success())
+}
+
+/// Runs a suite that needs only the binary and a browser.
+pub(crate) fn suite(workspace: &Workspace, name: &str) -> Result<Tally, Failure> {
+    Ok(Tally::of(&workspace.run(&mut with_server(workspace, name)?)?))
+}
+
+fn with_server(workspace: &Workspace, suite: &str) -> Result<Command, Failure> {
+    let mut node = node_test(workspace, suite);
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).envs(install::browser_for_pages());
+    Ok(node)
+}
