@@ -84,7 +84,7 @@ enum Command {
     Bench(bench::Bench),
     /// Creates a project with a socket, a channel, a page and tests.
     New(new::New),
-    /// Writes the browser client as an npm package, with its types.
+    /// Writes the npm package: the browser client, and tokens and the HTTP API for backends.
     Client(client::Client),
     /// Signs, encrypts, verifies and decrypts tokens.
     Token(token::Token),

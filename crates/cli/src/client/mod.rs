@@ -28,7 +28,7 @@ const MANIFEST: &str = "package.json";
 /// name is not enough: a project or a copy of the sources can have the same name.
 const WRITTEN_BY: &str = "wingbeat client";
 
-/// Writes the browser client as an npm package, with its types.
+/// Writes the npm package: the browser client, and tokens and the HTTP API for backends.
 #[derive(Args, Debug)]
 #[command(after_help = "Run it again to update the package. It changes only files that it has written.")]
 pub(crate) struct Client {
