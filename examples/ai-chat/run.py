@@ -74,7 +74,9 @@ def build_example(wingbeat: str) -> None:
 
 def serve(wingbeat: str, port: int) -> int:
     """Runs Wingbeat and the backend until the backend ends, or a signal comes."""
-    env = {**os.environ, "WINGBEAT_JWT_SECRET": secrets.token_hex(32), "WINGBEAT_API_KEY": secrets.token_hex(32)}
+    # Wingbeat reads each variable with its prefix as a setting, so it inherits none of them.
+    env = {name: value for name, value in os.environ.items() if not name.startswith("WINGBEAT_")}
+    env |= {"WINGBEAT_JWT_SECRET": secrets.token_hex(32), "WINGBEAT_API_KEY": secrets.token_hex(32)}
     command = [wingbeat, "serve", "--listen", "127.0.0.1:0", *RULES]
     # In its own session, Wingbeat gets no Ctrl-C. So the backend can still end its answers when it shuts down.
     with subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True, start_new_session=True) as server:

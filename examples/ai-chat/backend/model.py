@@ -42,10 +42,12 @@ async def ask(turns: list[Turn]) -> AsyncGenerator[str, None]:
         return
 
     messages: list[ChatCompletionMessageParam] = []
-    for turn in turns:
-        messages.append({"role": "user", "content": turn.question})
+    for turn in turns[:-1]:
+        # Some models require the roles to alternate, so a question without an answer is left out.
         if turn.answer:
+            messages.append({"role": "user", "content": turn.question})
             messages.append({"role": "assistant", "content": turn.answer})
+    messages.append({"role": "user", "content": turns[-1].question})
 
     reason = None
     async with await client.chat.completions.create(model=NAME, messages=messages, stream=True) as chunks:

@@ -42,7 +42,9 @@ export function useStoredChat(id: string) {
   const isUnsent = ({ id, role }: Message) => role === "user" && id !== question && !findLive(`${id}-answer`);
   const messages: Message[] = [
     ...stored.map((message) => (message.metadata?.state === "running" && findLive(message.id)) || message),
-    ...unstored.map((message): Message => (isUnsent(message) ? { ...message, metadata: { state: "unsent" } } : message)),
+    ...unstored.map(
+      (message): Message => (isUnsent(message) ? { ...message, metadata: { state: "unsent" } } : message),
+    ),
   ];
 
   return {
