@@ -1,0 +1,78 @@
+// Runs standalone servers with the options that the manual gives for answers, behind a load balancer.
+
+import { randomBytes } from "node:crypto";
+
+import { Broker } from "../kit/brokers.js";
+import { holdAddress } from "../kit/port.js";
+import { variable } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { Node } from "../nodes/cluster.js";
+import { blockWith } from "./manual.js";
+
+/** The options of the manual's command, by name. `--allow` can come several times. */
+const OPTIONS = [...blockWith("wingbeat serve").matchAll(/(--\w+) '(.*?)'/g)].map(([, name = "", value = ""]) => [
+  name,
+  value,
+]);
+
+export class AnswerCluster {
+  /** @type {Node[]} The first one gets all new connections, so a test knows which node the clients use. */
+  nodes = [];
+  secrets = { WINGBEAT_JWT_SECRET: randomBytes(32).toString("hex"), WINGBEAT_API_KEY: randomBytes(32).toString("hex") };
+  #t;
+  #options;
+
+  /**
+   * @param {import("node:test").TestContext} t
+   * @param {string[]} options
+   * @param {FaultyProxy} forPages
+   * @param {FaultyProxy} forApi
+   */
+  constructor(t, options, forPages, forApi) {
+    this.#t = t;
+    this.#options = options;
+    this.forPages = forPages;
+    this.forApi = forApi;
+    for (const proxy of [forPages, forApi]) proxy.target = () => this.nodes[0]?.port;
+  }
+
+  /**
+   * Starts two nodes on Redis, which stop when the test ends.
+   * @param {import("node:test").TestContext} t
+   * @param {string} [history] replaces the manual's value of `--history`
+   */
+  static async start(t, history) {
+    const broker = await Broker.start(t, "redis");
+    const rules = OPTIONS.flatMap(([name = "", value = ""]) => [
+      name,
+      name === "--history" ? (history ?? value) : value,
+    ]);
+    const options = ["--redis", broker.url, ...rules];
+    const cluster = new AnswerCluster(t, options, await FaultyProxy.start(0, t), await FaultyProxy.start(0, t));
+    await cluster.add();
+    await cluster.add();
+    return cluster;
+  }
+
+  /** The variables that a backend needs. */
+  get env() {
+    const addresses = {
+      WINGBEAT_URL: `http://${this.forApi.address}`,
+      WINGBEAT_SOCKET_URL: `ws://${this.forPages.address}/socket`,
+    };
+    return { ...this.secrets, ...addresses };
+  }
+
+  async add() {
+    const command = [variable("WINGBEAT_BINARY"), "serve", "--listen", await holdAddress(), ...this.#options];
+    const node = new Node(command, { env: this.secrets, isQuiet: true });
+    this.#t.after(() => node.stop("SIGKILL"));
+    await node.untilListening();
+    this.nodes.push(await node.untilReady());
+  }
+
+  /** Takes the node that the clients use out of the load balancer, and stops it. @param {NodeJS.Signals} signal */
+  async stopFirst(signal) {
+    await this.nodes.shift()?.stop(signal);
+  }
+}

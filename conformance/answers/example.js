@@ -1,0 +1,110 @@
+// Runs the backend of examples/ai-chat against a cluster and a mock model, and operates its page.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { holdPort } from "../kit/port.js";
+import { Program } from "../kit/program.js";
+import { eventually } from "../kit/wait.js";
+import { AnswerCluster } from "./cluster.js";
+import { startModel } from "./model.js";
+
+/** @typedef {import("playwright-core").Page} Page */
+
+export const EXAMPLE = fileURLToPath(new URL("../../examples/ai-chat", import.meta.url));
+export const PYTHON = join(EXAMPLE, ".venv/bin/python");
+
+/** Installs what the example lacks, and builds its page with the client of WINGBEAT_BINARY. */
+export function buildExample() {
+  execFileSync("python3", [join(EXAMPLE, "run.py"), "--build-only"], { stdio: "pipe" });
+}
+
+/**
+ * Starts the backend with all that it needs. `startBackend` starts another process on the same database.
+ * @param {import("node:test").TestContext} t
+ * @param {{ history?: string }} [options]
+ */
+export async function startExample(t, { history } = {}) {
+  const cluster = await AnswerCluster.start(t, history);
+  const model = await startModel(t);
+  const folder = await mkdtemp(join(tmpdir(), "wingbeat-ai-chat-"));
+  const settings = {
+    MODEL_URL: model.url,
+    MODEL_NAME: "mock",
+    MODEL_KEY: "model-key",
+    DATABASE: join(folder, "chats"),
+  };
+  /** @type {Program[]} */
+  const backends = [];
+  t.after(async () => {
+    await Promise.all(backends.map((backend) => backend.stop()));
+    await rm(folder, { recursive: true });
+  });
+
+  /** @param {number} [port] */
+  async function startBackend(port) {
+    const options = ["--port", `${port ?? (await holdPort())}`];
+    const env = { ...process.env, ...cluster.env, ...settings };
+    const backend = new Program([PYTHON, "-m", "uvicorn", "backend.app:app", ...options], {
+      cwd: EXAMPLE,
+      env,
+      isQuiet: true,
+    });
+    backends.push(backend);
+    return backend.untilListening(/Uvicorn running on (\S+)/);
+  }
+  return { cluster, model, backend: await startBackend(), startBackend };
+}
+
+/**
+ * Opens a tab, and waits until it has joined its inbox.
+ * @param {import("playwright-core").Browser} browser
+ * @param {string} url
+ */
+export async function openTab(browser, url) {
+  const page = await browser.newPage();
+  /** @type {Promise<void>} */
+  const joined = new Promise((resolve) => {
+    page.on("websocket", (socket) =>
+      socket.on("framereceived", ({ payload }) => /"inbox:\w+","phx_reply"/.test(`${payload}`) && resolve()),
+    );
+  });
+  await page.goto(url);
+  await joined;
+  return page;
+}
+
+/** @param {Page} page @param {string} question */
+export async function ask(page, question) {
+  await page.getByLabel("Question").fill(question);
+  await page.getByRole("button", { name: "Send" }).click();
+}
+
+/** Waits until the page shows exactly these messages. @param {Page} page @param {string[]} texts */
+export function untilShows(page, ...texts) {
+  return eventually("the page shows the messages", async () => {
+    assert.deepEqual(await page.locator("article .text").allTextContents(), texts);
+    return true;
+  });
+}
+
+/**
+ * Waits until the page takes the next question, and checks its messages and notes.
+ * @param {Page} page
+ * @param {string[]} texts
+ * @param {string[]} [notes]
+ */
+export async function untilFinished(page, texts, notes = []) {
+  await untilShows(page, ...texts);
+  await page.getByRole("button", { name: "Send" }).waitFor();
+  await eventually("the page shows the notes, and no error", async () => {
+    assert.deepEqual(await page.locator(".note").allTextContents(), notes);
+    assert.equal(await page.getByRole("alert").textContent(), "");
+    return true;
+  });
+  assert.deepEqual(await page.locator("article .text").allTextContents(), texts);
+}

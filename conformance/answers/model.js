@@ -1,0 +1,89 @@
+// A mock of OpenAI's chat completions API. The test decides when each word comes, so no test depends on timing.
+
+import { EventEmitter, on, once } from "node:events";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
+
+/** Each word differs, so a lost, repeated or moved word changes the text. Some are markup, or several bytes long. */
+const FILLERS = ["word", "größe", "漢字", "🦋", "<b>bold</b>", '"quoted"\\', "data:", "line\n\n"];
+
+/** One request to the model. */
+export class Completion {
+  /** All that the model has written. */
+  text = "";
+  #count = 0;
+  #response;
+
+  /**
+   * @param {import("node:http").IncomingMessage} request
+   * @param {any} body
+   * @param {import("node:http").ServerResponse} response
+   */
+  constructor(request, body, response) {
+    this.path = request.url;
+    this.authorization = request.headers.authorization;
+    this.body = body;
+    this.#response = response.setHeader("content-type", "text/event-stream");
+    /** Resolves when the response has ended, or the caller has closed its connection. */
+    this.closed = once(response, "close");
+  }
+
+  /** Writes this many words, each as a chunk. @param {number} count */
+  write(count) {
+    for (const end = this.#count + count; this.#count < end; this.#count += 1) {
+      this.say(`${FILLERS[this.#count % FILLERS.length]}${this.#count} `);
+    }
+  }
+
+  /** @param {string} content */
+  say(content) {
+    this.text += content;
+    this.#send({ delta: { role: "assistant", content }, finish_reason: null });
+  }
+
+  finish(reason = "stop") {
+    this.#send({ delta: {}, finish_reason: reason });
+    this.#response.end("data: [DONE]\n\n");
+  }
+
+  /** Ends the response without a last chunk, as a proxy's timeout may. */
+  breakOff() {
+    this.#response.end();
+  }
+
+  /** @param {number} status @param {string} message */
+  refuse(status, message) {
+    this.#response
+      .writeHead(status, { "content-type": "application/json" })
+      .end(JSON.stringify({ error: { message } }));
+  }
+
+  /** @param {object} choice */
+  #send(choice) {
+    const chunk = {
+      id: "1",
+      object: "chat.completion.chunk",
+      created: 0,
+      model: "mock",
+      choices: [{ index: 0, ...choice }],
+    };
+    this.#response.write(`data: ${JSON.stringify(chunk)}\n\n`);
+  }
+}
+
+/** Starts the mock, which stops when the test ends. @param {import("node:test").TestContext} t */
+export async function startModel(t) {
+  const events = new EventEmitter();
+  const completions = on(events, "completion");
+  const server = createServer(async (request, response) => {
+    events.emit("completion", new Completion(request, await json(request), response));
+  });
+  t.after(() => server.close().closeAllConnections());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+  return {
+    url: `http://127.0.0.1:${port}/v1`,
+    /** Waits for the next request. @returns {Promise<Completion>} */
+    next: async () => (await completions.next()).value?.[0],
+  };
+}
