@@ -198,7 +198,7 @@ pub(crate) const STEPS: &[Step] = &[
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
     Step::new("backends", Waits, projects::server_tutorial,
-        "the tutorial of the standalone server, with Python and Node, in a real browser")
+        "the manual's tutorial and examples for Python and Node backends, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("installs", Waits, sdk::installs,
         "the wheel, a git URL and npm's tarball, outside the checkout; wingbeat/backend on Deno and Bun")
@@ -244,7 +244,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
-        .needs(&[BROKERS, POSTGRES, NPM, &[program("openssl")]]),
+        .needs(&[BROKERS, POSTGRES, NPM, PYTHON_PACKAGE, &[program("openssl")]]),
     Step::new("team-chat", MeasuresTime, projects::team_chat,
         "the manual's team chat, with Django, two nodes and a real browser")
         .needs(&[PAGES, BROKERS, &[Tool::Python("xtask/lints"), program("curl"), program("openssl")]]),
