@@ -13,7 +13,7 @@ import { launchChromium } from "../kit/chromium.js";
 import { holdAddress } from "../kit/port.js";
 import { Program } from "../kit/program.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
-import { api, now, serve, sign } from "../standalone/server.js";
+import { api, now, SECRET, serve, sign } from "../standalone/server.js";
 import { createApplication, FILES, PROGRAMS } from "./recipes.js";
 
 const TOKEN_SECONDS = 6;
@@ -72,7 +72,8 @@ async function startPrograms(t, addresses) {
       page.on("pageerror", (error) => faults.push(String(error)));
       await page.goto(`${vite.resolvedUrls.local[0]}${name}.html`);
     } else {
-      const program = new Program([process.execPath, `${name}.main.js`], { t, cwd: home, isQuiet: true });
+      const env = { WINGBEAT_JWT_SECRET: SECRET };
+      const program = new Program([process.execPath, `${name}.main.js`], { t, cwd: home, env, isQuiet: true });
       program.on("stdout", (line) => lines.push(line));
       program.exited.then(() => faults.push(`the process has ended: ${program.output.slice(-1000)}`));
     }

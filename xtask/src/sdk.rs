@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::conformance::{node_test, together};
+use crate::conformance::{REFERENCE_APP, node_test, together};
 use crate::install::Tool;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -24,6 +24,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     pytest
         .args(["-B", "-m", "pytest", "--quiet", "-p", "no:cacheprovider", "python/tests"])
         .env("WINGBEAT_BINARY", &binary);
+    pytest.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     let mut modules = workspace.command("node");
     modules.args(["--test", "backend/pieces.test.js", "cache.test.js", "stream.test.js"]);
     modules.current_dir(workspace.root.join("crates/channels/js/tests"));
