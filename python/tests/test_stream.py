@@ -192,11 +192,13 @@ def test_batches_are_limited_by_their_escaped_size(server, api_proxy, read):
     assert read("t:3").answer() == (text, "ok")
 
 
-def test_a_refused_answer_harms_no_other(server, api_proxy, read):
-    api_proxy.intercept = lambda request: response(413) if len(request.body) > 10_000 else None
+@pytest.mark.parametrize("status", [403, 413])
+def test_a_refused_answer_harms_no_other(server, api_proxy, read, status):
+    api_proxy.intercept = lambda request: response(status) if len(request.body) > 10_000 else None
     texts = {"t:1": "one", "phx_reserved": "two", "t:3": "three", "t:large": "x" * 40_000, "t:5": "five"}
     errors = stream_together(api_proxy, server.key, texts)
-    assert {topic: error.status for topic, error in errors.items() if error} == {"phx_reserved": 400, "t:large": 413}
+    statuses = {topic: error.status for topic, error in errors.items() if error}
+    assert statuses == {"phx_reserved": 400, "t:large": status}
     for topic in ["t:1", "t:3", "t:5"]:
         assert read(topic).answer() == (texts[topic], "ok")
     assert read("t:large").pieces() == [{"n": 1, "text": "", "end": "ok"}]

@@ -161,6 +161,29 @@ export const STREAMS = {
     assert.deepEqual(await stream.answer(), { text: "Hello", end: "ok" });
   },
 
+  async "an answer outlasts each failure that does not blame its text"(scene) {
+    const stream = await start(scene);
+    const failures = [page(404), page(500), refuse(401, "unauthorized"), page(200), page(302), page(522)];
+    for (const [index, failure] of failures.entries()) {
+      const count = scene.gateway.requests.length;
+      scene.gateway.script = [failure];
+      await stream.yield(`${index}`);
+      await scene.gateway.untilRequests(count + 2);
+    }
+    scene.gateway.script = [page(404), page(500)];
+    await stream.end();
+    await stream.result;
+    assert.deepEqual(await stream.answer(), { text: "012345", end: "ok" });
+  },
+
+  async "with a key that stays wrong, stream finishes the iterator, and then raises"({ driver, gateway, topic }) {
+    const stream = (await driver.open(gateway.url, { key: "another-key", timeoutMs: 2000 })).stream(topic);
+    await stream.yield("one");
+    await stream.end();
+    // On a busy machine, the deadline can pass during an attempt.
+    await assert.rejects(stream.result, { kind: "wingbeat", code: /^(unauthorized|timeout)$/ });
+  },
+
   async "if Wingbeat stays down, stream finishes the iterator, and only then raises"({ driver, gateway, topic }) {
     gateway.otherwise = refuse(503, "unavailable", { "retry-after": "1" });
     const stream = (await driver.open(gateway.url, { timeoutMs: 500 })).stream(topic);

@@ -24,8 +24,9 @@ MAX_BATCH_MESSAGES = 1_000
 # A proxy's maintenance page may ask for an hour, which would hold up every answer of the process.
 _MAX_RETRY_AFTER_SECONDS = 10
 _EMPTY_BATCH = b'{"messages":[%b]}'
-# One message can cause these statuses for its whole batch.
-_STATUSES_OF_ONE_MESSAGE = {400, 413}
+# One message can cause these statuses for its whole batch; 403 is a firewall's. Any other failure counts as an outage,
+# because a lost piece ruins its answer, and some proxies return 404 or 500 while the server restarts.
+_STATUSES_OF_ONE_MESSAGE = {400, 403, 413}
 
 
 @dataclass(eq=False)
@@ -172,14 +173,14 @@ class Sender:
         if failure is None or failure.maybe_done:
             for message in batch:
                 message.stream.maybe_done = True
-        if failure and failure.is_temporary:
+        if failure and failure.status not in _STATUSES_OF_ONE_MESSAGE:
             outage = self._outage = self._outage or _Outage(failure, began_at)
             outage.failure = failure
             retry_after = min(failure.retry_after or 0, _MAX_RETRY_AFTER_SECONDS)
             outage.retry_at = time.monotonic() + next(outage.backoff) + retry_after
             return False
         self._outage = None
-        if failure and failure.status in _STATUSES_OF_ONE_MESSAGE and len(batch) > 1:
+        if failure and len(batch) > 1:
             # The server has sent none of them. Halving finds the message at fault, so that it harms no other answer.
             half = len(batch) // 2
             return self._send(batch[:half]) and self._send(batch[half:])

@@ -175,8 +175,7 @@ export class Api {
    */
   async stream(topic, chunks) {
     // A stream holds up no request of the application, so it retries even during an outage.
-    const newCall = () => new Call(this.#server, { timeoutMs: this.#timeoutMs, retries: true });
-    const relay = new Relay(topicName(topic), newCall);
+    const relay = new Relay(topicName(topic), this.#server, this.#timeoutMs);
     try {
       await relay.run(/** @type {AsyncIterable<unknown>} */ (chunks));
     } catch (error) {
@@ -208,7 +207,9 @@ export class Api {
    * @param {(call: Call) => Promise<T>} sendRequests
    */
   async #run(sendRequests) {
-    const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, retries: !this.#isDown });
+    const wasDown = this.#isDown;
+    const repeats = (/** @type {Failure} */ failure) => failure.isTransient && !wasDown;
+    const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, repeats });
     try {
       const result = await sendRequests(call);
       this.#isDown = false;

@@ -14,20 +14,20 @@ export class Call {
   maybeDone = false;
   #server;
   #deadline;
-  #retries;
+  #repeats;
 
   /**
    * @param {import("./server.js").Server} server
-   * @param {{ timeoutMs: number, retries: boolean }} rules without `retries`, each request gets one attempt
+   * @param {{ timeoutMs: number, repeats: (failure: Failure) => boolean }} rules
    */
-  constructor(server, { timeoutMs, retries }) {
+  constructor(server, { timeoutMs, repeats }) {
     this.#server = server;
     this.#deadline = performance.now() + timeoutMs;
-    this.#retries = retries;
+    this.#repeats = repeats;
   }
 
   /**
-   * Returns the response, or throws the last `Failure`. If that one is transient, the call has run out of time.
+   * Returns the response, or throws the last `Failure`. If that one is to be repeated, the call has run out of time.
    * @param {import("./server.js").ApiRequest} request
    */
   async send(request) {
@@ -41,7 +41,7 @@ export class Call {
         if (!(failure instanceof Failure)) throw failure;
         const isPartial = failure.status === 503 && REMOVALS.includes(request.route);
         this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
-        if (!failure.isTransient || !this.#retries) throw failure;
+        if (!this.#repeats(failure)) throw failure;
         const pauseMs = (failure.retryAfterMs ?? 0) + longestMs * (1 - Math.random() / 2);
         if (performance.now() + pauseMs >= this.#deadline) throw failure;
         await pause(pauseMs);

@@ -1,6 +1,7 @@
 // Relays an iterator to a topic. It reads and sends independently, so an outage of Wingbeat never stops the iterator,
 // and an iterator that blocks never stops the keep-alive pieces.
 
+import { Call } from "./call.js";
 import { Failure } from "./failure.js";
 import { pause } from "./pause.js";
 import { MAX_BUFFER_BYTES, Pieces } from "./pieces.js";
@@ -17,6 +18,16 @@ const RETRY_MS = 500;
 /** A longer `Retry-After` is shortened, because `setTimeout` fires at once if its delay is huge. */
 const MAX_RETRY_AFTER_MS = 120_000;
 
+/** A piece itself can cause these statuses; 403 is a firewall's. */
+const REFUSALS = [400, 403, 413];
+
+/**
+ * Any other failure counts as an outage, because a lost piece ruins its answer, and some proxies return 404 or 500
+ * while the server restarts.
+ * @param {Failure} failure
+ */
+const isOutage = ({ status }) => status === undefined || !REFUSALS.includes(status);
+
 /** @typedef {import("./pieces.js").Piece} Piece */
 
 export class Relay {
@@ -28,12 +39,14 @@ export class Relay {
   /** @type {Failure | undefined} why the server first refused a piece */
   #refusal;
   #topic;
-  #newCall;
+  #server;
+  #timeoutMs;
 
-  /** @param {string} topic @param {() => import("./call.js").Call} newCall */
-  constructor(topic, newCall) {
+  /** @param {string} topic @param {import("./server.js").Server} server @param {number} timeoutMs */
+  constructor(topic, server, timeoutMs) {
     this.#topic = topic;
-    this.#newCall = newCall;
+    this.#server = server;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
@@ -88,13 +101,13 @@ export class Relay {
     const body = JSON.stringify({ topic: this.#topic, event: "piece", payload: piece });
     for (;;) {
       const isLastCall = this.#reading.signal.aborted;
-      const call = this.#newCall();
+      const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, repeats: isOutage });
       try {
         await call.send({ route: "broadcast", body });
         return;
       } catch (failure) {
-        if (!(failure instanceof Failure) || (failure.isTransient && isLastCall)) throw failure;
-        if (!failure.isTransient) {
+        if (!(failure instanceof Failure) || (isOutage(failure) && isLastCall)) throw failure;
+        if (!isOutage(failure)) {
           this.#refusal ??= failure;
           this.#pieces.leaveHole();
           return;
