@@ -57,7 +57,7 @@ export class Gateway {
   script = [];
   /** The answer when the script is empty. @type {Answer} */
   otherwise = forward;
-  #events = new EventEmitter();
+  #events = new EventEmitter().setMaxListeners(0);
 
   /** @param {import("node:test").TestContext} t @param {{ url: string }} server */
   static async start(t, server) {

@@ -134,6 +134,13 @@ export const CALLS = {
     await received(client);
   },
 
+  async "an old node gets 250 topics at once, so that 1,000 fit into the timeout"({ api, gateway, user, topic }) {
+    gateway.script = [UNKNOWN_FIELD];
+    gateway.otherwise = (exchange) => gateway.untilRequests(251).then(() => forward(exchange));
+    await api.call("revokeTopics", user, Array.from({ length: 250 }, (_, n) => `${topic}:${n}`));
+    assert.equal(gateway.requests.length, 251);
+  },
+
   async "if an old node revokes only some topics, the call fails and is maybeDone"({ api, gateway, user, topic }) {
     gateway.script = [UNKNOWN_FIELD];
     await assert.rejects(api.call("revokeTopics", user, ["room:*", topic]), { code: "invalid", maybeDone: true });
