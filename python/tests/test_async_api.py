@@ -35,6 +35,24 @@ def test_each_method_calls_its_route(server, api_proxy):
     }
 
 
+def test_lists_are_read_in_the_callers_thread(server):
+    """A Django queryset would otherwise open a database connection in each thread of the pool, and never close it."""
+    readers = []
+
+    def lazy(item):
+        readers.append(threading.current_thread())
+        yield item
+
+    async def main():
+        async with AsyncApi(server.url, server.key, timeout=60) as api:
+            await api.broadcast(lazy("t:1"), "e")
+            await api.batch(lazy({"topic": "t:1", "event": "e"}))
+            await asyncio.gather(api.revoke(lazy(7)), api.revoke_topics(lazy(8), lazy("t:1")))
+
+    asyncio.run(main())
+    assert readers == [threading.current_thread()] * 5
+
+
 def test_event_loops_can_share_an_api_in_turn_and_at_once(server, read):
     api = AsyncApi(server.url, server.key, timeout=60)
 

@@ -33,31 +33,31 @@ class AsyncApi:
 
     async def broadcast(self, topics: Topics, event: str, payload: Mapping[str, Any] | None = None) -> None:
         """Send a message to all members of one topic or of several. See `Api.broadcast`."""
-        await self._run(lambda: self._api.broadcast(topics, event, payload))
+        await self._run(self._api.broadcast, _listed(topics), event, payload)
 
     async def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
         """Send up to 1,000 messages in order, either all or none. See `Api.batch`."""
-        await self._run(lambda: self._api.batch(messages))
+        await self._run(self._api.batch, _listed(messages))
 
     async def revoke(self, users: Users) -> None:
         """Log users out. See `Api.revoke`."""
-        await self._run(lambda: self._api.revoke(users))
+        await self._run(self._api.revoke, _listed(users))
 
     async def revoke_topics(self, users: Users, topics: Topics) -> None:
         """Remove users from topics, and keep them out. See `Api.revoke_topics`."""
-        await self._run(lambda: self._api.revoke_topics(users, topics))
+        await self._run(self._api.revoke_topics, _listed(users), _listed(topics))
 
     async def disconnect(self, user: User) -> None:
         """Close all connections of a user. See `Api.disconnect`."""
-        await self._run(lambda: self._api.disconnect(user))
+        await self._run(self._api.disconnect, user)
 
     async def kick(self, user: User, topic: str) -> None:
         """Remove all connections of a user from a topic. See `Api.kick`."""
-        await self._run(lambda: self._api.kick(user, topic))
+        await self._run(self._api.kick, user, topic)
 
     async def presence(self, topic: str) -> dict[str, Any]:
         """Return everybody who is listed in a topic. See `Api.presence`."""
-        return await self._run(lambda: self._api.presence(topic))
+        return await self._run(self._api.presence, topic)
 
     async def online(self) -> set[str]:
         """Return the ids of all users who are online. See `Api.online`."""
@@ -65,13 +65,14 @@ class AsyncApi:
 
     async def topic_info(self, topic: str) -> dict[str, Any]:
         """Return the number of a topic's members, and the state of its history. See `Api.topic_info`."""
-        return await self._run(lambda: self._api.topic_info(topic))
+        return await self._run(self._api.topic_info, topic)
 
     async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced. See `Api.stream`.
 
-        To stop an answer, cancel its task: pages then get the text so far as a complete answer. If the end of
-        the event loop cancels the task, pages see the answer fail instead.
+        To stop an answer, cancel its task: pages then get the text so far as a complete answer. `asyncio.timeout`
+        around the call also cancels, so put a time limit into the iterator. If the end of the event loop cancels the
+        task, pages see the answer fail instead.
 
         An async iterator needs no thread. Any other iterator gets one of its own, because it may block.
         """
@@ -111,15 +112,21 @@ class AsyncApi:
     def __repr__(self) -> str:
         return f"Async{self._api!r}"
 
-    async def _run(self, method: Callable[[], _Result]) -> _Result:
+    async def _run(self, method: Callable[..., _Result], *arguments: object) -> _Result:
         # Calls get their threads in order, and earlier calls have earlier deadlines. So no call waits beyond its own.
         call = Call(self._sessions.timeout)
         context = contextvars.copy_context()
         context.run(started_call.set, call)
+        threads = self._sessions.current().threads
         try:
-            return await asyncio.wrap_future(self._sessions.current().threads.submit(context.run, method))
+            return await asyncio.wrap_future(threads.submit(context.run, method, *arguments))
         finally:
             call.cancelled.set()
+
+
+def _listed(values: Any) -> object:
+    """Reads a lazy list in the caller's thread. In the pool, a queryset would leave a database connection open."""
+    return list(values) if is_list(values) else values
 
 
 async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:
