@@ -2,6 +2,7 @@ import json
 import math
 import pickle
 import socket
+import ssl
 import subprocess
 import threading
 import traceback
@@ -11,11 +12,24 @@ from types import MappingProxyType
 from uuid import uuid4
 
 import pytest
-from api_proxy import response
+from api_proxy import PATIENCE, response
 
 from wingbeat import Api, AsyncApi, WingbeatError
 
 KEY = "a-key-that-must-stay-secret"
+
+
+class LazyText:
+    """Like Django's lazy strings, it is no `str`, but has the methods of one, and yields its characters."""
+
+    def __init__(self, text):
+        self._text = text
+
+    def __getattr__(self, name):
+        return getattr(self._text, name)
+
+    def __iter__(self):
+        return iter(self._text)
 
 
 def failure(call, *arguments):
@@ -52,6 +66,9 @@ def test_invalid_arguments_and_empty_lists_send_nothing(server, api_proxy):
         (api.revoke_topics, [], None),
         (api.revoke, None),
         (api.revoke, b"12"),
+        (api.revoke, memoryview(b"12")),
+        (api.revoke, LazyText("12")),
+        (api.broadcast, LazyText("t:1"), "e"),
         (api.revoke, {"id": 7}),
         (api.revoke, [True]),
         (api.disconnect, [7]),
@@ -128,6 +145,23 @@ def test_calls_share_a_connection_until_the_api_is_closed(server, api_proxy):
     assert first == second == third != after_closing
 
 
+def test_a_host_that_vanishes_costs_one_call_and_not_one_for_each_idle_connection(server, api_proxy):
+    def forward_together(_):
+        all_connected.wait()
+
+    api = Api(api_proxy.url, server.key, timeout=60)
+    all_connected = threading.Barrier(3, timeout=PATIENCE)
+    api_proxy.intercept = forward_together
+    with ThreadPoolExecutor(3) as threads:
+        list(threads.map(api.presence, ["t:1"] * 3))
+    dead = {request.client_port for request in api_proxy.requests}
+    api_proxy.intercept = lambda request: request.client_port in dead and api_proxy.closed.wait() and [b""]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(api._sessions, "timeout", 1)
+        assert failure(api.presence, "t:1").code == "timeout"
+    api.presence("t:1")
+
+
 def test_threads_that_share_an_api_get_their_own_responses(api):
     def last_events(thread):
         api.broadcast(f"t:{thread}", f"e{thread}")
@@ -196,12 +230,32 @@ def test_a_body_that_a_proxy_refuses_before_its_end_gets_the_proxys_status():
         assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).status == 413
 
 
-def test_a_certificate_error_is_not_retried(serve, tmp_path, monkeypatch):
+@pytest.fixture
+def tls_server(serve, tmp_path):
     certificate, key = str(tmp_path / "certificate.pem"), str(tmp_path / "key.pem")
     request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
     names = ["-addext", "subjectAltName=IP:127.0.0.1"]
     subprocess.run([*request.split(), *names, "-out", certificate, "-keyout", key], check=True, capture_output=True)
     server = serve("--standalone", "--tls-cert", certificate, "--tls-key", key)
+    return server, certificate
+
+
+def test_connections_share_the_certificates_which_are_slow_to_load(tls_server, monkeypatch):
+    server, certificate = tls_server
+    monkeypatch.setenv("SSL_CERT_FILE", certificate)
+    loads = []
+    load = ssl.SSLContext.load_default_certs
+    monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda *given: loads.append(1) or load(*given))
+    api = Api(f"https://{server.address}", server.key, timeout=60)
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(api.presence, ["t:1"] * 8))
+    api.close()
+    api.presence("t:1")
+    assert len(loads) == 1
+
+
+def test_a_certificate_error_is_not_retried(tls_server, monkeypatch):
+    server, certificate = tls_server
     lookups = []
     look_up = socket.getaddrinfo
     monkeypatch.setattr(socket, "getaddrinfo", lambda *query: lookups.append(query) or look_up(*query))
@@ -212,6 +266,7 @@ def test_a_certificate_error_is_not_retried(serve, tmp_path, monkeypatch):
     assert (error.code, error.maybe_done, len(lookups)) == ("connection", False, 1)
 
     monkeypatch.setenv("SSL_CERT_FILE", certificate)
+    api = Api(f"https://{server.address}", server.key, timeout=60)
     api.broadcast("t:1", "e", {"text": "x" * 100_000})
     api.broadcast("t:1", "e")
     assert len(lookups) == 2

@@ -40,7 +40,9 @@ def user_ids(users: object) -> list[str]:
 
 def is_list(value: object) -> bool:
     """Whether a value stands for its items. Strings and mappings can be iterated, but are single values."""
-    return isinstance(value, Iterable) and not isinstance(value, str | bytes | bytearray | Mapping)
+    # Django's lazy strings are no instances of `str`, but have its methods, as bytes do.
+    is_single = hasattr(value, "startswith") or isinstance(value, memoryview | Mapping)
+    return isinstance(value, Iterable) and not is_single
 
 
 def _one_or_many(values: Any) -> Iterable[object]:

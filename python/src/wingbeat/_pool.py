@@ -91,13 +91,15 @@ class Pool:
     def __init__(self, server: Server) -> None:
         self.server = server
         self._idle: deque[HTTPConnection] = deque()
+        self._tls: ssl.SSLContext | None = None
+        self._tls_lock = threading.Lock()
         weakref.finalize(self, _close_all, self._idle)
 
     def exchange(self, request: Request, deadline: float) -> Response | NoResponse:
         """Sends a request once. `deadline` is a time of `time.monotonic`."""
         try:
             _seconds_until(deadline)
-            connection = self._take_idle() or _connect(self.server, deadline)
+            connection = self._take_idle() or _connect(self._new_connection(), deadline)
         except _NETWORK_ERRORS as error:
             return NoResponse.of(error, was_sent=False)
         with contextlib.ExitStack() as cleanup:
@@ -105,6 +107,8 @@ class Pool:
             try:
                 response = self._exchange_on(connection, request, deadline)
             except _NETWORK_ERRORS as error:
+                # If the host has vanished, each idle connection would cost another call its whole timeout.
+                self.close()
                 return NoResponse.of(error, was_sent=True)
             if response.body is not None and len(self._idle) < _MAX_IDLE_CONNECTIONS:
                 cleanup.pop_all()
@@ -113,6 +117,14 @@ class Pool:
 
     def close(self) -> None:
         _close_all(self._idle)
+
+    def _new_connection(self) -> HTTPConnection:
+        if not self.server.is_tls:
+            return HTTPConnection(self.server.host, self.server.port)
+        # Loading the system's certificates takes far more CPU time than a handshake, so connections share them.
+        with self._tls_lock:
+            self._tls = self._tls or ssl.create_default_context()
+        return HTTPSConnection(self.server.host, self.server.port, ssl_context=self._tls)
 
     def _take_idle(self) -> HTTPConnection | None:
         with contextlib.suppress(IndexError):
@@ -163,10 +175,9 @@ def _seconds_until(deadline: float) -> float:
     return seconds
 
 
-def _connect(server: Server, deadline: float) -> HTTPConnection:
+def _connect(connection: HTTPConnection, deadline: float) -> HTTPConnection:
     """Connects in another thread, because nothing can interrupt the lookup of a name."""
-    kind = HTTPSConnection if server.is_tls else HTTPConnection
-    connection = kind(server.host, server.port, timeout=_seconds_until(deadline))
+    connection.timeout = _seconds_until(deadline)
     connected: Future[None] = Future()
 
     def connect() -> None:
