@@ -13,6 +13,10 @@ beforeEach(() => {
 
 /** @param {string} text */
 const said = (text) => `data: {"topic":"a","event":"said","payload":{"text":"${text}"}}\n`;
+/** A whole event. @param {string} topic @param {string} event @param {object} payload */
+const block = (topic, event, payload) => `data: ${JSON.stringify({ topic, event, payload })}\nid: 1\n\n`;
+/** The events that begin a topic. @param {string} topic @param {string} state */
+const joined = (topic, state) => [block(topic, "phx_reply", { status: "ok" }), block(topic, "phx_history", { state })];
 const LATER = "the server asks for a later token";
 const KEEP_ALIVE = 'data: {"topic":"phoenix","event":"phx_stream","payload":{}}\nevent: phx_stream\n';
 
@@ -31,6 +35,8 @@ class Run {
   /** @type {(string | number)[]} */ errors = [];
   /** @type {ReadableStreamDefaultController | undefined} */ stream;
   /** @type {AbortSignal | null | undefined} */ signal;
+  /** @type {string[]} of each `phx_history` */ states = [];
+  url = "/sse?topic=a";
   status = 200;
   refusal = "";
   /** @type {(skipCache?: boolean) => Promise<string>} */
@@ -49,9 +55,13 @@ class Run {
       return new Response(this.status === 200 ? body : this.refusal, { status: this.status });
     };
     this.stop = follow(
-      "/sse?topic=a",
+      this.url,
       (skipCache) => this.token(skipCache),
-      ({ payload }) => (payload.text === "stop" ? this.stop() : this.texts.push(payload.text)),
+      ({ topic, payload }) => {
+        if (payload.state) this.states.push(`${topic} ${payload.state}`);
+        else if (payload.text === "stop") this.stop();
+        else this.texts.push(payload.text);
+      },
       { onError: ({ status, message }) => this.errors.push(status ?? message) },
     );
     await settle();
@@ -81,6 +91,49 @@ test("after a cut at any byte, the next request has the id of the last whole eve
     const isWhole = length === bytes.length;
     assert.deepEqual(run.texts, isWhole ? ["é\u2028", "next"] : ["next"]);
     assert.deepEqual(run.urls, ["/sse?topic=a&token=t0", `/sse?topic=a&last_event_id=${isWhole ? 2 : 1}&token=t1`]);
+    run.stop();
+  }
+});
+
+test("each topic is new once, wherever the first stream is cut", async () => {
+  const first = [...joined("a", "new"), ...joined("b", "new")];
+  const expected = [
+    ["a new", "b new"],
+    ["a new", "a recovered", "b new"],
+    ["a new", "a recovered", "b new"],
+    ["a new", "b new", "a recovered", "b recovered"],
+  ];
+  for (const [index, states] of expected.entries()) {
+    const run = await Object.assign(new Run(), { url: "/sse?topic=a&topic=b" }).start();
+    await run.send(...first.slice(0, index + 1));
+    await run.end();
+    await pass(5000);
+    await run.send(...joined("a", "recovered"), ...joined("b", "recovered"));
+    assert.deepEqual(run.states, states);
+    run.stop();
+  }
+});
+
+test("a first gap stays a gap, and a page that gives its own id is not new", async () => {
+  const cases = [["", "gap", "a gap"], ["1", "recovered", "a recovered"], ["", "recovered", "a new"]];
+  for (const [id, state = "", expected] of cases) {
+    const run = await Object.assign(new Run(), { url: `/sse?last_event_id=${id}&topic=a` }).start();
+    await run.send(...joined("a", state));
+    assert.deepEqual(run.states, [expected]);
+    run.stop();
+  }
+});
+
+test("a stream that goes on without a topic is followed by a fresh token if a permission was missing", async () => {
+  const cases = { fresh: { right: "join", stale: "socket" }, cached: { reason: "room is full" } };
+  for (const [token, response] of Object.entries(cases)) {
+    const run = new Run();
+    run.token = async (skipCache) => (skipCache ? "fresh" : "cached");
+    await run.start();
+    await run.send(...joined("a", "new"), block("b", "phx_reply", { status: "error", response }));
+    await run.end();
+    await pass(5000);
+    assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", token]);
     run.stop();
   }
 });

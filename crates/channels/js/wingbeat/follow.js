@@ -45,6 +45,8 @@ class Follower {
   /** The latest request. It is aborted between two requests. */
   request = new AbortController();
   lastId = "";
+  /** @type {Set<string>} the topics for which the page has got a `phx_history` */
+  begun = new Set();
   retryMs = 0;
   state = new TokenState();
   /** @type {"request" | "delay" | undefined} what the user has interrupted by leaving the page, until the page is back */
@@ -108,10 +110,24 @@ class Follower {
   handleBlock({ data, event, id, retry }) {
     // A block with an event name concerns the stream itself, such as a keep-alive.
     const message = data && !event && JSON.parse(data);
-    if (message?.event === "phx_close" && message.payload?.reason) this.state.expire();
-    if (message) callSafely(this.onEvent, message);
+    if (message) this.handleEvent(message);
     if (id) this.lastId = id;
     if (Number(retry) > 0) this.retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+  }
+
+  /** @param {StreamEvent} message */
+  handleEvent(message) {
+    const { topic, event, payload } = message;
+    if (event === "phx_close" && payload?.reason) this.state.expire();
+    // The stream goes on without a refused topic, so no status shows that the cached token lacks a permission.
+    if (event === "phx_reply" && payload?.response?.right) this.state.expire();
+    if (event === "phx_history") {
+      // The first event's id already has all positions, so after an early cut the server no longer reports `new`.
+      const isNew = !this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url);
+      if (isNew && payload?.state === "recovered") payload.state = "new";
+      this.begun.add(topic);
+    }
+    callSafely(this.onEvent, message);
   }
 
   expectInput() {
