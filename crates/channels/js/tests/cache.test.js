@@ -87,6 +87,7 @@ test("any other failure keeps the cache, is no logout, and quotes no token", asy
   const bodies = [{ token: "secret" }, { token: "secret", id: null }, { token: "secret", id: {} }, { id: 7 }, { token: 1, id: 7 }];
   const responses = [
     ...bodies.map((body) => Response.json(body)),
+    new Response('{"token": "secret", "id": 9007199254740993}'),
     ...["secret", "<html>Log in</html>", "null"].map((body) => new Response(body)),
     ...[403, 502].map((status) => Response.json({ token: "secret", id: 8 }, { status })),
   ];
@@ -103,8 +104,8 @@ test("any other failure keeps the cache, is no logout, and quotes no token", asy
 });
 
 test("a page that does not name its user fails at once", () => {
-  for (const user of /** @type {any[]} */ ([undefined, null, { id: 7 }])) {
-    assert.throws(() => cachedToken(assert.fail, { user, onLogout() {} }), /expected a string or a number as user/);
+  for (const user of /** @type {any[]} */ ([undefined, null, { id: 7 }, NaN, 2 ** 53])) {
+    assert.throws(() => cachedToken(assert.fail, { user, onLogout() {} }), /expected a string or a safe integer as user/);
   }
 });
 

@@ -11,7 +11,7 @@ import { callSafely } from "./callbacks.js";
  * @returns {(skipCache?: boolean) => Promise<string>}
  */
 export function cachedToken(request, { user, onLogout }) {
-  if (!isId(user)) throw new TypeError(`expected a string or a number as user, got ${typeof user}`);
+  if (!isId(user)) throw new TypeError(`expected a string or a safe integer as user, got ${typeof user}`);
   let requests = 0;
   /** @type {{token: string, number: number} | undefined} the newest token, and the number of its request */
   let cached;
@@ -44,7 +44,7 @@ export function cachedToken(request, { user, onLogout }) {
   };
 }
 
-/** @param {unknown} id */
+/** JavaScript rounds larger numbers, so the ids of two users could be equal, or one id unequal. @param {unknown} id */
 function isId(id) {
-  return typeof id === "string" || typeof id === "number";
+  return typeof id === "string" || Number.isSafeInteger(id);
 }
