@@ -226,6 +226,36 @@ const RETRIES = {
     assert.equal(phone.errors.length, 1);
   },
 
+  async "a topic that was revoked during an outage returns with the next connection"(t, phone) {
+    const { server, proxy } = await serveBehindProxy(t);
+    await phone.join(proxy, { topics: ["news:a", "news:b"] });
+    await phone.until("joins both topics", () => phone.joins === 2);
+    proxy.refuse();
+    await phone.until("loses its stream", () => phone.errors.length > 0);
+    await api(server, "revoke", { id: "7", topic: "news:b" });
+    await send(server, [1], { topic: "news:b" });
+    proxy.restore();
+    await phone.until("is refused one topic", () => phone.joins === 4);
+    assert.equal(phone.tokenCalls, 1);
+    proxy.cut();
+    await phone.until("joins again", () => phone.joins === 6);
+    assert.equal(phone.tokenCalls, 2);
+    await phone.expect([1]);
+  },
+
+  async "delays are random"(t, phone) {
+    // Each `retry` resets the backoff, so all delays after a 502 have the same range.
+    const gateway = await startGateway(t, (response, count) => {
+      if (count % 2) response.end("retry: 1\n\n");
+      else response.writeHead(502).end();
+    });
+    phone.start(gateway);
+    await phone.until("has waited 16 times", () => gateway.times.length > 32);
+    const delays = range(1, 16).map((n) => gateway.times[2 * n] - gateway.times[2 * n - 1]);
+    // With a range of 1 s, this fails by chance in less than one of a million runs.
+    assert.ok(Math.max(...delays) - Math.min(...delays) > 300, `expected different delays, got ${delays}`);
+  },
+
   async "an empty token follows a public topic, and the URL keeps its query"(t, phone) {
     const server = await serve(t, "--public news --history news");
     await send(server, [1, 2, 3]);

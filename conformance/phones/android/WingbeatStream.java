@@ -142,7 +142,9 @@ public final class WingbeatStream {
     String topic = message.getString("topic");
     String event = message.getString("event");
     // After an expiry or a revocation, the old token is useless.
-    if (event.equals("phx_close") || event.equals("phx_error")) token = null;
+    boolean isRefusal = event.equals("phx_reply")
+        && message.getJSONObject("payload").optString("status").equals("error");
+    if (isRefusal || event.equals("phx_close") || event.equals("phx_error")) token = null;
     if (!event.equals("phx_history")) listener.onMessage(topic, event, message.get("payload"));
     else if (message.getJSONObject("payload").optString("state").equals("gap")) listener.onGap(topic);
   }

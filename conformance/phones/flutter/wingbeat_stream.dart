@@ -125,7 +125,8 @@ class WingbeatStream {
     if (data == null) return;
     final {'topic': String topic, 'event': String event, 'payload': payload} = jsonDecode(data) as Map;
     // After an expiry or a revocation, the old token is useless.
-    if (event == 'phx_close' || event == 'phx_error') _token = null;
+    final isRefusal = event == 'phx_reply' && (payload as Map)['status'] == 'error';
+    if (isRefusal || event == 'phx_close' || event == 'phx_error') _token = null;
     if (event != 'phx_history') return onMessage(topic, event, payload);
     if (payload case {'state': 'gap'}) onGap(topic);
   }
