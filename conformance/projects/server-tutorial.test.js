@@ -115,10 +115,10 @@ async function tryIt(tutorial, ann) {
   assert.deepEqual(reader.unused, []);
 }
 
-/** @param {Tutorial} tutorial @param {string} user */
-function revoke({ server, reader }, user) {
+/** @param {Tutorial} tutorial @param {string} id @param {string} [topic] */
+function revoke({ server, reader }, id, topic) {
   const curl = `curl --fail ${server.url}/api/revoke -H "Authorization: Bearer $WINGBEAT_API_KEY"`;
-  return reader.run(`source .env; ${curl} -d '{"id": "${user}"}'`);
+  return reader.run(`source .env; ${curl} -d '${JSON.stringify({ id, topic })}'`);
 }
 
 /** After a revocation, the page gets in only with a new token that has an `iat`. @param {Tutorial} tutorial @param {Page} ann */
@@ -132,6 +132,15 @@ async function reconnect(tutorial, ann) {
   await notify(ann, "cleo", "Meanwhile");
   await cleo.unrouteAll();
   await hasInbox(cleo, ["Ann: Meanwhile", "Ann: Before"]);
+  await cleo.close();
+}
+
+/** @param {Tutorial} tutorial */
+async function removeFromTeam(tutorial) {
+  const cleo = await open(tutorial, "cleo");
+  await cleo.getByText("Online:").waitFor();
+  await revoke(tutorial, "cleo", "team:1");
+  await cleo.getByText("Online:").waitFor({ state: "hidden" });
   await cleo.close();
 }
 
@@ -216,6 +225,7 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       const ann = await open(tutorial, "ann");
       await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
       await t.test("a page reconnects with a new token, and gets what it has missed once", () => reconnect(tutorial, ann));
+      await t.test("a user who is removed from the team keeps no stale list", () => removeFromTeam(tutorial));
       await t.test("a page outlasts its token", () => outlastToken(tutorial, ann));
       await t.test("an old tab does not go on as the next user", () => changeAccount(tutorial, ann));
       await t.test("the backend refuses strangers, bad messages and unsigned events", () => refuseBadRequests(tutorial));

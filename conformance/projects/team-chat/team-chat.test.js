@@ -260,12 +260,14 @@ async function outlastRestart(t, site, tabs) {
   const tokenRequests = [];
   ann.page.on("request", (request) => /\/(token|refresh)$/.test(request.url()) && tokenRequests.push(request.url()));
   await node.stop("SIGTERM");
+  await ann.shows("Lunch", "Connecting…");
   site.nodes[0] = await site.startNode(node.port);
   const { access } = await call(site, "", "POST /login", { username: "cleo", password: "demo" });
   await call(site, access, "POST /teams/3/messages", { text: "Restarted" });
   for (const tab of tabs) await tab.shows("Night", "cleo: Restarted");
   await post(site, 2, "Restarted");
   await ann.shows("Lunch", "ann: Restarted");
+  await ann.team("Lunch").getByText("Online:").waitFor();
   assert.deepEqual(tokenRequests, []);
 }
 
