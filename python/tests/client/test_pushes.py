@@ -39,6 +39,15 @@ async def test_a_push_returns_the_response_or_raises_the_reason(app):
         assert await failure_of(socket.push("room:2", "echo")) == ("not_joined", False)
 
 
+@pytest.mark.parametrize("text", ["cut \ud83d", "\ude00 é😀", "\\\ud83d"], ids=ascii)
+async def test_a_bot_can_repeat_text_in_which_a_page_has_cut_an_emoji(server, text):
+    async with socket_of(server) as socket, socket_of(server, "ann") as witness:
+        await join(witness, "chat:1")
+        socket.join("chat:1", {"name": text})
+        await socket.push("chat:1", "said", {text: text}, timeout=60)
+        assert (await next_of(witness, "client"))["payload"] == {text: text}
+
+
 async def test_a_push_over_the_rate_limit_has_the_time_to_wait(server):
     async with socket_of(server) as socket:
         await join(socket, "chat:1")
@@ -136,7 +145,7 @@ async def test_the_pushes_that_wait_for_the_network_have_a_limit(app):
     ("arguments", "options", "error"),
     [
         (("chat:1", "said", {"n": float("nan")}), {}, ValueError),
-        (("chat:1", "said", {"text": "\ud800"}), {}, ValueError),
+        (("chat:1", "\ud800", b""), {}, ValueError),
         (("chat:1", "said", {1, 2}), {}, TypeError),
         (("chat:1", None), {}, TypeError),
         (("chat:1", "phx_leave"), {}, ValueError),

@@ -114,7 +114,8 @@ class Outgoing:
                 raise ValueError(f"expected a topic and an event of up to 255 bytes for binary data, got {longest}")
             self._body = bytes(payload)
         else:
-            self._body = _to_json([topic, event, payload]).encode()
+            # A page that cuts an emoji sends a lone surrogate. UTF-8 cannot encode it, but JSON has this escape for it.
+            self._body = _to_json([topic, event, payload]).encode(errors="backslashreplace")
 
     @property
     def size_bytes(self) -> int:
