@@ -117,7 +117,18 @@ async def test_no_secret_is_in_the_log_even_at_the_debug_level(server, caplog):
         assert secret not in caplog.text + repr(socket)
 
 
-@pytest.mark.parametrize("url", ["http://host/socket?token=secret", "ws://host:secret/", "ws:///secret", "secret"])
+@pytest.mark.parametrize(
+    "url",
+    [
+        "http://host/socket?token=secret",
+        "ws://host:secret/",
+        "ws:///secret",
+        "secret",
+        "ws://http://127.0.0.1:4000",
+        "wss://wss://name:secret@127.0.0.1/socket",
+        "ws://name:secret@127.0.0.1:/socket",
+    ],
+)
 def test_a_bad_url_is_not_quoted(url):
     with pytest.raises(ValueError, match="expected a URL such as ws://") as raised:
         Socket(url)

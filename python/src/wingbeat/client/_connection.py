@@ -40,10 +40,13 @@ class Address:
     def __init__(self, url: str) -> None:
         try:
             parse_uri(url)
+            parts = urlsplit(url)
+            # The parsers read `ws://http://HOST` as the host `http` with an empty port.
+            if parts.netloc.endswith(":"):
+                raise ValueError("the port is empty")
         except (InvalidURI, ValueError):
             # The library's error quotes the URL.
             raise ValueError("expected a URL such as ws://HOST:PORT/socket or wss://HOST/socket") from None
-        parts = urlsplit(url)
         path = parts.path.rstrip("/").removesuffix("/websocket")
         parameters = [pair for pair in parts.query.split("&") if pair and not pair.startswith("vsn=")]
         self.query = "&".join([*parameters, "vsn=2.0.0"])
