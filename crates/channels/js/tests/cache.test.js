@@ -105,7 +105,7 @@ test("any other failure keeps the cache, is no logout, and quotes no token", asy
 
 test("a page that does not name its user fails at once", () => {
   for (const user of /** @type {any[]} */ ([undefined, null, { id: 7 }, NaN, 2 ** 53])) {
-    assert.throws(() => cachedToken(assert.fail, { user, onLogout() {} }), /expected a string or a safe integer as user/);
+    assert.throws(() => cachedToken(assert.fail, { user, onLogout() {} }), /a string or a safe integer as user/);
   }
 });
 
