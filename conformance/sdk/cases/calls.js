@@ -134,7 +134,7 @@ export const CALLS = {
     await received(client);
   },
 
-  async "an old node gets 250 topics at once, so that 1,000 fit into the timeout"({ api, gateway, user, topic }) {
+  async "an old node gets 250 topics at once, because each call takes a second"({ api, gateway, user, topic }) {
     gateway.script = [UNKNOWN_FIELD];
     gateway.otherwise = (exchange) => gateway.untilRequests(251).then(() => forward(exchange));
     await api.call("revokeTopics", user, Array.from({ length: 250 }, (_, n) => `${topic}:${n}`));

@@ -28,7 +28,7 @@ from wingbeat._session import Sessions
 
 # The server forgets an idempotency key after two minutes, and a retry may have to wait for the broker.
 _MAX_TIMEOUT_SECONDS = 60
-# A revocation takes up to a second, so an older node gets 1,000 topics within the default timeout.
+# A revocation takes up to a second, so an older node gets about this many topics a second.
 _MAX_CONCURRENT_REVOCATIONS = 250
 
 
