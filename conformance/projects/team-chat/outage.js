@@ -24,8 +24,7 @@ export async function outlastStop(t, chat) {
 export async function outlastHang(t, chat) {
   const [{ child }] = chat.nodes;
   const times = await outlast(chat, "Frozen", () => child.kill("SIGSTOP"), () => child.kill("SIGCONT"));
-  const todo = "in an outage, the one attempt of each call still gets the whole timeout";
-  await t.test("few requests wait for the timeout", { todo }, () => checkTimes(times));
+  await t.test("few requests wait for the timeout", () => checkTimes(times));
 }
 
 /** @param {number[]} times in milliseconds */

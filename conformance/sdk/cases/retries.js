@@ -247,6 +247,25 @@ export const RETRIES = {
     assert.ok(gateway.requests.filter(({ json }) => json.event === "second").length <= 1);
   },
 
+  async "while the server hangs, only a removal and each tenth call wait long"({ driver, gateway, user, topic }) {
+    const api = await driver.open(gateway.url, { timeoutMs: 3000 });
+    // Half of the timeout is too slow for a call that waits only a tenth.
+    const slowly = (/** @type {any} */ exchange) => void setTimeout(() => forward(exchange).catch(() => {}), 1500);
+    async function beginOutage() {
+      gateway.otherwise = hang;
+      await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout" });
+      gateway.otherwise = slowly;
+    }
+
+    await beginOutage();
+    for (let call = 1; call < 10; call++) await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout" });
+    await api.call("broadcast", topic, "news");
+    await api.call("broadcast", topic, "news");
+
+    await beginOutage();
+    await api.call("kick", user, topic);
+  },
+
   async "a refusal does not stop the retries of later calls"({ api, gateway, topic }) {
     await assert.rejects(api.call("broadcast", topic, "phx_close"), { status: 400 });
     gateway.script = [page(502)];

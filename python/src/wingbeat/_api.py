@@ -41,8 +41,11 @@ class Api:
     Create one for your program. Threads can share it, and it keeps working after a fork.
 
     A call is retried after a failed connection, and after the statuses 408, 429, 502, 503 and 504. Once a call has run
-    out of time, later calls make only one attempt, until one succeeds. A call that fails raises `WingbeatError`. An
-    argument of the wrong type raises `TypeError`, and sends nothing. An empty list of users or topics does nothing.
+    out of time, later calls make only one attempt, until one succeeds. While the server hangs, most of them also wait
+    only a tenth of `timeout`.
+
+    A call that fails raises `WingbeatError`. An argument of the wrong type raises `TypeError`, and sends nothing. An
+    empty list of users or topics does nothing.
 
     Args:
         url: Where the server listens, without `/api`. It may have a path. Proxy variables are ignored.

@@ -9,9 +9,9 @@ from typing import Any
 from wingbeat._error import WingbeatError
 from wingbeat._pool import MAX_RESPONSE_BYTES, NoResponse, Request, Response
 
+# The routes that remove clients. After a 503, they may still have reached some.
+REMOVALS = {"disconnect", "kick", "revoke"}
 _RETRIED_STATUSES = {408, 429, 502, 503, 504}
-# After a 503, these routes may still reach some clients.
-_PARTIAL_ROUTES = {"disconnect", "kick", "revoke"}
 _MAX_MESSAGE_CHARACTERS = 1_000
 _FIRST_PAUSE_SECONDS = 0.1
 _MAX_PAUSE_SECONDS = 1.0
@@ -27,6 +27,10 @@ class Failure:
     maybe_done: bool = False
     status: int | None = None
     retry_after: float | None = None
+
+    @property
+    def is_hang(self) -> bool:
+        return self.code == "timeout" and self.status is None
 
     def error(self, *, maybe_done: bool) -> WingbeatError:
         return WingbeatError(
@@ -49,7 +53,7 @@ def judge(url: str, request: Request, outcome: Response | NoResponse) -> dict[st
         return body
     match body:
         case {"error": str(code), "field": _, "message": str(reason)}:
-            is_unknown = request.route in _PARTIAL_ROUTES if status == 503 else status >= 500
+            is_unknown = request.route in REMOVALS if status == 503 else status >= 500
         case _:
             # A proxy's page is not quoted, because it may show the request's headers.
             code = "connection"

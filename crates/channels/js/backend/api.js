@@ -10,6 +10,12 @@ import { Server } from "./server.js";
 /** The server forgets an idempotency key after two minutes, and a retry may itself have to wait for the broker. */
 const MAX_TIMEOUT_MS = 60_000;
 
+/**
+ * While the server hangs, calls wait only a tenth of their timeout. Each tenth call waits the whole timeout, so that a
+ * server that is merely slow gets a success, too.
+ */
+const HANG_DIVISOR = 10;
+
 /** How many topics are revoked at once on a node that takes only one per request. Each request takes up to a second. */
 const MAX_CONCURRENT_REVOCATIONS = 250;
 
@@ -30,13 +36,16 @@ const MAX_CONCURRENT_REVOCATIONS = 250;
  * A client of the HTTP API. Create one, and share it.
  *
  * A call repeats its request after a failed connection, 408, 429, 502, 503 or 504, until `timeoutMs` has passed. Then
- * it rejects with a `WingbeatError`, and later calls make only one attempt until one of them succeeds.
+ * it rejects with a `WingbeatError`, and later calls make only one attempt until one of them succeeds. While the server
+ * hangs, most of them also wait only a tenth of `timeoutMs`.
  */
 export class Api {
   #server;
   #timeoutMs;
   /** Whether a call has run out of time since the last success. Retries would then only hold up the application. */
   #isDown = false;
+  /** @type {{ requests: number } | undefined} set if the last call got no response in time */
+  #hang;
 
   /**
    * @param {string | URL} url the server, without `/api`, such as `http://127.0.0.1:4000`
@@ -209,15 +218,25 @@ export class Api {
   async #run(sendRequests) {
     const wasDown = this.#isDown;
     const repeats = (/** @type {Failure} */ failure) => failure.isTransient && !wasDown;
-    const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, repeats });
+    const attemptMs = () => this.#takeAttemptMs();
+    const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, repeats, attemptMs });
     try {
       const result = await sendRequests(call);
       this.#isDown = false;
+      this.#hang = undefined;
       return result;
     } catch (error) {
       if (error instanceof Failure && error.isTransient) this.#isDown = true;
+      const isHang = error instanceof Failure && error.code === "timeout" && error.status === undefined;
+      this.#hang = isHang ? (this.#hang ?? { requests: 0 }) : undefined;
       throw publicError(error, call.maybeDone);
     }
+  }
+
+  #takeAttemptMs() {
+    if (!this.#hang) return this.#timeoutMs;
+    this.#hang.requests += 1;
+    return this.#hang.requests % HANG_DIVISOR === 0 ? this.#timeoutMs : this.#timeoutMs / HANG_DIVISOR;
   }
 }
 

@@ -6,7 +6,7 @@ import { pause } from "./pause.js";
 const FIRST_PAUSE_MS = 100;
 const MAX_PAUSE_MS = 1000;
 
-/** After a 503, these routes may have removed some of the clients. */
+/** The routes that remove clients. After a 503, they may still have reached some. */
 const REMOVALS = ["revoke", "disconnect", "kick"];
 
 export class Call {
@@ -15,15 +15,18 @@ export class Call {
   #server;
   #deadline;
   #repeats;
+  #attemptMs;
 
   /**
    * @param {import("./server.js").Server} server
-   * @param {{ timeoutMs: number, repeats: (failure: Failure) => boolean }} rules
+   * @param {{ timeoutMs: number, repeats: (failure: Failure) => boolean, attemptMs?: () => number }} rules
+   *   `attemptMs` limits each attempt, except those of a removal, whose failure leaves a user with access
    */
-  constructor(server, { timeoutMs, repeats }) {
+  constructor(server, { timeoutMs, repeats, attemptMs = () => timeoutMs }) {
     this.#server = server;
     this.#deadline = performance.now() + timeoutMs;
     this.#repeats = repeats;
+    this.#attemptMs = attemptMs;
   }
 
   /**
@@ -32,14 +35,16 @@ export class Call {
    */
   async send(request) {
     const isWrite = request.body !== undefined;
+    const isRemoval = REMOVALS.includes(request.route);
+    const attemptMs = isRemoval ? Number.POSITIVE_INFINITY : this.#attemptMs();
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, MAX_PAUSE_MS)) {
       try {
-        const response = await this.#server.send(request, this.#deadline - performance.now());
+        const response = await this.#server.send(request, Math.min(attemptMs, this.#deadline - performance.now()));
         this.maybeDone ||= isWrite;
         return response;
       } catch (failure) {
         if (!(failure instanceof Failure)) throw failure;
-        const isPartial = failure.status === 503 && REMOVALS.includes(request.route);
+        const isPartial = failure.status === 503 && isRemoval;
         this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
         if (!this.#repeats(failure)) throw failure;
         const pauseMs = (failure.retryAfterMs ?? 0) + longestMs * (1 - Math.random() / 2);
