@@ -105,7 +105,8 @@ export const ARGUMENTS = {
 
   async "a wrong URL or key is refused at once, and is not quoted"({ driver, server }) {
     const { address } = server;
-    for (const url of [null, "", API_KEY, address, `ws://${address}`, `http://me:${API_KEY}@${address}`]) {
+    const badUrls = [`http://me:${API_KEY}@${address}`, `http://http://${address}`];
+    for (const url of [null, "", API_KEY, address, `ws://${address}`, ...badUrls]) {
       assert.equal((await failure(driver.open(url), API_KEY)).kind, "argument", `${url}`);
     }
     for (const key of [null, "", `${API_KEY}\nX-Other: 1`, `${API_KEY}é`]) {

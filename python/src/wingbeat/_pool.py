@@ -71,7 +71,7 @@ class Server:
         parts = urllib3.util.Url()
         with contextlib.suppress(ValueError):
             parts = urllib3.util.parse_url(text("url", url))
-        if parts.scheme not in ("http", "https") or not parts.host:
+        if parts.scheme not in ("http", "https") or not parts.host or url.count("://") > 1:
             raise ValueError("url: expected http://HOST or https://HOST, with an optional port and path")
         if parts.auth or parts.query or parts.fragment:
             raise ValueError("url: expected only a host, a port and a path, found a user, a query or a fragment")

@@ -64,8 +64,8 @@ function baseUrl(url) {
   const expected = "the server's URL, such as http://127.0.0.1:4000";
   if (typeof url !== "string" && !(url instanceof URL)) throw wrongType(expected, url);
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
-  if (!parsed || !["http:", "https:"].includes(parsed.protocol)) {
-    throw new TypeError(`expected ${expected}, found text that is no URL with http or https`);
+  if (!parsed || !["http:", "https:"].includes(parsed.protocol) || `${url}`.split("://").length > 2) {
+    throw new TypeError(`expected ${expected}, found text that is not one URL with http or https`);
   }
   if (parsed.username || parsed.password || parsed.search || parsed.hash) {
     throw new TypeError(`expected ${expected}, found a URL with a user, a password, a query or a fragment`);
