@@ -1,7 +1,7 @@
-// The command that starts examples/ai-chat, and the example's type checks.
+// The command that starts examples/ai-chat.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { cp, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,8 +10,8 @@ import { test } from "node:test";
 import { chromiumForFile } from "../kit/chromium.js";
 import { isListening } from "../kit/port.js";
 import { Program } from "../kit/program.js";
-import { limit, PATIENCE } from "../kit/wait.js";
-import { ask, buildExample, EXAMPLE, openTab, PYTHON } from "./example.js";
+import { PATIENCE } from "../kit/wait.js";
+import { ask, EXAMPLE, openTab } from "./example.js";
 import { blockWith } from "./manual.js";
 
 const ROOT = join(EXAMPLE, "../..");
@@ -59,16 +59,4 @@ test("one command starts the example in a clone, and a signal stops it", {
   assert.equal(await second.program.stop("SIGTERM"), 0);
   for (const port of second.ports) assert.equal(await isListening(port), false);
   assert.equal(list(clone), files, "git must ignore all that the command writes");
-});
-
-test("the example's TypeScript and Python pass their type checks", limit, () => {
-  buildExample();
-  const mypy = join(ROOT, "conformance/sdk/.venv/bin/mypy");
-  for (const [program, ...args] of [
-    ["npm", "run", "check"],
-    [mypy, "--strict", "--python-executable", PYTHON, "backend", "run.py"],
-  ]) {
-    const { status, stdout, stderr, error } = spawnSync(program, args, { cwd: EXAMPLE, encoding: "utf8" });
-    assert.equal(status, 0, error ?? stdout + stderr);
-  }
 });

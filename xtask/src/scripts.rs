@@ -22,6 +22,9 @@ const TYPED_PROJECTS: &[&str] =
 /// The Python that needs no other dependencies than those of the package.
 const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers"];
 
+/// The step `chat-types` checks the types in this folder, because they need the example's own packages.
+const AI_CHAT: &str = "examples/ai-chat/";
+
 /// The compiler's error for a package that has no types. Many packages have none, so it is ignored.
 const NO_TYPES: &str = "error TS7016:";
 
@@ -64,7 +67,9 @@ fn faults(workspace: &Workspace, tool: &mut Command) -> Result<Option<String>, F
 fn types(workspace: &Workspace, scripts: &[PathBuf]) -> Result<Option<String>, Failure> {
     let config = fs::read_to_string(workspace.root.join("biome.json"))?;
     let names = scripts.iter().map(|path| path.display().to_string());
-    let is_checked = |name: &String| !name.ends_with(".test.js") && !config.contains(&format!("\"!{name}\""));
+    let is_checked = |name: &String| {
+        !name.ends_with(".test.js") && !name.starts_with(AI_CHAT) && !config.contains(&format!("\"!{name}\""))
+    };
     let names: Vec<String> = names.filter(is_checked).collect();
     if names.is_empty() {
         return Ok(None);

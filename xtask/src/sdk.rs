@@ -39,6 +39,11 @@ pub(crate) fn installs(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_PACKAGE", pack::run(workspace)?))?))
 }
 
+/// Checks the types of the AI chat, for which it installs the example's packages.
+pub(crate) fn example_types(workspace: &Workspace) -> Result<Tally, Failure> {
+    Ok(Tally::of(&workspace.run(with_server(workspace, "answers")?.arg("types.test.js"))?))
+}
+
 /// Measures many answers that one Python process streams. Returns whether the benchmark succeeded.
 pub(crate) fn bench_answers(workspace: &Workspace, binary: &Path, options: &[String]) -> Result<bool, Failure> {
     install::tools(workspace, &[Tool::Python(FOLDER)])?;

@@ -173,6 +173,8 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("scripts", Computes, scripts::check,
         "JavaScript and Python: Biome, Ruff, and types")
         .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
+    Step::new("chat-types", Waits, sdk::example_types,
+        "the types of the AI chat's TypeScript and Python").needs(&[NPM, PYTHON_PACKAGE]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
     Step::new("book", Computes, book::check,
@@ -208,7 +210,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
     Step::new("answers", Waits, |workspace| sdk::suite(workspace, "answers"),
         "the AI chat and its page of the manual, with the AI SDK, two nodes and a real browser")
-        .needs(&[PAGES, BROKERS, &[Tool::Venv, Tool::Npm("conformance/answers")]]),
+        .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[Tool::Npm("conformance/answers")]]),
     Step::new("phones", MeasuresTime, |workspace| sdk::suite(workspace, "phones"),
         "the manual's files for Android and Flutter, through expiries, a restart and a killed node")
         .needs(&[BROKERS, NPM, ANDROID]),
