@@ -2369,6 +2369,7 @@ var Follower = class {
 	deadline = new Deadline();
 	request = new AbortController();
 	lastId = "";
+	begun = new Set();
 	retryMs = 0;
 	state = new TokenState();
 	suspended;
@@ -2419,10 +2420,19 @@ var Follower = class {
 	}
 	handleBlock({ data, event, id, retry }) {
 		const message = data && !event && JSON.parse(data);
-		if (message?.event === "phx_close" && message.payload?.reason) this.state.expire();
-		if (message) callSafely(this.onEvent, message);
+		if (message) this.handleEvent(message);
 		if (id) this.lastId = id;
 		if (Number(retry) > 0) this.retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+	}
+	handleEvent(message) {
+		const { topic, event, payload } = message;
+		if (event === "phx_close" && payload?.reason) this.state.expire();
+		if (event === "phx_reply" && payload?.response?.right) this.state.expire();
+		if (event === "phx_history") {
+			if (!this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url) && payload?.state === "recovered") payload.state = "new";
+			this.begun.add(topic);
+		}
+		callSafely(this.onEvent, message);
 	}
 	expectInput() {
 		const expire = () => this.fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`));
@@ -2471,7 +2481,7 @@ function blockParser() {
 }
 // crates/channels/js/wingbeat/cache.js
 function cachedToken(request, { user, onLogout }) {
-	if (!isId(user)) throw new TypeError(`expected a string or a number as user, got ${typeof user}`);
+	if (!isId(user)) throw new TypeError(`expected a string or a safe integer as user, got ${typeof user}`);
 	let requests = 0;
 	let cached;
 	let logout;
@@ -2499,6 +2509,6 @@ function cachedToken(request, { user, onLogout }) {
 	};
 }
 function isId(id) {
-	return typeof id === "string" || typeof id === "number";
+	return typeof id === "string" || Number.isSafeInteger(id);
 }
 export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, Serializer, SerializerV1, Socket, Timer, backoff, cachedToken, follow };

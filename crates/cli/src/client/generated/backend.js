@@ -130,23 +130,27 @@ var Call = class {
 	maybeDone = false;
 	#server;
 	#deadline;
-	#retries;
-	constructor(server, { timeoutMs, retries }) {
+	#repeats;
+	#attemptMs;
+	constructor(server, { timeoutMs, repeats, attemptMs = () => timeoutMs }) {
 		this.#server = server;
 		this.#deadline = performance.now() + timeoutMs;
-		this.#retries = retries;
+		this.#repeats = repeats;
+		this.#attemptMs = attemptMs;
 	}
 	async send(request) {
 		const isWrite = request.body !== void 0;
+		const isRemoval = REMOVALS.includes(request.route);
+		const attemptMs = isRemoval ? Number.POSITIVE_INFINITY : this.#attemptMs();
 		for (let longestMs = FIRST_PAUSE_MS;; longestMs = Math.min(2 * longestMs, MAX_PAUSE_MS)) try {
-			const response = await this.#server.send(request, this.#deadline - performance.now());
+			const response = await this.#server.send(request, Math.min(attemptMs, this.#deadline - performance.now()));
 			this.maybeDone ||= isWrite;
 			return response;
 		} catch (failure) {
 			if (!(failure instanceof Failure)) throw failure;
-			const isPartial = failure.status === 503 && REMOVALS.includes(request.route);
+			const isPartial = failure.status === 503 && isRemoval;
 			this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
-			if (!failure.isTransient || !this.#retries) throw failure;
+			if (!this.#repeats(failure)) throw failure;
 			const pauseMs = (failure.retryAfterMs ?? 0) + longestMs * (1 - Math.random() / 2);
 			if (performance.now() + pauseMs >= this.#deadline) throw failure;
 			await pause(pauseMs);
@@ -229,16 +233,24 @@ const INTERVAL_MS = 100;
 const KEEP_ALIVE_MS = 1e4;
 const RETRY_MS = 500;
 const MAX_RETRY_AFTER_MS = 12e4;
+const REFUSALS = [
+	400,
+	403,
+	413
+];
+const isOutage = ({ status }) => status === void 0 || !REFUSALS.includes(status);
 var Relay = class {
 	maybeDone = false;
 	#pieces = new Pieces();
 	#reading = new AbortController();
 	#refusal;
 	#topic;
-	#newCall;
-	constructor(topic, newCall) {
+	#server;
+	#timeoutMs;
+	constructor(topic, server, timeoutMs) {
 		this.#topic = topic;
-		this.#newCall = newCall;
+		this.#server = server;
+		this.#timeoutMs = timeoutMs;
 	}
 	async run(chunks) {
 		const [sent, read] = await Promise.allSettled([this.#sendAll(), this.#read(chunks)]);
@@ -280,7 +292,10 @@ var Relay = class {
 		});
 		for (;;) {
 			const isLastCall = this.#reading.signal.aborted;
-			const call = this.#newCall();
+			const call = new Call(this.#server, {
+				timeoutMs: this.#timeoutMs,
+				repeats: isOutage
+			});
 			try {
 				await call.send({
 					route: "broadcast",
@@ -288,8 +303,8 @@ var Relay = class {
 				});
 				return;
 			} catch (failure) {
-				if (!(failure instanceof Failure) || failure.isTransient && isLastCall) throw failure;
-				if (!failure.isTransient) {
+				if (!(failure instanceof Failure) || isOutage(failure) && isLastCall) throw failure;
+				if (!isOutage(failure)) {
 					this.#refusal ??= failure;
 					this.#pieces.leaveHole();
 					return;
@@ -346,7 +361,7 @@ function baseUrl(url) {
 	const expected = "the server's URL, such as http://127.0.0.1:4000";
 	if (typeof url !== "string" && !(url instanceof URL)) throw wrongType(expected, url);
 	const parsed = URL.canParse(url) ? new URL(url) : void 0;
-	if (!parsed || !["http:", "https:"].includes(parsed.protocol)) throw new TypeError(`expected ${expected}, found text that is no URL with http or https`);
+	if (!parsed || !["http:", "https:"].includes(parsed.protocol) || `${url}`.split("://").length > 2) throw new TypeError(`expected ${expected}, found text that is not one URL with http or https`);
 	if (parsed.username || parsed.password || parsed.search || parsed.hash) throw new TypeError(`expected ${expected}, found a URL with a user, a password, a query or a fragment`);
 	return parsed.origin + parsed.pathname.replace(/\/+$/, "");
 }
@@ -372,11 +387,13 @@ async function readObject(response) {
 }
 // crates/channels/js/backend/api.js
 const MAX_TIMEOUT_MS = 6e4;
+const HANG_DIVISOR = 10;
 const MAX_CONCURRENT_REVOCATIONS = 250;
 var Api = class {
 	#server;
 	#timeoutMs;
 	#isDown = false;
+	#hang;
 	constructor(url, key, options = {}) {
 		checkOptions(options, ["timeoutMs"]);
 		const { timeoutMs = 5e3 } = options;
@@ -464,11 +481,7 @@ var Api = class {
 		return this.#send({ route: `topic?${new URLSearchParams({ topic: topicName(topic) })}` });
 	}
 	async stream(topic, chunks) {
-		const newCall = () => new Call(this.#server, {
-			timeoutMs: this.#timeoutMs,
-			retries: true
-		});
-		const relay = new Relay(topicName(topic), newCall);
+		const relay = new Relay(topicName(topic), this.#server, this.#timeoutMs);
 		try {
 			await relay.run(chunks);
 		} catch (error) {
@@ -491,18 +504,30 @@ var Api = class {
 		return this.#run((call) => call.send(request));
 	}
 	async #run(sendRequests) {
+		const wasDown = this.#isDown;
+		const repeats = (failure) => failure.isTransient && !wasDown;
+		const attemptMs = () => this.#takeAttemptMs();
 		const call = new Call(this.#server, {
 			timeoutMs: this.#timeoutMs,
-			retries: !this.#isDown
+			repeats,
+			attemptMs
 		});
 		try {
 			const result = await sendRequests(call);
 			this.#isDown = false;
+			this.#hang = void 0;
 			return result;
 		} catch (error) {
 			if (error instanceof Failure && error.isTransient) this.#isDown = true;
+			const isHang = error instanceof Failure && error.code === "timeout" && error.status === void 0;
+			this.#hang = isHang ? this.#hang ?? { requests: 0 } : void 0;
 			throw publicError(error, call.maybeDone);
 		}
+	}
+	#takeAttemptMs() {
+		if (!this.#hang) return this.#timeoutMs;
+		this.#hang.requests += 1;
+		return this.#hang.requests % HANG_DIVISOR === 0 ? this.#timeoutMs : this.#timeoutMs / HANG_DIVISOR;
 	}
 };
 function topicFields(topics) {

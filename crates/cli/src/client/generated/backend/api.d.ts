@@ -44,7 +44,8 @@ export type TopicInfo = {
  * A client of the HTTP API. Create one, and share it.
  *
  * A call repeats its request after a failed connection, 408, 429, 502, 503 or 504, until `timeoutMs` has passed. Then
- * it rejects with a `WingbeatError`, and later calls make only one attempt until one of them succeeds.
+ * it rejects with a `WingbeatError`, and later calls make only one attempt until one of them succeeds. While the server
+ * hangs, most of them also wait only a tenth of `timeoutMs`.
  */
 export declare class Api {
     #private;
