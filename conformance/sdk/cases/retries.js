@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { setTimeout as pause } from "node:timers/promises";
 
 import { holdPort } from "../../kit/port.js";
 import { FaultyProxy } from "../../kit/proxy.js";
@@ -250,7 +251,7 @@ export const RETRIES = {
   async "while the server hangs, only a removal and each tenth call wait long"({ driver, gateway, user, topic }) {
     const api = await driver.open(gateway.url, { timeoutMs: 3000 });
     // Half of the timeout is too slow for a call that waits only a tenth.
-    const slowly = (/** @type {any} */ exchange) => void setTimeout(() => forward(exchange).catch(() => {}), 1500);
+    const slowly = (/** @type {any} */ exchange) => pause(1500).then(() => forward(exchange));
     async function beginOutage() {
       gateway.otherwise = hang;
       await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout" });
