@@ -1,13 +1,14 @@
 // The routes of examples/ai-chat: who may do what, and the limits.
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { test } from "node:test";
 
 import { skipWithout } from "../kit/installed.js";
 import { variable } from "../kit/program.js";
 import { eventually, limit, PATIENCE } from "../kit/wait.js";
-import { buildExample, startExample } from "./example.js";
+import { buildExample, PYTHON, startExample } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
 
@@ -26,6 +27,12 @@ function routes(backend, user) {
     load,
     ask: (chat, id = "q", text = "Why?", role = "user") =>
       post("chat", { id: chat, messages: [{ id, role, parts: [{ type: "text", text }] }] }),
+    /** Waits until the answer has ended, and returns its state and its text. */
+    ending: (chat) =>
+      eventually("the answer has ended", async () => {
+        const { metadata, parts } = (await load(`chat/${chat}`)).at(-1);
+        return metadata.state !== "running" && [metadata.state, parts[0].text];
+      }),
     untilState: (chat, state) =>
       eventually(`the answer is ${state}`, async () => (await load(`chat/${chat}`)).at(-1).metadata.state === state),
   };
@@ -102,4 +109,46 @@ test("an endless answer is cut off, and its request is closed", options, async (
   await completion.closed;
   await ann.untilState("one", "failed");
   assert.equal((await ann.load("chat/one"))[1].parts[0].text.length, 100_000);
+});
+
+test("chunks without text do not end an answer", options, async (t) => {
+  const { backend, model } = await startExample(t);
+  const ann = routes(backend, "ann");
+  await ann.ask("one");
+  const completion = await model.next();
+  for (const choices of [[{ delta: { role: "assistant" } }], [{ content_filter_results: {} }], [], null, undefined]) {
+    completion.sendChunk({ choices });
+    completion.write(1);
+  }
+  completion.finish();
+  assert.deepEqual(await ann.ending("one"), ["done", completion.text]);
+});
+
+test("an answer is done only if the model reports its natural end", options, async (t) => {
+  const { backend, model } = await startExample(t);
+  const ann = routes(backend, "ann");
+  const states = { stop: "done", eos: "done", error: "failed", abort: "failed", content_filter: "failed" };
+  for (const [reason, state] of Object.entries(states)) {
+    await ann.ask(reason);
+    const completion = await model.next();
+    completion.write(5);
+    completion.finish(reason);
+    assert.deepEqual(await ann.ending(reason), [state, completion.text], reason);
+  }
+});
+
+test("an answer continues after the database was locked for a while", options, async (t) => {
+  const { backend, model, database } = await startExample(t);
+  const ann = routes(backend, "ann");
+  await ann.ask("one");
+  const completion = await model.next();
+  const script = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); db.execute('BEGIN IMMEDIATE'); input()";
+  const locker = spawn(PYTHON, ["-c", script, database]);
+  t.after(() => locker.kill());
+  await Promise.race([completion.closed, backend.untilPrints(/database is locked/)]);
+  locker.kill();
+  await once(locker, "exit");
+  completion.write(5);
+  completion.finish();
+  assert.deepEqual(await ann.ending("one"), ["done", completion.text]);
 });

@@ -57,7 +57,7 @@ export async function startExample(t, { history } = {}) {
     backends.push(backend);
     return backend.untilListening(/Uvicorn running on (\S+)/);
   }
-  return { cluster, model, backend: await startBackend(), startBackend };
+  return { cluster, model, backend: await startBackend(), startBackend, database: settings.DATABASE };
 }
 
 /**

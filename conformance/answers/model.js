@@ -58,16 +58,15 @@ export class Completion {
       .end(JSON.stringify({ error: { message } }));
   }
 
+  /** @param {object} fields */
+  sendChunk(fields) {
+    const chunk = { id: "1", object: "chat.completion.chunk", created: 0, model: "mock", ...fields };
+    this.#response.write(`data: ${JSON.stringify(chunk)}\n\n`);
+  }
+
   /** @param {object} choice */
   #send(choice) {
-    const chunk = {
-      id: "1",
-      object: "chat.completion.chunk",
-      created: 0,
-      model: "mock",
-      choices: [{ index: 0, ...choice }],
-    };
-    this.#response.write(`data: ${JSON.stringify(chunk)}\n\n`);
+    this.sendChunk({ choices: [{ index: 0, ...choice }] });
   }
 }
 

@@ -2,6 +2,7 @@
 // before the model finishes has come through Wingbeat.
 
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
@@ -112,6 +113,19 @@ test("Stop in a tab of another backend process closes the model's request, and k
   await page.getByRole("button", { name: "Stop" }).click();
   await unanswered.closed;
   await untilFinished(page, ["Why?", completion.text, "Again?", ""], [STOPPED, STOPPED]);
+});
+
+test("Stop is disabled until the backend has the question, because it would stop nothing", options, async (t) => {
+  const { backend } = await startExample(t);
+  const page = await openTab(browser, backend.url);
+  const posts = new EventEmitter();
+  await page.route("**/api/chat", (route) => posts.emit("post", route));
+  const [[route]] = await Promise.all([once(posts, "post"), ask(page, "Why?")]);
+  const stop = page.getByRole("button", { name: "Stop" });
+  assert.ok(await stop.isDisabled());
+  await route.continue();
+  await stop.click();
+  await untilFinished(page, ["Why?", ""], [STOPPED]);
 });
 
 test("a killed worker ends in an error, and the chat takes a question when the backend is back", options, async (t) => {

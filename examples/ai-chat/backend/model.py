@@ -14,6 +14,9 @@ NAME = os.environ["MODEL_NAME"] if URL else "Scripted model"
 # The client insists on a key, although local servers need none.
 client = AsyncOpenAI(base_url=URL, api_key=os.environ.get("MODEL_KEY") or "none") if URL else None
 
+# The values of `finish_reason` that providers give to a whole answer. Any other one may mean that it is cut off.
+NATURAL_ENDS = ("stop", "stop_sequence", "end_turn", "eos", "eos_token")
+
 SCRIPT = """I am a scripted model, not an AI, so I give the same answer to every question. I write slowly, \
 to give you time for three experiments.
 
@@ -52,9 +55,10 @@ async def ask(turns: list[Turn]) -> AsyncGenerator[str, None]:
     reason = None
     async with await client.chat.completions.create(model=NAME, messages=messages, stream=True) as chunks:
         async for chunk in chunks:
-            for choice in chunk.choices:
+            # Some providers omit `choices` from a chunk with usage, or `delta` from a content filter's report.
+            for choice in chunk.choices or []:
                 reason = choice.finish_reason or reason
-                if choice.delta.content:
+                if choice.delta and choice.delta.content:
                     yield choice.delta.content
-    if reason in (None, "length", "content_filter"):
+    if reason not in NATURAL_ENDS:
         raise Unfinished(f"expected a whole answer, but the model's finish_reason is {reason}")

@@ -4,6 +4,7 @@ import asyncio
 import json
 import logging
 import os
+import sqlite3
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
@@ -78,7 +79,11 @@ class Worker:
         """Saves the answer until it ends. Stop comes through the database, so any process can take that request."""
         while not streaming.done() and not self.is_stopped:
             await asyncio.wait([streaming], timeout=SAVE_EVERY_SECONDS)
-            self.is_stopped = await asyncio.to_thread(store.save_progress, self.turn)
+            try:
+                self.is_stopped = await asyncio.to_thread(store.save_progress, self.turn)
+            except sqlite3.Error as error:
+                # Raising would cancel the stream, which looks like a Stop to the pages. The next save catches up.
+                log.warning("could not save the answer %s: %s", self.turn.topic, error)
         streaming.cancel()
 
     async def notify_tabs(self) -> None:

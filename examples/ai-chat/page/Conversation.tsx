@@ -57,7 +57,7 @@ export function Conversation({ id }: { id: string }) {
           onKeyDown={submitOnEnter}
         />
         {chat.isAnswering ? (
-          <button key="stop" type="button" onClick={stop}>
+          <button key="stop" type="button" disabled={!chat.canStop} onClick={stop}>
             Stop
           </button>
         ) : (

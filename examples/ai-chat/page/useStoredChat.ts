@@ -22,10 +22,11 @@ export function useStoredChat(id: string) {
   const findLive = (id?: string) => live.messages.find((message) => message.id === id);
   const unstored = live.messages.filter((message) => !stored.some(({ id }) => id === message.id));
   const isBusy = live.status === "submitted" || live.status === "streaming";
+  const isRunning = stored.at(-1)?.metadata?.state === "running";
 
   // The id of the question that is being answered, whichever tab has asked it.
   let question: string | undefined;
-  if (stored.at(-1)?.metadata?.state === "running") question = stored.at(-2)?.id;
+  if (isRunning) question = stored.at(-2)?.id;
   else if (isBusy) question = unstored.find(({ role }) => role === "user")?.id;
   const isAskedHere = findLive(question) !== undefined;
 
@@ -51,6 +52,8 @@ export function useStoredChat(id: string) {
     messages,
     isLoading,
     isAnswering: question !== undefined,
+    // A Stop that overtakes its question would stop nothing.
+    canStop: isRunning || live.status === "streaming",
     // A stream's error no longer matters once the stored answer is finished.
     error: (question || unstored.length > 0 ? live.error : undefined) ?? loadError,
     ask(text: string) {
