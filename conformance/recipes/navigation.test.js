@@ -5,12 +5,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
+import { pathOf } from "../kit/installed.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, serve } from "../standalone/server.js";
 import { block } from "./recipes.js";
 import { startSite } from "./site.js";
 
-const browser = await chromiumForFile({ ignoreDefaultArgs: ["--disable-back-forward-cache"] });
+// The headless shell has no back/forward cache.
+const browser = await chromiumForFile({
+  executablePath: pathOf("chromium"),
+  ignoreDefaultArgs: ["--disable-back-forward-cache"],
+});
 
 /** The page logs its path with each message, and with each return from the cache. */
 const PAGE = `<script type="module">

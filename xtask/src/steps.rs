@@ -255,7 +255,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),
     Step::new("recipes", MeasuresTime, conformance::recipes,
         "the manual's JavaScript and bots: types, tokens, streamed answers and restarts; the browser's caches")
-        .needs(&[PAGES, PYTHON_PACKAGE]),
+        .needs(&[PAGES, CHROMIUM, PYTHON_PACKAGE]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
