@@ -138,6 +138,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - { series: 'wingbeat_channels_history_evictions_total{job="wingbeat", instance="bad"}', values: 0 0 5x9 }
+      - { series: 'wingbeat_channels_history_evictions_total{job="wingbeat", instance="good"}', values: 3x11 }
+    alert_rule_test:
+      - { alertname: WingbeatHistoryFull, eval_time: 1m }
+      - alertname: WingbeatHistoryFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: A history drops messages early, so clients that reconnect get more gaps. The log of the node names the limit to raise.
+
+  - interval: 1m
+    input_series:
       - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="200"}', values: 0+90x30 }
       - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="503"}', values: 0+10x30 }
       - { series: 'wingbeat_channels_api_calls_total{job="good", status="200"}', values: 0+80x30 }

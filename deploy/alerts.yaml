@@ -68,6 +68,12 @@ groups:
         annotations:
           summary: Connected clients were told that they may have missed messages.
 
+      - alert: WingbeatHistoryFull
+        expr: increase(wingbeat_channels_history_evictions_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A history drops messages early, so clients that reconnect get more gaps. The log of the node names the limit to raise.
+
       - alert: WingbeatApiFails
         expr: |
           sum by (job) (rate(wingbeat_channels_api_calls_total{status=~"5.."}[5m]))

@@ -13,7 +13,7 @@ use wingbeat_phoenix::{Topic, TopicPattern, events};
 
 use super::kept::Kept;
 use super::marks::{Marks, PositionCheck};
-use super::memory::{HistoryMemory, KeptRecord, Losses};
+use super::memory::{Eviction, HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
 use super::options::{History, HistoryKind};
 use super::replayed::ReplayCache;
@@ -32,6 +32,13 @@ const BYTES_PER_STEP: usize = 64 << 10;
 /// Identifies one of the histories of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HistoryId(usize);
+
+impl HistoryId {
+    /// The index of the history among the [`Patterns`].
+    pub(super) fn index(self) -> usize {
+        self.0
+    }
+}
 
 /// Which topics have a history; the first pattern that matches counts.
 #[derive(Clone, Debug)]
@@ -133,9 +140,9 @@ impl LogState {
         age: Duration,
         place: LogPlace,
         now: Moment,
-    ) {
+    ) -> Option<Eviction> {
         self.last = place;
-        let Some(HistoryId(index)) = history else { return };
+        let HistoryId(index) = history?;
         match &mut self.kept[index] {
             Kept::Messages(memory) => memory.add(broadcast, age, now.instant),
             Kept::Revocations(revocations) => {
@@ -143,6 +150,7 @@ impl LogState {
                 if let Some((key, revocation)) = Revocation::read(broadcast.topic(), broadcast.payload(), sent_at) {
                     revocations.merge(&key, revocation, RevocationSource::Message(place.offset), now);
                 }
+                None
             }
         }
     }
@@ -244,8 +252,8 @@ impl LogState {
     }
 
     /// Drops the oldest messages of the largest history until all checkpoints fit into the log's share of the broker.
-    /// Returns whether that was necessary.
-    pub(super) fn shorten(&mut self) -> bool {
+    /// Returns how many it has dropped.
+    pub(super) fn shorten(&mut self) -> u64 {
         let segment = self.checkpoints.small_segment().unwrap_or(usize::MAX);
         let revocation_bytes = self.revocations().map_or(0, |revocations| revocations.bytes());
         let max_bytes = segment - revocation_bytes.min(self.checkpoints.max_revocation_bytes());
@@ -254,15 +262,15 @@ impl LogState {
             memory.limit_losses(max_bytes / count);
         }
 
-        let mut has_shortened = false;
+        let mut dropped = 0;
         while self.bytes() - revocation_bytes > max_bytes {
             let Some(largest) = self.memories().max_by_key(|memory| memory.bytes()) else { break };
             if !largest.shorten() {
                 break;
             }
-            has_shortened = true;
+            dropped += 1;
         }
-        has_shortened
+        dropped
     }
 
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,

@@ -34,6 +34,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("wingbeat_channels_recovered_messages_total", "Messages that joining clients got from a history"),
     ("wingbeat_channels_rate_limited_total", "Connects, joins and messages beyond a rate limit, by result"),
     ("wingbeat_channels_gaps_total", "Gaps in a history that joined clients were told of"),
+    ("wingbeat_channels_history_evictions_total", "Messages that histories dropped early for lack of space"),
     ("wingbeat_channels_shared_log_losses_total", "Times that this node found messages of the shared log lost"),
     (API_CALLS, "Calls of the HTTP API, by the status of the response"),
 ];
@@ -123,6 +124,7 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
         ("wingbeat_channels_presences_unheard_total", before.presences_unheard, after.presences_unheard),
         ("wingbeat_channels_recovered_messages_total", before.recovered_messages, after.recovered_messages),
         ("wingbeat_channels_gaps_total", before.gaps, after.gaps),
+        ("wingbeat_channels_history_evictions_total", before.history_evictions, after.history_evictions),
         ("wingbeat_channels_shared_log_losses_total", before.shared_log_losses, after.shared_log_losses),
     ] {
         counter!(name).increment(after - before);

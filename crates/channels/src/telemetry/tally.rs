@@ -120,6 +120,9 @@ figures! {
     recovered_messages,
     /// The memory that histories take now, in bytes.
     history_bytes,
+    /// Messages that histories have dropped before their age limit, because of their
+    /// [memory limit](crate::History::with_max_bytes) or because the shared log is too small.
+    history_evictions,
     /// Broadcasts to topics with history that the node gave up, because the broker did not confirm them in time.
     broadcasts_given_up,
     /// Packets from Phoenix nodes that were dropped, and broadcasts that could not be sent to them. The log says why.

@@ -5,11 +5,13 @@
 //! workers could deliver in different orders.
 //!
 //! The other files add methods to the feed. `reading` adds the entries of the shared log, `strays` records the
-//! broadcasts that bypass it, `sizing` keeps the log within its size, and `revoking` checks tokens.
+//! broadcasts that bypass it, `sizing` keeps the log within its size, `evictions` reports full histories, and `revoking`
+//! checks tokens.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
 //! *share* is the number of bytes that it may take in the broker.
 
+mod evictions;
 mod reading;
 mod revoking;
 mod sizing;
@@ -24,6 +26,7 @@ use bytes::Bytes;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use wingbeat_phoenix::{Payload, Topic};
 
+use self::evictions::EvictionWarnings;
 pub(super) use self::reading::EntryTiming;
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
@@ -58,6 +61,7 @@ pub(crate) struct Feed {
     strays: Mutex<BypassReports>,
     /// Set once the node has warned that the shared log is too small for the histories.
     has_shortened: AtomicBool,
+    eviction_warnings: EvictionWarnings,
     /// The largest entry that the log's share allows. It is a copy, so that senders need not lock `state`.
     max_entry_bytes: AtomicUsize,
 }
@@ -100,6 +104,7 @@ impl Feed {
     pub(crate) fn new(patterns: Patterns, source: FeedSource, context: Arc<BroadcastContext>, now: Instant) -> Self {
         Self {
             state: Mutex::new(source.new_state(&patterns, 0, &context, now)),
+            eviction_warnings: EvictionWarnings::new(&patterns),
             patterns,
             context,
             source,
@@ -188,7 +193,9 @@ impl Feed {
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
-        state.add(Some(history), &broadcast, Duration::ZERO, position.place, now);
+        if let Some(eviction) = state.add(Some(history), &broadcast, Duration::ZERO, position.place, now) {
+            self.report_eviction(history, eviction, now);
+        }
         // Discard the logouts and kicks that a revocation asks for. On a single node, the API sends them itself next.
         if let Some(revocations) = state.revocations() {
             revocations.take_removals();

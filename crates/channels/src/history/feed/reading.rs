@@ -204,7 +204,11 @@ impl Feed {
         let history = self.patterns.find_keeping(&topic, event);
         let stamp = Stamp { position, author, sent_at };
         let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);
-        state.add(history, &broadcast, age, place, now);
+        if let Some(eviction) = state.add(history, &broadcast, age, place, now)
+            && let Some(history) = history
+        {
+            self.report_eviction(history, eviction, now);
+        }
 
         let is_new_unkept = match &self.unkept {
             Some(unkept) if history.is_none() => unkept.lock().handle_message(sent_at),

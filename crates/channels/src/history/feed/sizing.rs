@@ -53,7 +53,11 @@ impl Feed {
         let of_share = state.checkpoints.small_segment().unwrap_or(usize::MAX);
         self.max_entry_bytes.store(of_broker.min(of_share), Ordering::Relaxed);
 
-        if state.shorten() && !self.has_shortened.swap(true, Ordering::Relaxed) {
+        let evicted = state.shorten();
+        if evicted > 0 {
+            self.context.telemetry.shared_tally().history_evictions.add(evicted);
+        }
+        if evicted > 0 && !self.has_shortened.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 share_bytes = state.checkpoints.share_bytes(),
                 needed_bytes = state.checkpoints.needed().max_bytes,

@@ -15,7 +15,8 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::time::{Duration, Instant};
+use std::num::NonZero;
+use std::time::{Duration, Instant, SystemTime};
 
 use hashbrown::HashTable;
 use slab::Slab;
@@ -53,6 +54,14 @@ pub(crate) struct HistoryMemory {
     /// The topics with broadcasts that have [bypassed the log](super::shared_log::strays), so that the history lacks
     /// them. These topics keep their other messages.
     pub(super) bypassed: Losses,
+}
+
+/// Messages that a history has dropped before their age limit, because of its memory limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Eviction {
+    pub(super) messages: NonZero<u64>,
+    /// When the newest of them was sent.
+    pub(super) sent_at: SystemTime,
 }
 
 /// An item of the heap that finds the oldest message: the topic in `slot` has no message before this offset and index.
@@ -100,12 +109,14 @@ impl HistoryMemory {
     }
 
     /// Adds the newest message, which has the age `age` already. Drops old messages that exceed the limits.
-    pub(crate) fn add(&mut self, broadcast: &Broadcast, age: Duration, now: Instant) {
-        let Some(stamp) = broadcast.stamp() else { return };
+    pub(crate) fn add(&mut self, broadcast: &Broadcast, age: Duration, now: Instant) -> Option<Eviction> {
+        let stamp = broadcast.stamp()?;
         self.push(broadcast.topic(), KeptRecord::new(broadcast, stamp, self.expiry(age, now)));
-        self.shrink();
+        // Expired messages go first, so that they do not count as evicted.
         self.expire(now);
+        let eviction = self.shrink();
         self.filled_bytes = self.bytes;
+        eviction
     }
 
     /// How many bytes have expired since the newest message came; 0 once all messages have expired.
@@ -125,9 +136,10 @@ impl HistoryMemory {
         self.bypassed.set_max_bytes(max_bytes);
     }
 
-    /// Takes one step towards dropping the oldest message. Call this in a loop. Returns `false` if there is none.
+    /// Drops the oldest message. Returns `false` if there is none.
     pub(super) fn shorten(&mut self) -> bool {
-        let has_message = self.drop_oldest_if(|_| true);
+        let mut has_message = false;
+        while !has_message && self.step_to_oldest(|_| has_message = true) {}
         self.filled_bytes = self.bytes;
         has_message
     }
@@ -146,8 +158,20 @@ impl HistoryMemory {
     }
 
     /// Drops the oldest messages until the history fits its limit of memory.
-    pub(crate) fn shrink(&mut self) {
-        while self.bytes() > self.limits.max_bytes && self.drop_oldest_if(|_| true) {}
+    #[inline]
+    pub(crate) fn shrink(&mut self) -> Option<Eviction> {
+        if self.bytes() > self.limits.max_bytes { self.evict() } else { None }
+    }
+
+    fn evict(&mut self) -> Option<Eviction> {
+        let mut messages = 0;
+        let mut sent_at = SystemTime::UNIX_EPOCH;
+        let mut note = |record: &KeptRecord| {
+            messages += 1;
+            sent_at = record.sent_at();
+        };
+        while self.bytes() > self.limits.max_bytes && self.step_to_oldest(&mut note) {}
+        Some(Eviction { messages: NonZero::new(messages)?, sent_at })
     }
 
     /// The messages of `topic` after the place `after` and up to `upto`, oldest first. `None` if some after `after` may
@@ -229,9 +253,17 @@ impl HistoryMemory {
         self.bytes += recent.bytes();
     }
 
+    /// As [`drop_oldest_if`](Self::drop_oldest_if), for any message. Calls `note` if this step drops one.
+    fn step_to_oldest(&mut self, note: impl FnOnce(&KeptRecord)) -> bool {
+        self.drop_oldest_if(|record| {
+            note(record);
+            true
+        })
+    }
+
     /// Drops the oldest message if `is_due` accepts it, or first repairs an outdated item at the top of the heap. Call
     /// this in a loop. Returns `false` if there is no message, or the oldest is not due.
-    fn drop_oldest_if(&mut self, is_due: impl Fn(&KeptRecord) -> bool) -> bool {
+    fn drop_oldest_if(&mut self, is_due: impl FnOnce(&KeptRecord) -> bool) -> bool {
         let Some(&top) = self.oldest.peek() else { return false };
         let Reverse(OldestMessage { slot, .. }) = top;
         let recent = &self.topics[slot as usize];

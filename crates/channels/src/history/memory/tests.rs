@@ -68,6 +68,29 @@ fn dropped_topics_take_an_eighth_of_the_memory_and_then_count_for_all() {
 }
 
 #[test]
+fn only_messages_that_the_memory_limit_drops_before_their_time_are_evicted() {
+    let small = History::new().with_max_bytes(10_000);
+    for (limits, seconds_apart, expected) in [
+        (small, 0, true),
+        (small.with_max_messages(3), 0, false),
+        (small, 100, false),
+        // Each message expires just when the next one needs its space.
+        (History::new().with_max_bytes(1_900), 301, false),
+    ] {
+        let mut memory = memory(limits);
+        let mut evicted = 0;
+        for offset in 1..=50 {
+            let now = memory.epoch + Duration::from_secs(offset * seconds_apart);
+            let message = broadcast("t", offset, Payload::Binary(vec![0; 1_000].into()));
+            evicted += memory.add(&message, Duration::ZERO, now).map_or(0, |eviction| eviction.messages.get());
+        }
+        let dropped = 50 - memory.all("t", place(50)).count() as u64;
+        assert!(dropped > 0);
+        assert_eq!(evicted, if expected { dropped } else { 0 }, "{limits:?}");
+    }
+}
+
+#[test]
 fn the_key_of_a_topic_stays_the_same() {
     assert_eq!(Losses::key("a"), 0xaf63_dc4c_8601_ec8c);
 }
