@@ -7,6 +7,10 @@
 //!
 //! A *member* is one joined channel of a client. A *position* names a message in the log, and a *gap* tells a client
 //! that it may have missed messages. A member that is not in step has a `Standing`: behind, ahead or paused.
+//!
+//! After a loss, all members are owed a gap, and the worker sends these in shares. No position may reach a member
+//! before its gap. So a topic's next message first sends the gaps of that topic, and heartbeats get no position until
+//! the last share is sent.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::iter::from_fn;
@@ -18,6 +22,7 @@ use wingbeat_phoenix::Topic;
 use super::authors::Authors;
 use super::feed::Feed;
 use super::marks::PositionCheck;
+use super::owed_gaps::{ListedMember, OwedGaps};
 use super::queue::{FeedItem, Serial};
 use super::standings::{AheadMember, Standing, Standings};
 use crate::delivery::{Author, Broadcast, LogPlace, Member, MemberId, Position, Stamp};
@@ -33,11 +38,14 @@ pub(crate) trait MemberSink {
     /// read.
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member>;
 
-    /// Tells a client that it has missed messages before `at`.
-    fn send_gap(&mut self, topic: &Topic, member: &Member, at: Position);
+    /// Tells these members of `topic` that they have missed messages before `at`.
+    fn send_gap(&mut self, topic: &Topic, members: &[Member], at: Position);
 
     /// All members that get positions.
-    fn with_positions(&mut self) -> Vec<(Topic, Member)>;
+    fn with_positions(&self) -> Vec<ListedMember>;
+
+    /// The members of `topic` that get positions.
+    fn with_positions_in(&self, topic: &Topic) -> Vec<Member>;
 }
 
 /// How far one worker has delivered the messages of histories, and which of its members are behind or ahead of that;
@@ -46,6 +54,8 @@ pub(crate) trait MemberSink {
 pub(crate) struct WorkerProgress {
     delivered: Cell<Option<Position>>,
     standings: RefCell<Standings>,
+    /// Set from a loss until the last share of its gaps is sent.
+    owed_gaps: RefCell<Option<OwedGaps>>,
     /// Whether a timer will call `handle_timeout`.
     has_timer: Cell<bool>,
     /// The members that have joined again lately, by the sender id that their earlier messages carry.
@@ -59,9 +69,9 @@ impl WorkerProgress {
     }
 
     /// The position up to which a client with these `channels` has got all messages. `None` if one of them is behind or
-    /// ahead of the worker.
+    /// ahead of the worker, or may be owed a gap.
     pub(crate) fn position(&self, feed: &Feed, channels: RangeInclusive<MemberId>) -> Option<Position> {
-        if self.are_in_step(channels) { self.delivered(feed) } else { None }
+        if self.are_in_step(channels) && !self.owes_gaps() { self.delivered(feed) } else { None }
     }
 
     /// Whether these members are at the position that the worker has delivered.
@@ -69,24 +79,46 @@ impl WorkerProgress {
         !self.standings.borrow().has_any(members)
     }
 
-    /// Delivers the queue of the worker with this index. Items after `last` stay there.
-    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl MemberSink) {
+    /// Delivers the queue of the worker with this index. Items after `last` stay there. Returns whether the worker
+    /// must begin to [send gaps](Self::send_gaps).
+    #[must_use]
+    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl MemberSink) -> bool {
+        let mut must_begin = false;
         for (_, item) in feed.take_items(worker, last) {
             match item {
                 FeedItem::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
                 FeedItem::Passed(position) => self.move_to(position, feed, members),
                 FeedItem::Gap(upto) => {
                     self.release_overtaken(upto, feed, members);
-                    self.deliver_gap(upto, members);
+                    must_begin |= self.owe_gaps(upto);
                 }
                 FeedItem::Pause => self.delivered.set(None),
                 FeedItem::Resume(position) => {
                     // Clear all standings first, so that the gap reaches every member.
                     self.standings.take();
-                    self.deliver_gap(position, members);
+                    must_begin |= self.owe_gaps(position);
                 }
             }
         }
+        must_begin
+    }
+
+    /// Sends the gaps that up to `count` members are owed. Returns whether it must be called again.
+    #[must_use]
+    pub(crate) fn send_gaps(&self, count: usize, members: &mut impl MemberSink) -> bool {
+        let mut owed = self.owed_gaps.borrow_mut();
+        let Some(gaps) = &mut *owed else { return false };
+        let at = gaps.at;
+        let share = gaps.take_share(count, || members.with_positions());
+        let is_done = gaps.is_done();
+        if is_done {
+            *owed = None;
+        }
+        drop(owed);
+        for ListedMember { topic, member } in share {
+            self.send_owed_gap(&topic, vec![member], at, members);
+        }
+        !is_done
     }
 
     /// Moves past the messages that the worker with this index did not get, because it had no members for them. Call
@@ -115,14 +147,24 @@ impl WorkerProgress {
                 Some(_) if feed.state().marks.check(heard) == PositionCheck::Known => {
                     self.set(&topic, member, Some(Standing::Ahead { heard, check_at: None }));
                 }
-                Some(delivered) => members.send_gap(&topic, &member, delivered),
+                Some(delivered) => members.send_gap(&topic, &[member], delivered),
             }
         }
     }
 
-    /// Forgets that `member` was behind, ahead or paused, because it has left or is at the worker's position again.
+    /// Forgets a member that has left.
     pub(crate) fn forget(&self, member: MemberId) {
         self.standings.borrow_mut().remove(member);
+        if let Some(gaps) = &mut *self.owed_gaps.borrow_mut() {
+            gaps.handle_leave(member);
+        }
+    }
+
+    /// Notes that `member` is owed no gap for the losses so far, because its own position is checked instead.
+    pub(super) fn settle(&self, member: MemberId) {
+        if let Some(gaps) = &mut *self.owed_gaps.borrow_mut() {
+            gaps.settle_member(member);
+        }
     }
 
     /// The state of a member that is behind, ahead or paused; `None` if the member is at the position that the worker
@@ -136,7 +178,7 @@ impl WorkerProgress {
     pub(super) fn set(&self, topic: &Topic, member: Member, standing: Option<Standing>) {
         match standing {
             Some(standing) => self.standings.borrow_mut().insert(topic, member, standing),
-            None => self.forget(member.id),
+            None => drop(self.standings.borrow_mut().remove(member.id)),
         }
     }
 
@@ -172,6 +214,9 @@ impl WorkerProgress {
     }
 
     fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl MemberSink) {
+        if self.owes_gaps() {
+            self.send_gaps_of(broadcast.topic(), members);
+        }
         let Some(Stamp { position, author, .. }) = broadcast.stamp() else {
             members.send(broadcast, None);
             return;
@@ -188,15 +233,41 @@ impl WorkerProgress {
         self.delivered.set(Some(position));
     }
 
-    /// Sends a gap to all members that get positions. Skips those that already have the messages up to `upto`, or that
-    /// get them or a gap later.
-    fn deliver_gap(&self, upto: Position, members: &mut impl MemberSink) {
-        for (topic, member) in members.with_positions() {
-            if !self.excluded(&topic, upto.place, None).contains(member.id) {
-                members.send_gap(&topic, &member, upto);
-            }
-        }
+    fn owes_gaps(&self) -> bool {
+        self.owed_gaps.borrow().is_some()
+    }
+
+    /// Moves past a loss that ends at `upto`, for which all members are owed a gap. Returns `false` if the worker is
+    /// still sending the gaps of an earlier loss.
+    #[cold]
+    fn owe_gaps(&self, upto: Position) -> bool {
         self.delivered.set(Some(upto));
+        let mut owed = self.owed_gaps.borrow_mut();
+        if let Some(gaps) = &mut *owed {
+            gaps.handle_loss(upto);
+            return false;
+        }
+        *owed = Some(OwedGaps::new(upto));
+        true
+    }
+
+    /// Sends the gaps that the members of `topic` are owed.
+    #[cold]
+    fn send_gaps_of(&self, topic: &Topic, members: &mut impl MemberSink) {
+        let mut owed = self.owed_gaps.borrow_mut();
+        let Some(gaps) = &mut *owed else { return };
+        let at = gaps.at;
+        let to = gaps.take_topic(topic, || members.with_positions_in(topic));
+        drop(owed);
+        self.send_owed_gap(topic, to, at, members);
+    }
+
+    /// Skips the members that already have the messages up to `at`, or that get them or a gap later.
+    fn send_owed_gap(&self, topic: &Topic, mut to: Vec<Member>, at: Position, members: &mut impl MemberSink) {
+        let excluded = self.excluded(topic, at.place, None);
+        to.retain(|member| !excluded.contains(member.id));
+        drop(excluded);
+        members.send_gap(topic, &to, at);
     }
 
     /// Call this before the worker moves on to `next`. Members that were ahead of the worker, but are before `next`,
@@ -206,8 +277,9 @@ impl WorkerProgress {
             let state = feed.state();
             let is_same_log = state.knows(next) && state.marks.check(heard) == PositionCheck::Known;
             drop(state);
+            self.settle(member.id);
             if !is_same_log {
-                members.send_gap(&topic, &member, self.reached(feed).unwrap_or(next));
+                members.send_gap(&topic, &[member], self.reached(feed).unwrap_or(next));
             }
         }
     }

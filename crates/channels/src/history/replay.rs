@@ -67,6 +67,7 @@ impl Replay<'_> {
     ) -> MemberIndex {
         let Self { feed, progress, registry, topic, member } = *self;
         let index = registry.subscribe(topic, member, interest);
+        progress.settle(member.id);
         if let Some(author) = request.author {
             progress.note_author(author, member.id, now);
         }

@@ -9,6 +9,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::hooks::OwnTask;
@@ -21,6 +22,9 @@ use super::post;
 use super::recipient::Joiners;
 use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SOCKET, SlowPolicy, fastlane};
 use crate::history::{Feed, Replay, WorkerProgress};
+
+/// How many members get their gap in one turn, after the log has lost messages.
+const GAPS_PER_TURN: usize = 1_024;
 
 /// The members of one worker, and the state for delivering broadcasts, histories and changes of rooms to them.
 #[derive(Default)]
@@ -57,10 +61,13 @@ impl Deliveries {
                 None => fastlane::deliver(&removal.broadcast, registry, turn),
             },
             WorkerEvent::History(feed, last) => {
-                if let Some(last) = last.take() {
-                    progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn });
+                if let Some(last) = last.take()
+                    && progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn })
+                {
+                    self.send_gaps(&feed, turn);
                 }
             }
+            WorkerEvent::HistoryGaps(feed) => self.send_gaps(&feed, turn),
             WorkerEvent::HistoryTimeout(feed) => {
                 self.catch_up(&feed, turn);
                 let members = &mut HistoryMembers { feed: &feed, registry, turn };
@@ -88,6 +95,15 @@ impl Deliveries {
             WorkerEvent::Count(answer) => {
                 let _ = answer.send(registry.counts());
             }
+        }
+    }
+
+    /// Sends a share of the gaps that follow a loss, and leaves the rest to later turns.
+    #[cold]
+    fn send_gaps(&self, feed: &Arc<Feed>, turn: &mut Turn) {
+        let members = &mut HistoryMembers { feed, registry: &self.registry, turn };
+        if self.progress.send_gaps(GAPS_PER_TURN, members) {
+            post_after(yield_now(), WorkerEvent::HistoryGaps(feed.clone()), turn);
         }
     }
 }
@@ -164,13 +180,17 @@ impl Deliveries {
     /// has joined with a replay.
     pub(crate) fn start_timer(&self, feed: &Arc<Feed>, turn: &Turn) {
         let Some(at) = self.progress.take_timer() else { return };
-        let timeout = WorkerEvent::HistoryTimeout(feed.clone());
-        let workers = turn.workers().clone();
-        let worker = turn.worker();
-        tokio::spawn(OwnTask::new(async move {
-            sleep_until(at.into()).await;
-            // An error only means that the worker has ended.
-            let _ = post::event(&workers, worker, timeout);
-        }));
+        post_after(sleep_until(at.into()), WorkerEvent::HistoryTimeout(feed.clone()), turn);
     }
+}
+
+/// Posts `event` to the worker of `turn`, once this turn and `wait` have ended.
+fn post_after(wait: impl Future<Output = ()> + Send + 'static, event: WorkerEvent, turn: &Turn) {
+    let workers = turn.workers().clone();
+    let worker = turn.worker();
+    tokio::spawn(OwnTask::new(async move {
+        wait.await;
+        // An error only means that the worker has ended.
+        let _ = post::event(&workers, worker, event);
+    }));
 }

@@ -29,6 +29,8 @@ pub(super) enum WorkerEvent {
     History(Arc<Feed>, Arc<LastItem>),
     /// The timer has expired for clients that joined with a position that this node has not reached yet.
     HistoryTimeout(Arc<Feed>),
+    /// The worker must send the next share of the gaps that follow a loss.
+    HistoryGaps(Arc<Feed>),
 
     /// A room has made the snapshot for a joining channel. The channel must get each later change.
     Snapshot(Recipient),

@@ -10,7 +10,8 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::Turn;
 
 use crate::delivery::{self, Broadcast, DeliveryPath, Member, MemberId, Position, Registry, fastlane};
-use crate::history::{Excluded, Feed, MemberSink, gap};
+use crate::history::{Excluded, Feed, ListedMember, MemberSink, gap};
+use crate::serializers::SerializerSet;
 
 /// Gives the code for histories access to the members of one worker.
 pub(super) struct HistoryMembers<'a> {
@@ -27,25 +28,44 @@ impl MemberSink for HistoryMembers<'_> {
         congested.unwrap_or_default()
     }
 
-    fn send_gap(&mut self, topic: &Topic, member: &Member, at: Position) {
-        if let Some(message) = self.feed.context().position_message(topic, member.serializer, &gap(at)) {
-            self.feed.context().telemetry.tally(self.turn.worker()).gaps.increment();
-            self.turn.send_to(member.id.connection, &message);
+    fn send_gap(&mut self, topic: &Topic, members: &[Member], at: Position) {
+        let context = self.feed.context();
+        let mut serializers = SerializerSet::default();
+        for member in members {
+            serializers.insert(member.serializer);
+        }
+        for serializer in serializers {
+            if let Some(message) = context.position_message(topic, serializer, &gap(at)) {
+                let to = members.iter().filter(|member| member.serializer == serializer);
+                let sent = self.turn.send_many(to.map(|member| member.id.connection), &message);
+                context.telemetry.tally(self.turn.worker()).gaps.add(sent as u64);
+            }
         }
     }
 
-    fn with_positions(&mut self) -> Vec<(Topic, Member)> {
+    fn with_positions(&self) -> Vec<ListedMember> {
         let mut members = Vec::new();
         self.registry.for_each(|topic, member| {
-            if self.feed.context().serializers.sends_positions(member.serializer) {
-                members.push((topic.clone(), *member));
+            if self.gets_positions(member) {
+                members.push(ListedMember { topic: topic.clone(), member: *member });
             }
         });
         members
     }
+
+    fn with_positions_in(&self, topic: &Topic) -> Vec<Member> {
+        let select = |members: &delivery::TopicMembers| {
+            members.iter().filter(|member| self.gets_positions(member)).copied().collect()
+        };
+        self.registry.visit(topic, select).unwrap_or_default()
+    }
 }
 
 impl HistoryMembers<'_> {
+    fn gets_positions(&self, member: &Member) -> bool {
+        self.feed.context().serializers.sends_positions(member.serializer)
+    }
+
     /// Sends `broadcast` to `members`, and returns the congested members that must get it later from a replay.
     ///
     /// A route may drop broadcasts for slow clients. But a client that gets positions must not miss a message, because

@@ -78,8 +78,8 @@ fn rule(event: &WorkerEvent) -> (EventOrder, WhenInboxFull) {
         WorkerEvent::Listen(..) | WorkerEvent::LateReply(..) => (Next, Refuse),
         // A full inbox can accept these events, because each undoes an event that the worker has accepted before.
         WorkerEvent::Unlisten(..) | WorkerEvent::ForgetJoiner(..) => (Next, Accept),
-        // A full inbox can accept this event, because a worker has at most one such timer.
-        WorkerEvent::HistoryTimeout(..) => (Next, Accept),
+        // A full inbox can accept these events, because a worker has at most one of each.
+        WorkerEvent::HistoryTimeout(..) | WorkerEvent::HistoryGaps(..) => (Next, Accept),
         // A full inbox refuses this event, because callers may give up and ask again without limit. The total then
         // lacks the members of this worker.
         WorkerEvent::Count(..) => (Next, Refuse),

@@ -67,6 +67,8 @@ enum HistoryFault {
     ReadsForEver,
     /// A worker does not run its timer.
     NoTimer,
+    /// A worker sends only the first share of the gaps that follow a loss.
+    NoGapShares,
     /// A replay is not resumed when its client has read.
     NeverDrains,
     /// A node does not tell the others of entries that the log has lost.
@@ -101,7 +103,7 @@ enum HistoryFault {
     TrustsBounds,
 }
 
-const FAULTS: [HistoryFault; 10] = [
+const FAULTS: [HistoryFault; 11] = [
     HistoryFault::ForgetsAuthor,
     HistoryFault::EagerHeartbeat,
     HistoryFault::HidesGap,
@@ -109,6 +111,7 @@ const FAULTS: [HistoryFault; 10] = [
     HistoryFault::ReadsAnyLog,
     HistoryFault::ReadsForEver,
     HistoryFault::NoTimer,
+    HistoryFault::NoGapShares,
     HistoryFault::NeverDrains,
     HistoryFault::NoLossReport,
     HistoryFault::NoCatchUp,
@@ -149,10 +152,11 @@ struct HistoryCoverage {
     checkpoints: u64,
     checkpoint_bytes: u64,
     loss_reports: u64,
+    gap_shares: u64,
 }
 
 impl HistoryCoverage {
-    fn counts(self) -> [u64; 9] {
+    fn counts(self) -> [u64; 10] {
         [
             self.heard,
             self.recovered,
@@ -163,6 +167,7 @@ impl HistoryCoverage {
             self.announced_while_congested,
             self.caught_up,
             self.checkpoints,
+            self.gap_shares,
         ]
     }
 }
@@ -236,7 +241,8 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
             20..42 => drop(nodes[node].work(broker.as_mut(), world)),
             42..48 => nodes[node].turn(worker, 1, &mut clients, world),
             48..55 => nodes[node].turn(worker, usize::MAX, &mut clients, world),
-            55..78 => drop(clients[client].receive(&nodes, world)?),
+            55..57 => drop(nodes[node].send_gaps(worker, &mut clients, world)),
+            57..78 => drop(clients[client].receive(&nodes, world)?),
             78..90 => prepare(client, &mut clients, &nodes, world).join(&mut nodes, world),
             90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes),
             93..95 => clients[client].cut(&nodes, world),
@@ -304,7 +310,10 @@ fn pass_quiet_time(
         }
         while nodes.iter_mut().any(|node| node.work(broker.as_deref_mut(), world)) {}
         for node in &mut *nodes {
-            (0..node.workers.len()).for_each(|worker| node.turn(worker, usize::MAX, clients, world));
+            for worker in 0..node.workers.len() {
+                node.turn(worker, usize::MAX, clients, world);
+                while node.send_gaps(worker, clients, world) {}
+            }
         }
         for client in &mut *clients {
             while client.receive(nodes, world)? {}
@@ -326,17 +335,18 @@ fn each_client_hears_each_message_once_and_in_order_or_is_told_of_a_gap() {
     }
     let schedules = env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES);
     let threads = thread::available_parallelism().map_or(1, |count| count.get() as u64);
-    let add = |sum: [u64; 9], counts: [u64; 9]| std::array::from_fn(|index| sum[index] + counts[index]);
+    let add = |sum: [u64; 10], counts: [u64; 10]| std::array::from_fn(|index| sum[index] + counts[index]);
     let one = |seed| run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
     let some =
-        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 9], add);
+        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 10], add);
     let reach = thread::scope(|scope| {
         let running: Vec<_> = (0..threads).map(|thread| scope.spawn(move || some(thread))).collect();
         let results = running.into_iter().map(thread::ScopedJoinHandle::join);
-        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 9], add)
+        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 10], add)
     });
     println!(
-        "heard, recovered, gaps, ahead, lost ends, flushes, announced while congested, caught up, checkpoints: {reach:?}"
+        "heard, recovered, gaps, ahead, lost ends, flushes, announced while congested, caught up, checkpoints, \
+         shares of gaps: {reach:?}"
     );
     assert!(reach.iter().all(|count| *count * 50 > schedules), "something hardly ever happens: {reach:?}");
 }

@@ -30,6 +30,8 @@ pub(super) struct Worker {
     pub(super) progress: WorkerProgress,
     pub(super) registry: Registry,
     pub(super) timer: Option<Instant>,
+    /// Whether the worker must send another share of gaps.
+    has_gaps: bool,
     /// For each event in the worker's inbox, the number of the last queued item that the event delivers.
     events: VecDeque<Serial>,
 }
@@ -193,15 +195,29 @@ impl HistoryNode {
 
     /// Lets a worker handle its timer if that is due, and otherwise up to `most` events.
     pub(super) fn turn(&mut self, index: usize, most: usize, clients: &mut [HistoryClient], world: &HistoryWorld) {
-        let Worker { progress, registry, timer, events } = &mut self.workers[index];
+        let Worker { progress, registry, timer, has_gaps, events } = &mut self.workers[index];
         let mut members = WorkerConnections { registry, clients };
         if timer.take_if(|at| *at <= world.now).is_some() && !world.has(HistoryFault::NoTimer) {
             progress.catch_up(&self.feed, index, &mut members);
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
-        } else if let Some(last) = events.drain(..most.min(events.len())).next_back() {
-            progress.deliver(&self.feed, index, last, &mut members);
+        } else if let Some(last) = events.drain(..most.min(events.len())).next_back()
+            && progress.deliver(&self.feed, index, last, &mut members)
+        {
+            // The first share is empty, so that even the only member of a worker waits for its gap.
+            *has_gaps = progress.send_gaps(0, &mut members);
         }
+    }
+
+    /// Lets a worker send its next share of gaps, which has one member. Returns whether it had one to send.
+    pub(super) fn send_gaps(&mut self, index: usize, clients: &mut [HistoryClient], world: &mut HistoryWorld) -> bool {
+        let Worker { progress, registry, has_gaps, .. } = &mut self.workers[index];
+        if !*has_gaps || world.has(HistoryFault::NoGapShares) {
+            return false;
+        }
+        *has_gaps = progress.send_gaps(1, &mut WorkerConnections { registry, clients });
+        world.reach.gap_shares += 1;
+        true
     }
 
     /// A worker moves past the messages that it has skipped. Returns whether there were any.
@@ -253,13 +269,19 @@ impl MemberSink for WorkerConnections<'_> {
         members
     }
 
-    fn send_gap(&mut self, _: &Topic, member: &Member, at: Position) {
-        Self::find(self.clients, member).into_iter().for_each(|client| client.send_gap(at));
+    fn send_gap(&mut self, _: &Topic, members: &[Member], at: Position) {
+        for member in members {
+            Self::find(self.clients, member).expect("only members get gaps").send_gap(at);
+        }
     }
 
-    fn with_positions(&mut self) -> Vec<(Topic, Member)> {
+    fn with_positions(&self) -> Vec<ListedMember> {
         let mut members = Vec::new();
-        self.registry.for_each(|topic, member| members.push((topic.clone(), *member)));
+        self.registry.for_each(|topic, member| members.push(ListedMember { topic: topic.clone(), member: *member }));
         members
+    }
+
+    fn with_positions_in(&self, topic: &Topic) -> Vec<Member> {
+        self.registry.visit(topic, |members| members.as_slice().to_vec()).unwrap_or_default()
     }
 }
