@@ -32,6 +32,7 @@ pub struct Users {
     target: Target,
     protocol: Protocol,
     connections_each: usize,
+    topics_each: usize,
     /// The users who are connected. Those before them have disconnected.
     connected: Range<usize>,
     /// The connections, in the order of their users.
@@ -43,12 +44,18 @@ pub struct Users {
 impl Users {
     /// Creates the load without users. `connect` adds them.
     pub fn new(target: Target, protocol: Protocol) -> Self {
-        Self { target, protocol, connections_each: 1, connected: 0..0, streams: Vec::new(), sent: 0 }
+        Self { target, protocol, connections_each: 1, topics_each: 1, connected: 0..0, streams: Vec::new(), sent: 0 }
     }
 
     /// Gives each user `count` connections, so that a notification is a broadcast. Call it before `connect`.
     pub fn with_connections_each(self, count: usize) -> Self {
         Self { connections_each: count, ..self }
+    }
+
+    /// Lets each user of Wingbeat join `count` topics of their own: the inbox, and others that match `inbox:{sub}:*`.
+    /// Call it before `connect`.
+    pub fn with_topics_each(self, count: usize) -> Self {
+        Self { topics_each: count, ..self }
     }
 
     /// Connects `count` users whom the server has not seen before.
@@ -58,7 +65,11 @@ impl Users {
     pub fn connect(&mut self, count: usize) -> io::Result<()> {
         let new = self.connected.end..self.connected.end + count;
         for users in Vec::from_iter(new.flat_map(|user| repeat_n(user, self.connections_each))).chunks(CONNECTING) {
-            self.streams.extend(self.protocol.connect(&self.target, users)?);
+            let mut streams = self.protocol.connect(&self.target, users)?;
+            for number in 1..self.topics_each {
+                protocol::join_further_topic(&mut streams, users, number)?;
+            }
+            self.streams.extend(streams);
         }
         self.connected.end += count;
         Ok(())

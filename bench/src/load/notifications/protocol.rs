@@ -54,7 +54,7 @@ impl Protocol {
         match self {
             Self::SocketIo => (SOCKET_IO_PATH.into(), packet(CONNECT, &json!({ "token": token }))),
             Self::Nchan => (format!("{NCHAN_PATH}&topic={}", inbox(user)), Vec::new()),
-            _ => (format!("{SOCKET_PATH}&token={token}"), join_frame_with(&inbox(user), &json!({ "phx_history": {} }))),
+            _ => (format!("{SOCKET_PATH}&token={token}"), join_with_history(&inbox(user))),
         }
     }
 
@@ -71,12 +71,7 @@ impl Protocol {
                 let answer = Answer::receive(stream)?;
                 answer.expect(json_after(CONNECT, &answer)["pid"].is_string())
             }
-            Self::Wingbeat => {
-                Answer::receive(stream)?.check_reply(&inbox(user), None)?;
-                let answer = Answer::receive(stream)?;
-                let message = answer.message().unwrap_or_default();
-                answer.expect(message[3] == "phx_history" && message[4]["kept"] != false)
-            }
+            Self::Wingbeat => check_join_with_history(stream, &inbox(user)),
         }
     }
 
@@ -96,6 +91,26 @@ impl Protocol {
             }
         })
     }
+}
+
+/// Lets each of these users of Wingbeat join their topic with this number, at the same time.
+pub(super) fn join_further_topic(streams: &mut [TcpStream], users: &[usize], number: usize) -> io::Result<()> {
+    let topics = Vec::from_iter(users.iter().map(|&user| format!("{}:{number}", inbox(user))));
+    for (stream, topic) in streams.iter_mut().zip(&topics) {
+        stream.write_all(&join_with_history(topic))?;
+    }
+    streams.iter_mut().zip(&topics).try_for_each(|(stream, topic)| check_join_with_history(stream, topic))
+}
+
+fn join_with_history(topic: &str) -> Vec<u8> {
+    join_frame_with(topic, &json!({ "phx_history": {} }))
+}
+
+fn check_join_with_history(stream: &mut TcpStream, topic: &str) -> io::Result<()> {
+    Answer::receive(stream)?.check_reply(topic, None)?;
+    let answer = Answer::receive(stream)?;
+    let message = answer.message().unwrap_or_default();
+    answer.expect(message[3] == "phx_history" && message[4]["kept"] != false)
 }
 
 #[cfg(test)]

@@ -36,9 +36,11 @@ enum Cell {
     Broadcast,
     Connect,
     Memory,
+    /// The memory of a user with this many topics. Only the builds of Wingbeat take part.
+    Topics(usize),
 }
 
-const CELLS: [(&str, Cell); 8] = [
+const CELLS: [(&str, Cell); 11] = [
     ("single, 1 in flight", Cell::Notify(Calls::Single)),
     ("single, 16 in flight", Cell::Notify(Calls::Parallel)),
     ("new connection, curl", Cell::Notify(Calls::Curl)),
@@ -47,6 +49,9 @@ const CELLS: [(&str, Cell); 8] = [
     ("broadcast to 1000", Cell::Broadcast),
     ("connect and join", Cell::Connect),
     ("memory of a user", Cell::Memory),
+    ("topics of a user: 1", Cell::Topics(1)),
+    ("topics of a user: 5", Cell::Topics(5)),
+    ("topics of a user: 10", Cell::Topics(10)),
 ];
 
 pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
@@ -54,12 +59,15 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     if cells.is_empty() {
         return Ok(());
     }
-    let contenders = servers::contenders(suite)?;
+    let mut contenders = servers::builds(suite)?;
+    if cells.iter().any(|(_, cell)| !matches!(cell, Cell::Topics(_))) {
+        contenders.extend(servers::others(suite)?);
+    }
     let results = Results::begin("notifications", suite.format);
     for (name, cell) in cells {
         let contenders = Vec::from_iter(contenders.iter().filter(|contender| cell.applies_to(contender.protocol)));
-        if cell == Cell::Memory {
-            results.push(name, "bytes", &memory(&contenders, suite, placement)?);
+        if let Some(topics) = cell.memory_topics() {
+            results.push(name, "bytes", &memory(topics, &contenders, suite, placement)?);
             continue;
         }
         let (servers, brokers) = cpu(cell, &contenders, suite, placement)?;
@@ -102,14 +110,14 @@ fn cpu(
     Ok((servers, brokers))
 }
 
-/// Measures the bytes of resident memory for one user.
-fn memory(contenders: &[&Contender], suite: &Suite, placement: Placement) -> io::Result<Vec<Series>> {
+/// Measures the bytes of resident memory for one user with this many topics.
+fn memory(topics: usize, contenders: &[&Contender], suite: &Suite, placement: Placement) -> io::Result<Vec<Series>> {
     let mut servers = Vec::new();
     for contender in contenders {
         let mut series = Series::new(&contender.program);
         for _ in 0..suite.rounds.min(MAX_MEMORY_ROUNDS) {
-            let running = contender.start_for_memory(placement)?;
-            let memory = Users::new(running.target(), contender.protocol).memory(MEMORY_USERS);
+            let running = contender.start_for_memory(topics, placement)?;
+            let memory = Users::new(running.target(), contender.protocol).with_topics_each(topics).memory(MEMORY_USERS);
             series.rounds.push(memory.map_err(|error| contender.blame(&error))?.bytes_each);
         }
         servers.push(series);
@@ -119,7 +127,21 @@ fn memory(contenders: &[&Contender], suite: &Suite, placement: Placement) -> io:
 
 impl Cell {
     fn applies_to(self, protocol: Protocol) -> bool {
-        !matches!((self, protocol), (Self::Notify(Calls::Batch), Protocol::Nchan) | (Self::Memory, Protocol::Floor))
+        match self {
+            Self::Notify(Calls::Batch) => protocol != Protocol::Nchan,
+            Self::Memory => protocol != Protocol::Floor,
+            Self::Topics(_) => protocol == Protocol::Wingbeat,
+            Self::Notify(_) | Self::Broadcast | Self::Connect => true,
+        }
+    }
+
+    /// The number of topics of each user, if this cell measures memory.
+    fn memory_topics(self) -> Option<usize> {
+        match self {
+            Self::Memory => Some(1),
+            Self::Topics(topics) => Some(topics),
+            Self::Notify(_) | Self::Broadcast | Self::Connect => None,
+        }
     }
 
     /// Connects the users of this cell, and warms the server up.
@@ -135,7 +157,7 @@ impl Cell {
                 users.connect(1)?;
                 users.notify(Calls::Single, WARM_UP_BROADCASTS, MAX_WARM_UP)?;
             }
-            Self::Connect | Self::Memory => {
+            Self::Connect | Self::Memory | Self::Topics(_) => {
                 for _ in 0..WARM_UP_TURNS {
                     users.connect(CONNECTS)?;
                     users.disconnect();
@@ -151,7 +173,7 @@ impl Cell {
         match self {
             Self::Notify(calls) => users.notify(calls, usize::MAX, duration),
             Self::Broadcast => users.notify(Calls::Single, usize::MAX, duration),
-            Self::Connect | Self::Memory => users.connect(CONNECTS).map(|()| CONNECTS),
+            Self::Connect | Self::Memory | Self::Topics(_) => users.connect(CONNECTS).map(|()| CONNECTS),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::suite::server::{Placement, Server, free_address};
 use crate::suite::{Peers, Suite};
 
 const SERVE: &[&str] = &["serve", "--allow", "inbox:{sub}", "--history", "inbox:*"];
+const ALLOW_FURTHER_TOPICS: &str = "--allow=inbox:{sub}:*";
 const SOCKET_IO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/server.js");
 const BUN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bun/server.js");
 const NGINX: &str = "/usr/sbin/nginx";
@@ -21,25 +22,27 @@ const NGINX_CONFIG: &str = include_str!("../../../nchan/nginx.conf");
 const API_RATE: &str = "1000000/s";
 
 /// A server to compare.
+#[derive(Clone)]
 pub(super) struct Contender {
     pub(super) program: Program,
     pub(super) protocol: Protocol,
     has_redis: bool,
 }
 
-/// Our server, and those that the options select.
-pub(super) fn contenders(suite: &Suite) -> io::Result<Vec<Contender>> {
-    let contender = |program: Program, arguments: &[&str], protocol| Contender {
-        program: program.with(&program.name, arguments),
-        protocol,
-        has_redis: suite.has_redis,
-    };
+/// Our server, and the other builds of it that the options name.
+pub(super) fn builds(suite: &Suite) -> io::Result<Vec<Contender>> {
     let ours = Program::new(Kind::Ours, "wingbeat", programs::wingbeat(suite)?);
-    let mut all = vec![contender(ours, SERVE, Protocol::Wingbeat)];
+    let mut all = vec![Contender::new(&ours, SERVE, Protocol::Wingbeat, suite)];
     for build in programs::baseline(suite, "wingbeat").into_iter().chain(programs::others(suite)) {
         let arguments = if build.arguments.is_empty() { SERVE } else { &[] };
-        all.push(contender(build, arguments, Protocol::Wingbeat));
+        all.push(Contender::new(&build, arguments, Protocol::Wingbeat, suite));
     }
+    Ok(all)
+}
+
+/// The other servers that the options select.
+pub(super) fn others(suite: &Suite) -> io::Result<Vec<Contender>> {
+    let mut all = Vec::new();
     let is_selected = |name: &str| {
         let is_named = suite.beside.is_empty() || suite.beside.iter().any(|named| named.eq_ignore_ascii_case(name));
         is_named && !suite.has_redis
@@ -50,17 +53,21 @@ pub(super) fn contenders(suite: &Suite) -> io::Result<Vec<Contender>> {
         ("Socket.IO", "node".into(), &[SOCKET_IO], Protocol::SocketIo),
     ] {
         if is_selected(name) && suite.peers != Peers::None {
-            all.push(contender(Program::new(Kind::Peer, name, path), arguments, protocol));
+            all.push(Contender::new(&Program::new(Kind::Peer, name, path), arguments, protocol, suite));
         }
     }
     if is_selected("floor") {
         let floor = Program::new(Kind::Floor, "floor", programs::build("floor", &[])?);
-        all.push(contender(floor, &["--notifications"], Protocol::Floor));
+        all.push(Contender::new(&floor, &["--notifications"], Protocol::Floor, suite));
     }
     Ok(all)
 }
 
 impl Contender {
+    fn new(program: &Program, arguments: &[&str], protocol: Protocol, suite: &Suite) -> Self {
+        Self { program: program.with(&program.name, arguments), protocol, has_redis: suite.has_redis }
+    }
+
     pub(super) fn start(&self, placement: Placement) -> io::Result<Running> {
         self.start_as(&mut Command::new(&self.program.path), placement)
     }
@@ -68,9 +75,13 @@ impl Contender {
     /// Starts the server so that its resident memory is what it uses. With huge pages, the first users would make
     /// megabytes resident, which later users fill. And mimalloc would keep a table that the server has outgrown for
     /// some seconds, so the result would depend on the moment of the measurement.
-    pub(super) fn start_for_memory(&self, placement: Placement) -> io::Result<Running> {
+    pub(super) fn start_for_memory(&self, topics: usize, placement: Placement) -> io::Result<Running> {
+        let mut contender = self.clone();
+        if topics > 1 {
+            contender.program.arguments.push(ALLOW_FURTHER_TOPICS.into());
+        }
         let settings = [("MIMALLOC_ALLOW_THP", "0"), ("MIMALLOC_PURGE_DELAY", "0")];
-        self.start_as(Command::new(&self.program.path).envs(settings), placement)
+        contender.start_as(Command::new(&self.program.path).envs(settings), placement)
     }
 
     fn start_as(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
