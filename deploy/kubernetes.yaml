@@ -14,8 +14,8 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: wingbeat }
     spec:
-      # The pause before SIGTERM takes 5 s, and the server ends within 5 s more.
-      terminationGracePeriodSeconds: 15
+      # The pause before SIGTERM takes 5 s, WINGBEAT_DRAIN_TIME 20 s, and the server ends within 3 s more.
+      terminationGracePeriodSeconds: 35
       automountServiceAccountToken: false
       enableServiceLinks: false
       topologySpreadConstraints:
@@ -34,6 +34,8 @@ spec:
             - { name: WINGBEAT_LISTEN, value: "[::]:4000" }
             - { name: WINGBEAT_API_LISTEN, value: "[::]:4001" }
             - { name: WINGBEAT_LOG_FORMAT, value: json }
+            # A node that stops sends its clients to the others over this time. Remove it if you run only one replica.
+            - { name: WINGBEAT_DRAIN_TIME, value: 20s }
             # Without a CPU limit, the default is a worker for each core of the machine.
             - { name: WINGBEAT_THREADS, value: "2" }
             # Each user has an inbox that keeps missed messages. Separate further patterns with spaces.

@@ -93,7 +93,17 @@ describe("the folder deploy", { concurrency: true }, () => {
     await api(service("wingbeat-api"), "broadcast", message);
     await eventually("the user has the message", () => user.all("inbox:7", "shipped").length === 1);
     await assert.rejects(api(service("wingbeat"), "broadcast", message), { actual: 404 });
+    user.socket.close();
     assert.equal(await server.stop("SIGTERM"), 0);
+  });
+
+  test("the manifest and the manual's unit for several nodes give a node the time to drain", async () => {
+    const { spec } = objects.find(({ kind }) => kind === "Deployment").spec.template;
+    const [{ env, lifecycle }] = spec.containers;
+    const drainSeconds = Number(/^(\d+)s$/.exec(env.find(({ name }) => name === "WINGBEAT_DRAIN_TIME").value)[1]);
+    assert.ok(spec.terminationGracePeriodSeconds > lifecycle.preStop.sleep.seconds + drainSeconds + 3);
+    const [, drain, timeout] = /--drain-time (\d+)s\n[^`]*^TimeoutStopSec=(\d+)$/m.exec(await read("../docs/guide/deploy.md"));
+    assert.ok(Number(timeout) > Number(drain) + 3);
   });
 
   test("the rules and the dashboard ask only for series that a server exports", limit, async (t) => {

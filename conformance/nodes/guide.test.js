@@ -38,7 +38,9 @@ const env = Object.fromEntries(settings.trim().split("\n").map((line) => line.sp
 class Unit {
   /** @param {number} port @param {string} nats */
   constructor(port, nats) {
-    this.text = block("ExecStartPost=").replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
+    const text = block("ExecStartPost=").replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
+    // A shorter drain time keeps the test short.
+    this.text = text.replace(/--drain-time \d+s/, "--drain-time 2s");
   }
 
   /** @param {string} key */

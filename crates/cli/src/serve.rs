@@ -5,6 +5,7 @@
 //! `rules`, the summary of the settings that the command prints.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use clap::Args;
 use wingbeat::ApiOptions;
@@ -19,6 +20,7 @@ use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
 use crate::metrics::{self, Exporter};
 use crate::nodes::BrokerArgs;
+use crate::seconds::timeout_seconds;
 use crate::secret::{Secret, all_keys};
 use crate::shutdown::{self, StopSignals};
 use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
@@ -33,6 +35,10 @@ pub(crate) struct Serve {
     check: bool,
     #[command(flatten)]
     listen: Listen,
+    /// At a shutdown, closes the connections evenly over this time, so that the other nodes get the clients gradually;
+    /// the process ends at most 3 s later; not for a lone server
+    #[arg(long, value_name = "TIME", env = "WINGBEAT_DRAIN_TIME", value_parser = timeout_seconds)]
+    drain_time: Option<Duration>,
     /// Leaves out the chat, which is open to everybody: its page, its login and its socket
     #[arg(long, env = "WINGBEAT_NO_CHAT")]
     no_chat: bool,
@@ -92,6 +98,10 @@ impl Serve {
         if let Some(address) = metrics {
             rules.push(format!("metrics: {address}"));
         }
+        let drain_time = self.drain_time.unwrap_or_default();
+        if !drain_time.is_zero() {
+            rules.push(format!("drain time: {} s", drain_time.as_secs_f64()));
+        }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             if self.check {
@@ -106,7 +116,7 @@ impl Serve {
             if let Some(watch) = certificate_watch {
                 watch.start()?;
             }
-            serve(self.checked(config, rules)?, exporter).await
+            serve(self.checked(config, rules)?, exporter, drain_time).await
         })
     }
 
@@ -198,7 +208,7 @@ fn inspector_address(place: &str, access: &Access) -> String {
     }
 }
 
-async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result<(), BoxError> {
+async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>, drain_time: Duration) -> Result<(), BoxError> {
     let CheckedServer { endpoint, transport, application, api_keys, has_api_listener, realtime, inspect, rules } =
         checked;
     let mut reload = Signals::new([Signal::Hangup])?;
@@ -256,7 +266,7 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         exporting.abort();
         let _ = exporting.await;
     }
-    shutdown::drain(running, stop_signals).await;
+    shutdown::drain(running, drain_time, stop_signals).await;
     Ok(())
 }
 

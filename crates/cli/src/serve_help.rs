@@ -113,6 +113,7 @@ const GROUPS: &[Group] = &[
             "postgres",
             "cluster",
             "routing",
+            "drain_time",
             "broker_ca",
             "broker_insecure",
             "nats_credentials",

@@ -29,11 +29,12 @@ impl StopSignals {
     }
 }
 
-/// Closes all connections within `DRAIN_TIME`, or immediately if another signal arrives. Clients are told to reconnect.
-pub(crate) async fn drain(mut running: Running, mut signals: StopSignals) {
+/// Closes the connections evenly over `spread`, and ends within `DRAIN_TIME` more, or immediately if another signal
+/// arrives. Clients are told to reconnect.
+pub(crate) async fn drain(mut running: Running, spread: Duration, mut signals: StopSignals) {
     tracing::info!(connections = running.connections(), "shutting down: closing all connections");
     let is_hurried = tokio::select! {
-        () = running.drain(Drain::default().with_within(DRAIN_TIME)) => false,
+        () = running.drain_over(spread, Drain::default().with_within(DRAIN_TIME)) => false,
         () = signals.recv() => true,
     };
     if is_hurried {

@@ -135,6 +135,13 @@ pub trait Handler: Any + Send {
     fn socket_id(&self) -> Option<&str> {
         None
     }
+
+    /// For long polling: whether the client needs new HTTP requests to go on, so that the server cannot serve it once
+    /// its listeners are closed.
+    #[doc(hidden)]
+    fn needs_listener(&self) -> bool {
+        false
+    }
 }
 
 /// The names of the handlers for which a warning was logged. A single flag would not be enough, because all types that

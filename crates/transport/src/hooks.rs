@@ -128,10 +128,11 @@ impl Workers {
         self.inbox(worker).post_always(Command::Barrier)
     }
 
-    /// Whether a drain or shutdown has begun.
+    /// Whether the server has stopped accepting connections, because it will end.
     #[must_use]
     pub fn is_shutting_down(&self) -> bool {
-        self.closing.borrow().by.is_some()
+        let closing = self.closing.borrow();
+        closing.has_spread || closing.by.is_some()
     }
 
     /// The time that a drain or shutdown still has; `None` if none has begun.

@@ -152,6 +152,10 @@ impl Handler for SessionHandler {
     fn socket_id(&self) -> Option<&str> {
         self.handler.socket_id()
     }
+
+    fn needs_listener(&self) -> bool {
+        true
+    }
 }
 
 impl Drop for SessionHandler {

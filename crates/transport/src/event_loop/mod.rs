@@ -619,7 +619,7 @@ impl EventLoop {
     /// Closes connections if the server shuts down.
     fn shut_down(&mut self, now: Instant) {
         if let Some(order) = self.shutdown.take_order() {
-            if let ShutdownOrder::Drain { .. } = order {
+            if let ShutdownOrder::Drain { .. } | ShutdownOrder::Spread(_) = order {
                 self.acceptors.accept_the_last(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
             }
             self.acceptors.end(self.turn.poller.registry());

@@ -13,7 +13,7 @@ use crate::clock;
 
 /// The minimum time for the task that runs after all workers have ended, even if the deadline of the shutdown has
 /// passed.
-const MIN_TIME: Duration = Duration::from_secs(1);
+pub(super) const MIN_TIME: Duration = Duration::from_secs(1);
 
 type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 

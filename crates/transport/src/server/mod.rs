@@ -19,6 +19,7 @@ mod reserve;
 pub(crate) mod running;
 pub(crate) mod service_hold;
 pub(crate) mod shutdown;
+mod spread;
 pub(crate) mod state;
 pub(crate) mod tls;
 mod worker_thread;

@@ -146,6 +146,19 @@ impl Running {
         self.wait().await;
     }
 
+    /// For `wingbeat serve`: stops accepting, closes the connections evenly over `time`, whatever their
+    /// [`Drainer`](crate::Drainer) says, and then [drains](Self::drain). All of it, including the last broadcasts, ends
+    /// at most `drain.within` after `time`.
+    #[doc(hidden)]
+    pub async fn drain_over(&mut self, time: Duration, drain: Drain) {
+        if time.is_zero() {
+            return self.drain(drain).await;
+        }
+        self.release_runtimes();
+        self.order(time + drain.within, |server| server.begin_spread(time, drain));
+        self.wait().await;
+    }
+
     /// Returns a future that waits for `trigger`, and then [drains](Self::drain) the server. If a worker is blocked,
     /// the future stops waiting for it 2 s after the drain's deadline. If you drop the future, a drain that has begun
     /// continues, and none begins later.
@@ -241,7 +254,7 @@ impl Running {
         }
     }
 
-    fn order(&mut self, within: Duration, begin: impl FnOnce(&ServerState)) {
+    fn order(&mut self, within: Duration, begin: impl FnOnce(&Arc<ServerState>)) {
         // First stop the thread that accepts connections for the workers. A worker without connections ends as soon as
         // it gets the order to shut down, so that thread must pass on its last connections before.
         if let Some(distributor) = self.distributor.take() {

@@ -1,7 +1,7 @@
 //! Shuts down a worker: it stops accepting, closes its connections, either all at once or in batches, and then ends.
 //!
 //! A *drain* is a shutdown in batches, so that the clients do not all reconnect at once. A mount can set its own pace
-//! and close code with a `Drainer`.
+//! and close code with a `Drainer`. A [spread](super::spread) may come before the drain.
 //!
 //! All workers end together, when no task is left, because a task of one worker may need other workers.
 
@@ -25,6 +25,7 @@ use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
 use crate::options::drain::{Drain, DrainRound, Drainer};
 use crate::server::service_hold::PendingDrain;
+use crate::server::spread::{Spread, WorkerSpread};
 use crate::server::state::ServerState;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
@@ -44,6 +45,8 @@ pub(crate) enum ShutdownOrder {
     Stop { code: CloseCode, reason: Box<str>, by: Instant },
     /// Close the connections in batches. `listening` counts the workers that still accept connections.
     Drain { drain: Drain, listening: Arc<AtomicUsize>, by: Instant },
+    /// Close the connections evenly over a longer time. An order to drain follows.
+    Spread(Arc<Spread>),
 }
 
 impl ServerState {
@@ -53,6 +56,11 @@ impl ServerState {
         self.last_task.handle_drain(by);
         let listening = Arc::new(AtomicUsize::new(self.workers.len()));
         ShutdownOrder::Drain { drain, listening, by }.post(&self.workers);
+    }
+
+    /// Tells all workers to close their connections evenly over `time`, and then to drain.
+    pub(crate) fn begin_spread(self: &Arc<Self>, time: Duration, drain: Drain) {
+        ShutdownOrder::Spread(Arc::new(Spread::new(self.clone(), time, drain))).post(&self.workers);
     }
 
     /// Tells all workers to close their connections at once.
@@ -68,7 +76,7 @@ impl ShutdownOrder {
     fn post(&self, workers: &Workers) {
         for worker in workers.ids() {
             let order = self.clone();
-            let job = move |turn: &mut Turn| *turn.local::<Shutdown>().order.borrow_mut() = Some(order);
+            let job = move |turn: &mut Turn| turn.local::<Shutdown>().handle_order(order);
             let _ = workers.inbox(worker).post_always(Command::Run(Box::new(job)));
         }
     }
@@ -79,6 +87,8 @@ impl ShutdownOrder {
 pub(crate) struct Shutdown {
     /// An order to shut down that the event loop has not handled yet.
     order: RefCell<Option<ShutdownOrder>>,
+    /// Set during a spread. `progress` replaces it when the drain or shutdown begins.
+    spread: RefCell<Option<WorkerSpread>>,
     progress: RefCell<Option<ShutdownProgress>>,
     /// Whether this worker has reported to the other workers that it has no open connection.
     has_closed: Cell<bool>,
@@ -129,6 +139,14 @@ struct DrainGroup {
 }
 
 impl Shutdown {
+    /// Keeps `order` for the event loop. The drain that follows a spread must not replace an order to stop.
+    fn handle_order(&self, order: ShutdownOrder) {
+        let mut pending = self.order.borrow_mut();
+        if matches!(order, ShutdownOrder::Stop { .. }) || !matches!(*pending, Some(ShutdownOrder::Stop { .. })) {
+            *pending = Some(order);
+        }
+    }
+
     /// Takes the pending order to shut down, if there is one. An order to drain is ignored if the worker is already
     /// draining or shutting down.
     pub(crate) fn take_order(&self) -> Option<ShutdownOrder> {
@@ -138,6 +156,9 @@ impl Shutdown {
 
     /// When the worker must wake next to continue the shutdown; `None` if no shutdown has begun.
     pub(crate) fn next(&self) -> Option<Instant> {
+        if let Some(spread) = &*self.spread.borrow() {
+            return Some(spread.next);
+        }
         let progress = self.progress.borrow();
         let progress = progress.as_ref()?;
         let check_at = self.has_closed.get().then(|| progress.checked_at + CHECK_INTERVAL);
@@ -181,7 +202,14 @@ impl Shutdown {
     /// Starts to close the connections. The worker must have stopped accepting before.
     pub(crate) fn begin(&self, order: ShutdownOrder, turn: &mut Turn) {
         let now = clock::now();
+        turn.state.is_shutting_down = true;
+        self.spread.take();
         let progress = match order {
+            ShutdownOrder::Spread(spread) => {
+                turn.workers.note_spread();
+                self.spread.replace(Some(WorkerSpread::begin(spread, turn)));
+                return turn.for_each(|mut cx| refuse_undecided(&mut cx));
+            }
             ShutdownOrder::Stop { code, reason, by } => ShutdownProgress::without_batches(code, reason, by, now),
             ShutdownOrder::Drain { drain, listening, by } => {
                 listening.fetch_sub(1, Ordering::Relaxed);
@@ -192,7 +220,6 @@ impl Shutdown {
                 }
             }
         };
-        turn.state.is_shutting_down = true;
         turn.workers.note_deadline(progress.by);
 
         if progress.groups.is_empty() {
@@ -206,6 +233,10 @@ impl Shutdown {
 
     /// Continues a shutdown: closes the batches of connections that are due, and gives up on peers whose time is over.
     pub(crate) fn proceed(&self, turn: &mut Turn, now: Instant) {
+        if let Some(mut spread) = self.spread.take() {
+            spread.proceed(turn, now);
+            self.spread.replace(Some(spread));
+        }
         let Some(mut progress) = self.progress.take() else { return };
         for index in 0..progress.groups.len() {
             if progress.groups[index].next <= now {
@@ -230,6 +261,9 @@ impl Shutdown {
     pub(crate) fn send_away(&self, cx: &mut Context<'_>) {
         if let Some(progress) = &*self.progress.borrow() {
             progress.send_away(cx);
+        } else if let Some(spread) = &*self.spread.borrow() {
+            cx.connection().close(Cause::Shutdown, spread.drain().code, &spread.drain().reason);
+            refuse_undecided(cx);
         }
     }
 }

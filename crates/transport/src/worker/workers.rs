@@ -36,6 +36,8 @@ pub struct Workers {
 pub(crate) struct ClosingProgress {
     /// The number of workers that have not closed all their connections.
     serving: usize,
+    /// Whether a spread has begun, which comes before the drain and its deadline.
+    pub(crate) has_spread: bool,
     /// When the time of the shutdown is over.
     pub(crate) by: Option<std::time::Instant>,
 }
@@ -47,6 +49,7 @@ impl Workers {
         Self {
             closing: Arc::new(AssertUnwindSafe(watch::Sender::new(ClosingProgress {
                 serving: inboxes.len(),
+                has_spread: false,
                 by: None,
             }))),
             inboxes: inboxes.into(),
@@ -119,6 +122,11 @@ impl Workers {
     pub async fn closed(&self) {
         // This cannot fail: `self` keeps the sender.
         let _ = self.closing.subscribe().wait_for(|closing| closing.serving == 0).await;
+    }
+
+    /// Records that a spread begins.
+    pub(crate) fn note_spread(&self) {
+        self.closing.send_modify(|closing| closing.has_spread = true);
     }
 
     /// Records that a drain or shutdown begins, with the deadline `by`.
