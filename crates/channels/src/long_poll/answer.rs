@@ -101,7 +101,7 @@ pub(super) fn failed(status: StatusCode) -> Response {
     bare(status, ResponseBody::default())
 }
 
-/// The response to a POST that the server has no memory for.
+/// The response to a POST or a session that the server has no memory for.
 pub(super) fn busy() -> Response {
     let mut response = failed(StatusCode::SERVICE_UNAVAILABLE);
     response.headers_mut().insert(RETRY_AFTER, ServerMemory::RETRY_AFTER.as_secs().into());

@@ -80,6 +80,8 @@ impl SessionHandler {
         if part.is_final {
             self.is_in_message = false;
             let is_refused = self.socket.as_ref().is_some_and(|socket| (socket.hooks.has_ended)(&*self.handler));
+            // This comes first, because the POST responds as soon as it learns that its message is not accepted.
+            self.note_if_sent_away(&session);
             session.intake.end_message(!is_refused);
             self.end_intake_if_closing(cx);
         }
@@ -92,7 +94,14 @@ impl SessionHandler {
             && let Some(session) = self.session.upgrade()
         {
             self.is_in_message = false;
+            self.note_if_sent_away(&session);
             session.intake.handle_end();
+        }
+    }
+
+    fn note_if_sent_away(&self, session: &PollSession) {
+        if self.socket.as_ref().is_some_and(|socket| (socket.hooks.is_sent_away)(&*self.handler)) {
+            session.intake.handle_sent_away();
         }
     }
 }

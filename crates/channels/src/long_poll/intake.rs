@@ -22,6 +22,8 @@ struct IntakeState {
     is_handling: bool,
     /// Whether the session accepts no further messages.
     has_ended: bool,
+    /// Whether the session has ended because the node had no memory for its first joins.
+    is_sent_away: bool,
     /// Wakes the POST that waits for its messages to be accepted.
     waker: Option<Waker>,
 }
@@ -30,6 +32,10 @@ struct IntakeState {
 impl Intake {
     pub(super) fn has_ended(&self) -> bool {
         self.0.lock().has_ended
+    }
+
+    pub(super) fn is_sent_away(&self) -> bool {
+        self.0.lock().is_sent_away
     }
 
     /// Calls `send`, which writes one message to the connection, and counts that message as pending unless `send`
@@ -103,6 +109,10 @@ impl Intake {
                 state.has_ended = true;
             }
         });
+    }
+
+    pub(super) fn handle_sent_away(&self) {
+        self.0.lock().is_sent_away = true;
     }
 
     /// Call this when the connection is closing. The session accepts no further message, but the client may still poll

@@ -125,6 +125,9 @@ impl PollMountState {
 
         let was_ending = session.intake.has_ended();
         let batch = session.poll(client_cursor, self.options.window).await;
+        if session.intake.is_sent_away() {
+            return answer::busy();
+        }
         let is_empty = batch.numbers.is_empty();
         // A POST reports the end of a session before the worker has closed the connection. A poll in between gets the
         // same answer as a later one.
@@ -226,7 +229,11 @@ impl PollMountState {
             Err(FrameError::Utf8) => return answer::failed(StatusCode::BAD_REQUEST),
         };
         let post = Post { id: PostId::of(headers, &body), begun_at, frames: &frames };
-        answer::status(match session.publish(permit, &post, self.options.window).await {
+        let status = session.publish(permit, &post, self.options.window).await;
+        if session.intake.is_sent_away() {
+            return answer::busy();
+        }
+        answer::status(match status {
             // The body has more than `max_lines` lines, and the remaining ones are dropped.
             PollStatus::Ok if lines.next().is_some() => {
                 note_limit("long_poll_lines", None);

@@ -106,9 +106,10 @@ impl PollSession {
         Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, name }
     }
 
-    /// Whether the connection is closed and the client has received all its messages.
+    /// Whether the connection is closed and the client has received all its messages. A session that was sent away stays
+    /// until its time is up, so that both its poll and its POST get the time to retry.
     pub(super) fn is_over(&self) -> bool {
-        self.client.is_over() && self.delivery.lock().unacknowledged.is_empty()
+        self.client.is_over() && self.delivery.lock().unacknowledged.is_empty() && !self.intake.is_sent_away()
     }
 
     /// Returns the messages for the client as soon as there are any. Returns an empty batch if no message arrives

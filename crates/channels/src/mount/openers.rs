@@ -79,6 +79,7 @@ impl<S: Socket> Opener for SocketMount<S> {
             let hooks = Some(SocketHooks {
                 send_positions: Multiplexer::<S>::send_positions,
                 has_ended: Multiplexer::<S>::has_ended,
+                is_sent_away: Multiplexer::<S>::is_sent_away,
             });
             Ok(AcceptedHandler { handler, options, hooks, serializer: Some(serializer) })
         })

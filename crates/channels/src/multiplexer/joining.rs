@@ -15,7 +15,7 @@ use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
 use wingbeat_transport as transport;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 
-use super::membership::WAITING_JOIN_BYTES;
+use super::membership::waiting_join_bytes;
 use super::open_socket::OpenSocket;
 use super::recovery::RecoveryRequest;
 use super::slots::{JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
@@ -81,6 +81,7 @@ impl OpenSocket<'_> {
     /// ended to make way for this join. The client gets its `phx_close` after the reply, whether the new join is
     /// accepted or refused.
     pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
+        self.note_join_request();
         self.join_or_refuse(JoinAttempt { message, replaces, confirmed: None }, cx);
     }
 
@@ -140,6 +141,7 @@ impl OpenSocket<'_> {
             }
         }
 
+        self.note_join_progress();
         let instance = joining.instance;
         let replaces = joining.replaces.take();
         let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
@@ -206,6 +208,7 @@ impl OpenSocket<'_> {
         match self.begin_join(&mut attempt, cx) {
             Ok(()) | Err(JoinHalt::Waits) => {}
             Err(JoinHalt::LostRight(reason)) => self.refuse_removed(message, reason, cx),
+            Err(JoinHalt::Full) if self.may_send_away() => self.must_leave = true,
             Err(JoinHalt::Full) => {
                 let refusal = Refusal::unavailable(UNAVAILABLE).with_retry_after(ServerMemory::RETRY_AFTER);
                 let status = if self.client.is_sse() { "503" } else { "error" };
@@ -441,10 +444,8 @@ impl OpenSocket<'_> {
         bytes: usize,
     ) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
-        // Count the join in the server's memory until it ends. The cluster's adapter may keep copies of the topic, so
-        // the topic counts three times, as it does in `join_bytes` for a joined channel.
-        let topic_copies = 3;
-        let charge = self.pubsub().memory().charge(WAITING_JOIN_BYTES + topic_copies * topic.len());
+        // Count the join in the server's memory until it ends.
+        let charge = self.pubsub().memory().charge(waiting_join_bytes(topic));
         let waiting = Box::pin(async move {
             let _charge = charge;
             waiting.await

@@ -13,7 +13,13 @@ use crate::worker::Deliveries;
 const JOIN_BYTES: usize = 344;
 
 /// The memory of a join that waits in a task, besides its message, roughly.
-pub(super) const WAITING_JOIN_BYTES: usize = 2048;
+const WAITING_JOIN_BYTES: usize = 2048;
+
+/// The size of a waiting join in the server's memory. The cluster's adapter may keep copies of the topic, so the topic
+/// counts three times, as it does for a joined channel.
+pub(super) fn waiting_join_bytes(topic: &str) -> usize {
+    WAITING_JOIN_BYTES + 3 * topic.len()
+}
 
 impl OpenSocket<'_> {
     /// The size of a joined channel in the server's memory. An adapter keeps further copies of the topic.

@@ -37,6 +37,7 @@ mod dropped;
 mod ending;
 mod expiry;
 mod expiry_alarms;
+mod first_joins;
 mod forwarding;
 mod joining;
 mod late_kicks;
@@ -98,6 +99,8 @@ enum SocketPhase<S: Socket> {
     /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. The
     /// field is `Some` until the telemetry has counted the disconnect.
     Closed(Option<Arc<Telemetry>>),
+    /// As `Closed`, for a client that the node had no memory for; see `first_joins.rs`.
+    SentAway(Arc<Telemetry>),
 }
 
 impl<S: Socket> Multiplexer<S> {
@@ -116,7 +119,13 @@ impl<S: Socket> Multiplexer<S> {
     /// Whether `handler`, which must be a multiplexer, ignores the messages of its client.
     pub(crate) fn has_ended(handler: &dyn Handler) -> bool {
         let handler: &dyn Any = handler;
-        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed(_) }))
+        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed(_) | SocketPhase::SentAway(_) }))
+    }
+
+    /// Whether `handler`, which must be a multiplexer, has told its client to try again later, for lack of memory.
+    pub(crate) fn is_sent_away(handler: &dyn Handler) -> bool {
+        let handler: &dyn Any = handler;
+        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::SentAway(_) }))
     }
 
     /// Calls `handle` if the socket is open. Drops the socket's state afterwards if `handle` has ended the socket.
@@ -126,13 +135,16 @@ impl<S: Socket> Multiplexer<S> {
         let mut open = state.view(client, client);
         handle(&mut open);
         if open.has_ended {
-            self.close();
+            let is_sent_away = open.must_leave;
+            self.close(is_sent_away);
         }
     }
 
-    fn close(&mut self) {
+    fn close(&mut self, is_sent_away: bool) {
         if let SocketPhase::Open(client, _) = &self.phase {
-            let closed = SocketPhase::Closed(Some(client.telemetry().clone()));
+            let telemetry = client.telemetry().clone();
+            let closed =
+                if is_sent_away { SocketPhase::SentAway(telemetry) } else { SocketPhase::Closed(Some(telemetry)) };
             discard(std::mem::replace(&mut self.phase, closed));
         }
     }
@@ -189,7 +201,9 @@ impl<S: Socket> Handler for Multiplexer<S> {
             open.count_dropped(cx);
             open.end_with(&closed, cx);
         });
-        if let SocketPhase::Closed(Some(telemetry)) = std::mem::replace(&mut self.phase, SocketPhase::Closed(None)) {
+        if let SocketPhase::Closed(Some(telemetry)) | SocketPhase::SentAway(telemetry) =
+            std::mem::replace(&mut self.phase, SocketPhase::Closed(None))
+        {
             telemetry.note_disconnect(cx.id(), &closed);
         }
     }
@@ -201,7 +215,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
                 accepted.id.as_deref().map(logged_id)
             }
             SocketPhase::Open(client, _) => client.id.as_deref().map(logged_id),
-            SocketPhase::Closed(_) => None,
+            SocketPhase::Closed(_) | SocketPhase::SentAway(_) => None,
         }
     }
 }
@@ -248,6 +262,7 @@ impl OpenSocket<'_> {
         });
         match handled {
             Ok(Admission::TooMany) => self.disconnect(CloseCode::POLICY, "rate limited", cx),
+            Ok(_) if self.must_leave => self.send_away(cx),
             Ok(_) => {}
             Err(error) => self.handle_malformed(&error.outline(), self.advice(message, &error), cx),
         }
@@ -262,6 +277,9 @@ impl OpenSocket<'_> {
 
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         self.dispatch(info, cx);
+        if self.must_leave && !self.has_ended {
+            self.send_away(cx);
+        }
         if !self.has_ended && self.has_backpressure() {
             self.apply_backpressure(cx);
         }

@@ -20,6 +20,7 @@ use super::AcceptedClient;
 use super::any_socket::AnySocket;
 use super::backpressure::Backpressure;
 use super::expiry::Expiry;
+use super::first_joins::FirstJoins;
 use super::forwarding::Forwarders;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
@@ -50,6 +51,7 @@ pub(super) struct SocketState {
     history_count: Cell<u32>,
     /// The token bucket for the rate limit of this client's joins.
     joins: Bucket,
+    first_joins: FirstJoins,
     rare: Option<Box<RareSocketState>>,
 }
 
@@ -65,10 +67,14 @@ pub(super) struct OpenSocket<'a> {
     pub(super) member_index: &'a mut Option<MemberIndex>,
     pub(super) history_count: &'a Cell<u32>,
     pub(super) joins: &'a mut Bucket,
+    pub(super) first_joins: &'a mut FirstJoins,
     pub(super) rare: &'a mut Option<Box<RareSocketState>>,
     /// Set when all channels have ended with the connection. The `Multiplexer` then drops the socket's state after the
     /// current event.
     pub(super) has_ended: bool,
+    /// Set when a first join has found no memory. The client is sent away at the end of the current event, because the
+    /// callers of a join expect the slots to stay.
+    pub(super) must_leave: bool,
 }
 
 /// State that few clients need. It is boxed to save memory for the other clients. Its larger fields are boxed too,
@@ -157,6 +163,7 @@ impl SocketState {
             member_index,
             history_count: Cell::new(0),
             joins: Bucket::default(),
+            first_joins: FirstJoins::now(&client),
             rare,
         };
         (client, state)
@@ -164,8 +171,20 @@ impl SocketState {
 
     #[inline]
     pub(super) fn view<'a>(&'a mut self, client: &'a Client, socket: &'a dyn AnySocket) -> OpenSocket<'a> {
-        let Self { slots, instances, member_index, history_count, joins, rare } = self;
-        OpenSocket { client, socket, slots, instances, member_index, history_count, joins, rare, has_ended: false }
+        let Self { slots, instances, member_index, history_count, joins, first_joins, rare } = self;
+        OpenSocket {
+            client,
+            socket,
+            slots,
+            instances,
+            member_index,
+            history_count,
+            joins,
+            first_joins,
+            rare,
+            has_ended: false,
+            must_leave: false,
+        }
     }
 }
 
@@ -200,6 +219,7 @@ impl OpenSocket<'_> {
             match event {
                 Some(events::HEARTBEAT) => {
                     self.client.note_heartbeat();
+                    self.end_first_joins();
                     return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
                 }
                 Some(events::REAUTH) if self.expiry().is_some() && self.lost_right(None).is_none() => {

@@ -45,6 +45,8 @@ pub(crate) struct AcceptedHandler {
 pub(crate) struct SocketHooks {
     /// Sends the client its positions in histories.
     pub(crate) send_positions: fn(&mut dyn Handler, &mut Context<'_>),
+    /// Whether the socket has ended because the node had no memory for its first joins.
+    pub(crate) is_sent_away: fn(&dyn Handler) -> bool,
     /// Whether the socket has ended. Right after a message, `true` means that the socket has not accepted the message.
     pub(crate) has_ended: fn(&dyn Handler) -> bool,
 }

@@ -166,7 +166,7 @@ impl MountState {
     }
 
     /// The milliseconds since `started_at`, modulo 2^32, so that a client needs only four bytes for a time.
-    fn now_ms(&self) -> u32 {
+    pub(crate) fn now_ms(&self) -> u32 {
         self.started_at.elapsed().as_millis() as u32
     }
 }
