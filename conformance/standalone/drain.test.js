@@ -83,7 +83,7 @@ test("the clients move at an even rate, and lose no message of a history", limit
   const stopped = old.stop("SIGTERM").then((status) => ({ status, ms: performance.now() - begun }));
   let sent = 0;
   while (!old.hasEnded) {
-    await api(next, "broadcast", notes(sent, 50, CLIENTS));
+    await api(next, "batch", notes(sent, 50, CLIENTS));
     sent += 50;
     // Waiting for the batch keeps the backend from outrunning the clients.
     const last = readers[(sent - 1) % CLIENTS];
@@ -118,7 +118,7 @@ describe("a node with a drain time", { concurrency: 2 }, () => {
 
   test("serves the WebSockets that wait, and ends when the last has left", limit, async (t) => {
     const backend = await startBackend(t);
-    const [old, next] = await startNodes(t, `${FOR_EVER} --allow room:*=presence --offline-after 0`, backend.variables);
+    const [old, next] = await startNodes(t, `${FOR_EVER} --allow room:*=presence --offline-after 1ms`, backend.variables);
     const [ann, bob] = await Promise.all(["ann", "bob"].map((sub) => User.connect(old, sign({ sub }))));
     await beginStop(old);
 

@@ -11,13 +11,13 @@ import { limit } from "../kit/wait.js";
 import { serve } from "./server.js";
 import { User } from "./user.js";
 
-const CLIENTS = 200;
+const CLIENTS = 400;
 const TOPICS = Array.from({ length: 20 }, (_, index) => `doc:${index}:${"x".repeat(500)}`);
 const REFUSAL = { status: "error", reason: "unavailable", retry_after_ms: 5_000 };
 
 /** Starts a node that admits all clients, but has the memory for the joins of only some. */
 const start = (t, flags = "") =>
-  serve(t, `--public doc:* --max-channels 10000 ${flags}`, { WINGBEAT_MEMORY: "8MiB", WINGBEAT_THREADS: "2", WINGBEAT_RATE_LIMITS: "off" });
+  serve(t, `--public doc:* --max-channels 10000 ${flags}`, { WINGBEAT_MEMORY: "16MiB", WINGBEAT_THREADS: "2", WINGBEAT_RATE_LIMITS: "off" });
 
 /** Returns `served`, `refused`, or the code and reason of the close. */
 function outcome(user, replies) {
@@ -57,7 +57,7 @@ describe("a full node", () => {
         assert.deepEqual(new Set(outcomes), new Set(["served", "1013 retry_after_ms=5000; unavailable"]));
         const served = outcomes.filter((it) => it === "served").length;
         t.diagnostic(`${served} served`);
-        assert.ok(served >= (hasBroker ? 20 : 80), `only ${served} are served`);
+        assert.ok(served >= (hasBroker ? 40 : 160), `only ${served} are served`);
       });
     }
   }
@@ -66,7 +66,15 @@ describe("a full node", () => {
     const node = await start(t);
     const [beating, quiet] = await Promise.all([User.connect(node), User.connect(node)]);
     await quiet.join("doc:a");
-    await Promise.all([fill(node), beating.join("doc:a").then(() => beating.push("phoenix", "heartbeat")), pause(2_100)]);
+    await beating.join("doc:a");
+    await beating.push("phoenix", "heartbeat");
+    let isFull = false;
+    const filled = Promise.all([fill(node), pause(2_100)]).finally(() => {
+      isFull = true;
+    });
+    // This client never pauses, so only its heartbeat keeps it.
+    while (!isFull) await beating.join("doc:a");
+    await filled;
     for (const user of [beating, quiet, quiet]) assert.deepEqual(await Promise.race([user.join("doc:b"), user.closed]), REFUSAL);
   });
 
