@@ -92,7 +92,7 @@ fn joins_fill_half_of_the_memory_and_then_newcomers_are_told_to_try_again() {
     let address = running.local_addr();
     let [mut member, mut greedy] = [(); 2].map(|()| Peer::open(address, PATH));
     join(&mut member, "news");
-    running.clock().advance(Duration::from_secs(2));
+    running.clock().advance(Duration::from_secs(3));
     let joins = (0..100).take_while(|n| join(&mut greedy, &format!("{n:01000}"))["status"] == "ok").count();
     assert!((50..60).contains(&joins), "{joins}");
     assert_eq!(join(&mut member, "more")["response"], json!({ "reason": "unavailable", "retry_after_ms": 5000 }));
