@@ -12,7 +12,7 @@ mod system;
 mod verifier;
 
 pub use config::{ClientTls, Identity, Trust};
-pub use failure::explain;
+pub use failure::{cause, explain};
 pub use pem_file::{PemFile, certificates, private_key};
 pub use policy::Policy;
 pub use system::has_unreadable_roots;
