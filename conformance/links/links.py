@@ -6,23 +6,20 @@ names contain one of them.
 
 import asyncio
 import os
-import re
 import signal
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
-from subprocess import PIPE, STDOUT, Popen
 
-from network import Link, Namespace, Network
+from network import Link, Network
+from program import Program, until
 
 LINKS = os.environ["WINGBEAT_LINKS"]
 BINARY = os.environ["WINGBEAT_BINARY"]
 
 # Of a feed that is not quiet; see `src/bin/links/feed.rs`.
 MESSAGES_PER_SECOND = 10
-# Only ends a wait that hangs.
-PATIENCE_SECONDS = 90
 
 RECEIVERS = [
     ("receiver", "handler"),
@@ -33,34 +30,6 @@ RECEIVERS = [
     ("join", "channel"),
 ]
 SENDERS = ["sender", "uploader"]
-
-
-class Program:
-    """A server or a client. It prints each message that it receives, and exits when its connection has ended."""
-
-    def __init__(self, host: Namespace, command: list[str]) -> None:
-        host.enter()
-        self.process = Popen(command, stdin=PIPE, stdout=PIPE, stderr=STDOUT)
-        self.numbers: list[int] = []
-        self.remarks = ""
-        self.ended_at: float | None = None
-        self.reading = asyncio.create_task(self.read())
-
-    async def read(self) -> None:
-        lines = asyncio.StreamReader()
-        protocol = asyncio.StreamReaderProtocol(lines)
-        await asyncio.get_running_loop().connect_read_pipe(lambda: protocol, self.process.stdout)
-        async for line in lines:
-            if number := re.search(rb"#(\d+) ", line):
-                self.numbers.append(int(number[1]))
-            else:
-                self.remarks += line.decode()
-        self.ended_at = time.monotonic()
-
-    async def stop(self) -> None:
-        self.process.kill()
-        await self.reading
-        self.process.wait()
 
 
 @dataclass
@@ -84,13 +53,6 @@ class Connection:
         await self.keep_until("the reader has caught up", lambda: len(numbers) > count)
         assert numbers == list(range(1, len(numbers) + 1)), "a message is missing"
         return f"{len(numbers)} messages"
-
-
-async def until(what: str, holds: Callable[[], object], seconds: float = PATIENCE_SECONDS) -> None:
-    deadline = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < deadline, f"expected within {seconds} s that {what}"
-        await asyncio.sleep(0.2)
 
 
 async def both_sides_end_a_lost_link(connection: Connection) -> str:
