@@ -19,6 +19,8 @@ class Program:
         host.enter()
         self.process = Popen(command, stdin=PIPE, stdout=PIPE, stderr=STDOUT)
         self.numbers: list[int] = []
+        # When each of the numbers has arrived.
+        self.arrivals: list[float] = []
         self.remarks = ""
         self.ended_at: float | None = None
         self.reading = asyncio.create_task(self.read())
@@ -30,6 +32,7 @@ class Program:
         async for line in lines:
             if number := re.search(rb"#(\d+) ", line):
                 self.numbers.append(int(number[1]))
+                self.arrivals.append(time.monotonic())
             else:
                 self.remarks += line.decode()
         self.ended_at = time.monotonic()

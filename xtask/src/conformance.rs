@@ -229,13 +229,17 @@ pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
-/// Tests our servers and clients on links that are lost or interrupted. The suite skips its cases where it may not make
-/// network namespaces.
+/// Tests our servers and clients on links that are lost or interrupted, and nodes whose packets to the broker are
+/// delayed. The suite skips its cases where it may not make network namespaces.
 pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut python = workspace.command("python3");
-    python.arg("-B").arg(workspace.root.join("conformance/links/links.py"));
-    python.env("WINGBEAT_LINKS", workspace.build("links")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
-    Ok(Tally::of(&workspace.run(&mut python)?))
+    let binary = workspace.build("wingbeat")?;
+    let [mut brokers, mut links] = ["brokers.py", "links.py"].map(|script| {
+        let mut python = workspace.command("python3");
+        python.arg("-B").arg(workspace.root.join("conformance/links").join(script)).env("WINGBEAT_BINARY", &binary);
+        python
+    });
+    links.env("WINGBEAT_LINKS", workspace.build("links")?);
+    together([workspace.try_run(&mut brokers)?, workspace.try_run(&mut links)?])
 }
 
 /// Tests the browser client: its modules in Node, and its npm package.

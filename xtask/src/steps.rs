@@ -265,8 +265,8 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
     Step::new("links", MeasuresTime, conformance::links,
-        "servers and clients end a lost link and keep a slow peer, in two network namespaces")
-        .needs(&[&[program("python3"), Tool::System { package: "iproute2", file: "ip" }]]),
+        "servers and clients end a lost link and keep a slow peer, and no socket delays a broadcast; in namespaces")
+        .needs(&[BROKERS, POSTGRES, &[program("python3"), Tool::System { package: "iproute2", file: "ip" }]]),
 
     Step::new("features", Computes, features,
         "builds without default features").long(),

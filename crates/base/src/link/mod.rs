@@ -1,6 +1,8 @@
 //! What the kernel knows about the peer of a TCP connection. The server and the clients use it to tell a lost link from
-//! a peer that is only slow or busy.
+//! a peer that is only slow or busy. The module `outgoing` opens connections.
 
+#[cfg(feature = "runtime")]
+pub mod outgoing;
 #[cfg(feature = "runtime")]
 mod system;
 mod watch;

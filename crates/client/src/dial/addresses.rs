@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until};
+use wingbeat_base::link::outgoing::connect_to_server;
 
 /// How long to wait for an address before the next attempt starts in parallel (RFC 8305 §5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -27,7 +28,7 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
         if attempts.is_empty() || Instant::now() >= next_at {
             match waiting.pop_front() {
                 Some(address) => {
-                    attempts.push(async move { TcpStream::connect(address).await.map_err(|error| (address, error)) });
+                    attempts.push(async move { connect_to_server(address).await.map_err(|error| (address, error)) });
                     next_at = Instant::now() + ATTEMPT_DELAY;
                 }
                 None if attempts.is_empty() => return Err(last_error),

@@ -319,10 +319,6 @@ async fn first_hop(
     on_step(Step::Connect);
     let connect = io_step(Step::Connect, addresses::connect(addresses));
     let stream: TcpStream = within(Step::Connect, options.connect_timeout, connect).await?;
-    // Turn off Nagle's algorithm: the client already collects its output into large writes, so the kernel need not
-    // delay it.
-    let _ = stream.set_nodelay(true);
-    system::limit_unsent(&stream);
     let tcp = TcpAddresses::of(&stream);
     Ok(FirstHop { stream: Box::new(stream), tcp, address_lock })
 }

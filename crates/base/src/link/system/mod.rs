@@ -1,4 +1,4 @@
-//! Only Linux reports the state of a TCP connection.
+//! Only Linux reports the state of a TCP connection, and limits its unsent data.
 
 #[cfg(target_os = "linux")]
 mod sock_diag;
@@ -11,3 +11,14 @@ pub use self::sock_diag::delivery;
 pub fn delivery(_local: core::net::SocketAddr, _peer: core::net::SocketAddr) -> Option<super::DeliveryProgress> {
     None
 }
+
+/// Limits how much unsent data the kernel buffers, so that writes show whether a slow server still reads. Data in
+/// flight is not limited, so the throughput stays the same.
+#[cfg(any(target_os = "android", target_os = "linux"))]
+pub(super) fn limit_unsent(stream: &tokio::net::TcpStream) {
+    const MAX_UNSENT_BYTES: u32 = 128 << 10;
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(MAX_UNSENT_BYTES);
+}
+
+#[cfg(not(any(target_os = "android", target_os = "linux")))]
+pub(super) fn limit_unsent(_: &tokio::net::TcpStream) {}
