@@ -47,6 +47,8 @@ struct LoadedTls {
     configs: [Arc<ServerConfig>; 2],
     /// The dates of the server's own certificate. `None` if the application has supplied its own rustls configuration.
     validity: Option<Validity>,
+    /// The number of certificates in the chain. 0 if the application has supplied its own rustls configuration.
+    chain_length: usize,
 }
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustls::version::TLS12];
@@ -90,6 +92,7 @@ impl TlsConfig {
     }
 
     /// Reads the files again, for new connections. Returns `false` if this configuration does not come from files.
+    /// Logs a warning if the chain has become shorter.
     ///
     /// # Errors
     /// As [`from_pem_files`](Self::from_pem_files), and if the new certificate has expired or is not valid yet while
@@ -102,6 +105,16 @@ impl TlsConfig {
             && self.inner.current.read().fault(now).is_none()
         {
             return Err(TlsError::OutOfDate { path: files.certificates.clone(), fault });
+        }
+        // An authority may shorten its chain, so this is no error.
+        let old_length = self.inner.current.read().chain_length;
+        if new.chain_length < old_length {
+            tracing::warn!(
+                file = name(&files.certificates),
+                "the TLS certificate chain has shrunk from {old_length} certificates to {}; if an intermediate \
+                 certificate is missing, clients refuse the server: use the file with the full chain",
+                new.chain_length
+            );
         }
         self.set(new);
         Ok(true)
@@ -168,12 +181,13 @@ impl LoadedTls {
         let chain = parse_chain(chain.place, chain.text)?;
         let key = parse_key(key.place, key.text)?;
         let validity = chain.first().and_then(|own| Validity::of(own));
+        let chain_length = chain.len();
         let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
         let builder = ServerConfig::builder_with_provider(provider);
         let builder = builder.with_protocol_versions(VERSIONS).map_err(TlsError::Unusable)?;
         let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(TlsError::Unusable)?;
         config.ticketer = tickets;
-        Ok(Self { validity, ..Self::new(config) })
+        Ok(Self { validity, chain_length, ..Self::new(config) })
     }
 
     fn fault(&self, now: SystemTime) -> Option<String> {
@@ -183,13 +197,13 @@ impl LoadedTls {
     fn new(config: ServerConfig) -> Self {
         if !config.alpn_protocols.is_empty() {
             let config = Arc::new(config);
-            return Self { configs: [config.clone(), config], validity: None };
+            return Self { configs: [config.clone(), config], validity: None, chain_length: 0 };
         }
         let mut without = config;
         let mut with = without.clone();
         without.alpn_protocols = vec![b"http/1.1".to_vec()];
         with.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Self { configs: [Arc::new(without), Arc::new(with)], validity: None }
+        Self { configs: [Arc::new(without), Arc::new(with)], validity: None, chain_length: 0 }
     }
 }
 
