@@ -50,9 +50,13 @@ impl Databases {
     }
 
     async fn run(&self, command: &str, database: &str) {
+        self.run_at(command, &self.url(database)).await;
+    }
+
+    async fn run_at(&self, command: &str, url: &str) {
         let programs = self.admin.run("SELECT setting FROM pg_config WHERE name = 'BINDIR'").await;
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).env("PATH", format!("{programs}:/bin")).env("DATABASE_URL", self.url(database));
+        shell.args(["-c", command]).env("PATH", format!("{programs}:/bin")).env("DATABASE_URL", url);
         let output = shell.current_dir(self.server.folder()).output().unwrap();
         assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     }
@@ -77,6 +81,28 @@ async fn the_application_and_the_nodes_go_on_after_a_restore() {
         databases.run(guide("pg_restore "), database).await;
         expect_only_new_messages(&databases.as_shop(database).await, &mut heard).await;
     }
+}
+
+#[tokio::test]
+async fn the_application_backs_up_and_restores_a_schema_that_the_role_of_the_nodes_owns() {
+    let Some(databases) = Databases::start().await else { return };
+    for statement in ["CREATE USER node", "CREATE DATABASE own OWNER shop", "GRANT CREATE ON DATABASE own TO node"] {
+        databases.admin.run(statement).await;
+    }
+    let [as_node, as_shop] = ["node@", "shop@"].map(|role| databases.url("own").replace("postgres@", role));
+    let node = Node::start(Postgres::connect(as_node));
+    let mut heard = node.subscribe("t").await;
+    let admin = Sql::connect(&databases.url("own")).await;
+    admin.run(&(grants("shop") + guide("GRANT "))).await;
+    let shop = databases.as_shop("own").await;
+    shop.run("CREATE TABLE orders AS SELECT 7 AS id").await;
+
+    databases.run_at(guide("pg_dump "), &as_shop).await;
+    shop.run("DELETE FROM orders").await;
+    databases.run_at(guide("pg_restore "), &as_shop).await;
+    assert_eq!(shop.run("SELECT id FROM orders").await, "7");
+    assert_eq!(admin.run("SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'wingbeat'").await, "node");
+    expect_only_new_messages(&shop, &mut heard).await;
 }
 
 #[tokio::test]
