@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 const WINGBEAT: &str = "cargo run --release -p wingbeat-cli";
 
 /// The settings that only a node with a broker has.
-const BROKER_VARIABLES: [&str; 11] = [
+const BROKER_VARIABLES: [&str; 13] = [
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_POSTGRES",
@@ -17,6 +17,8 @@ const BROKER_VARIABLES: [&str; 11] = [
     "WINGBEAT_ROUTING",
     "WINGBEAT_BROKER_INSECURE",
     "WINGBEAT_BROKER_CA",
+    "WINGBEAT_BROKER_CERT",
+    "WINGBEAT_BROKER_KEY",
     "WINGBEAT_NATS_CREDENTIALS",
     "WINGBEAT_NATS_REPLICAS",
 ];

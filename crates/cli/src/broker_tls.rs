@@ -1,4 +1,4 @@
-//! The options that say how a node verifies NATS or Redis.
+//! The options that say how a node verifies NATS or Redis, and which certificate it shows them.
 
 use std::path::PathBuf;
 
@@ -14,12 +14,29 @@ pub(crate) struct BrokerTlsArgs {
     /// Does not verify the certificate of NATS or Redis
     #[arg(long, env = "WINGBEAT_BROKER_INSECURE")]
     broker_insecure: bool,
+    /// PEM file with a client certificate for NATS or Redis, read again for each connection; for PostgreSQL, put
+    /// sslcert into the URL
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CERT", hide_env_values = true)]
+    #[arg(requires = "broker_key")]
+    broker_cert: Option<PathBuf>,
+    /// PEM file with the client certificate's private key; may be the file of --broker-cert
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_KEY", hide_env_values = true)]
+    #[arg(requires = "broker_cert")]
+    broker_key: Option<PathBuf>,
 }
 
 impl BrokerTlsArgs {
     /// Refuses `--broker-insecure` together with `--broker-ca`, or without NATS or Redis. This check is not left to
-    /// clap, which would also refuse the option's variable with the value `false`.
+    /// clap, which would also refuse the option's variable with the value `false`. Also refuses a client certificate
+    /// without these brokers.
     pub(crate) fn check(&self, has_nats_or_redis: bool) -> Result<(), Failure> {
+        if self.broker_cert.is_some() && !has_nats_or_redis {
+            return Err(Failure::usage(
+                "--broker-cert or WINGBEAT_BROKER_CERT: expected --nats or --redis beside it, found neither; for \
+                 PostgreSQL, use sslcert=FILE and sslkey=FILE"
+                    .to_owned(),
+            ));
+        }
         let why = match (self.broker_insecure, &self.broker_ca) {
             (true, Some(_)) => "expected either this or --broker-ca, found both",
             (true, None) if !has_nats_or_redis => {
@@ -31,7 +48,10 @@ impl BrokerTlsArgs {
     }
 
     #[cfg(feature = "nats")]
-    pub(crate) fn nats(&self, nats: wingbeat::nats::Nats) -> wingbeat::nats::Nats {
+    pub(crate) fn nats(&self, mut nats: wingbeat::nats::Nats) -> wingbeat::nats::Nats {
+        if let (Some(certificate), Some(key)) = (&self.broker_cert, &self.broker_key) {
+            nats = nats.with_client_certificate(certificate, key);
+        }
         match &self.broker_ca {
             Some(path) => nats.with_root_certificates(path),
             None if self.broker_insecure => nats.danger_accept_any_certificate(),
@@ -40,7 +60,10 @@ impl BrokerTlsArgs {
     }
 
     #[cfg(feature = "redis")]
-    pub(crate) fn redis(&self, redis: wingbeat::redis::Redis) -> wingbeat::redis::Redis {
+    pub(crate) fn redis(&self, mut redis: wingbeat::redis::Redis) -> wingbeat::redis::Redis {
+        if let (Some(certificate), Some(key)) = (&self.broker_cert, &self.broker_key) {
+            redis = redis.with_client_certificate(certificate, key);
+        }
         match &self.broker_ca {
             Some(path) => redis.with_root_certificates(path),
             None if self.broker_insecure => redis.danger_accept_any_certificate(),

@@ -116,6 +116,8 @@ const GROUPS: &[Group] = &[
             "drain_time",
             "broker_ca",
             "broker_insecure",
+            "broker_cert",
+            "broker_key",
             "nats_credentials",
             "nats_replicas",
         ],

@@ -1,27 +1,27 @@
 //! The TLS settings that NATS and Redis share. PostgreSQL has its own in the connection string.
 
-use std::path::PathBuf;
+use std::fmt;
 
 use rustls::ClientConfig;
 use rustls::pki_types::DnsName;
-use wingbeat_tls::{ClientTls, Identity, Policy, explain};
+use wingbeat_tls::{ClientTls, IdentityFiles, Policy};
 
 use crate::Fault;
 
 /// The TLS settings of an adapter.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct BrokerTls {
     /// Which certificates the broker may show.
     pub policy: Policy,
     /// The files with the client certificate and its key.
-    pub client_certificate: Option<(PathBuf, PathBuf)>,
+    pub client_certificate: Option<IdentityFiles>,
 }
 
 impl BrokerTls {
     /// Whether the application has changed a setting. The adapter then requires TLS.
     #[must_use]
     pub fn is_set(&self) -> bool {
-        *self != Self::default()
+        self.policy != Policy::System || self.client_certificate.is_some()
     }
 
     /// Reads the files as they are now.
@@ -38,8 +38,8 @@ impl BrokerTls {
     /// A file cannot be used.
     pub fn config_for_listed(&self, listed_by: Option<DnsName<'static>>) -> Result<ClientConfig, Fault> {
         let mut config = ClientTls::new(self.policy.load()?).config_for_listed(listed_by)?;
-        if let Some((chain, key)) = &self.client_certificate {
-            Identity::read(chain, key)?.add_to(&mut config).map_err(|error| explain(&error))?;
+        if let Some(files) = &self.client_certificate {
+            files.add_to(&mut config)?;
         }
         Ok(config)
     }
@@ -50,6 +50,16 @@ impl BrokerTls {
             tracing::warn!(
                 "the certificate of {broker} is not verified, so anyone on the network can read and change messages"
             );
+        }
+    }
+}
+
+/// Describes the settings for the list of rules that a server prints.
+impl fmt::Display for BrokerTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.client_certificate {
+            Some(files) => write!(f, "{}, with the client certificate in {}", self.policy, files.name()),
+            None => write!(f, "{}", self.policy),
         }
     }
 }

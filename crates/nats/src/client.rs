@@ -1,13 +1,11 @@
 //! The NATS client of one connection. The client ends with its session, and the next session creates another. The
 //! client could reconnect by itself, but it cannot be made to leave a silent server while it still has data to write.
 
-use std::error::Error as _;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_nats::{ConnectErrorKind, ConnectOptions, Event, jetstream};
+use async_nats::{ConnectOptions, Event, jetstream};
 use futures_util::FutureExt as _;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -16,6 +14,7 @@ use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::dial::{NatsServer, ServerDirectory};
+use crate::failure::connect_error;
 use crate::pings::Pings;
 use crate::subjects::Subjects;
 
@@ -229,24 +228,4 @@ impl ClientEventHandler {
 /// Starts a task of a connection. The box lets all these tasks share one compiled copy of tokio's code for tasks.
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(task.boxed());
-}
-
-fn connect_error(error: async_nats::ConnectError) -> ConnectError {
-    use ConnectErrorKind::{Authentication, AuthorizationViolation, Configuration, ServerParse, Tls};
-    // rustls reports a certificate that it does not accept as an IO error of the kind `InvalidData`.
-    let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
-    let is_invalid = source.is_some_and(|source| source.kind() == io::ErrorKind::InvalidData);
-    match error.kind() {
-        Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
-            ConnectError::Refused(wingbeat_tls::explain(&error).into())
-        }
-        // A server with `handshake_first` waits for the client's TLS handshake, while the client waits for the server's
-        // `INFO`, until one of them gives up.
-        kind if kind == ConnectErrorKind::TimedOut || error.to_string().contains("expected INFO") => {
-            let hint = "if the server has handshake_first, the URL needs ?handshake_first";
-            ConnectError::Unreachable(format!("{error}; {hint}").into())
-        }
-        _ if is_invalid => ConnectError::Refused(wingbeat_tls::explain(&error).into()),
-        _ => ConnectError::Unreachable(error.into()),
-    }
 }

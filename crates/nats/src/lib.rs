@@ -13,6 +13,7 @@
 
 mod client;
 mod dial;
+mod failure;
 mod feed;
 mod leases;
 mod ledger;
@@ -43,7 +44,7 @@ use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, Log
 pub use wingbeat_engine::Routing;
 use wingbeat_engine::hooks::{Broker, BrokerAdapter, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, QueueLimits};
-use wingbeat_tls::Policy;
+use wingbeat_tls::{IdentityFiles, Policy};
 
 use crate::dial::ServerDirectory;
 use crate::leases::BrokerLeases;
@@ -202,9 +203,12 @@ impl Nats {
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. Requires TLS.
+    ///
+    /// The adapter reads the files again for each connection, so a renewal needs no restart. While they are incomplete
+    /// or do not match, it logs a warning and keeps the previous pair.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.files.tls.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.files.tls.client_certificate = Some(IdentityFiles::new(certificate.into(), key.into()));
         self
     }
 
@@ -235,7 +239,7 @@ impl Nats {
         Cluster::parse(&self.adapter.settings.cluster)?;
         let Options { servers, files, .. } = &self.adapter.broker;
         let is_required = Urls::parse(servers, ConnectOptions::new())?.requires_tls || files.tls.is_set();
-        let policy = &files.tls.policy;
+        let policy = &files.tls;
         Ok(match files.apply(ConnectOptions::new()) {
             // The node starts without its files, and reads them at each attempt to connect.
             Err(error) => format!("{policy}; the node cannot connect yet: {error}"),

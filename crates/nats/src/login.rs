@@ -33,8 +33,9 @@ impl LoginFiles {
         if let Policy::Private(path) = &self.tls.policy
             && has_unreadable_roots()
         {
-            if let Some((chain, key)) = self.tls.client_certificate.clone() {
-                options = options.add_client_certificate(chain, key);
+            if let Some(files) = &self.tls.client_certificate {
+                let [chain, key] = files.paths();
+                options = options.add_client_certificate(chain.into(), key.into());
             }
             return Ok(options.add_root_certificates(path.clone()));
         }

@@ -20,7 +20,18 @@ pub(crate) struct ServerAddress {
 /// The TLS settings for one URL, and for the servers that a node learns of through it.
 pub(crate) struct ServerTls {
     pub(crate) settings: BrokerTls,
-    pub(crate) config: Arc<ClientConfig>,
+    config: ClientConfig,
+}
+
+impl ServerTls {
+    /// Returns the configuration for a new connection, with the client certificate as it is now.
+    pub(crate) fn config(&self) -> Result<Arc<ClientConfig>, String> {
+        let mut config = self.config.clone();
+        if let Some(files) = &self.settings.client_certificate {
+            files.add_to(&mut config)?;
+        }
+        Ok(Arc::new(config))
+    }
 }
 
 impl ServerAddress {
@@ -39,7 +50,7 @@ impl ServerAddress {
             settings.policy = Policy::Unverified;
         }
         // By default, a Cluster or a Sentinel lists its servers by IP address, which hosted certificates rarely name.
-        let config = Arc::new(settings.config_for_listed(DnsName::try_from(host.clone()).ok())?);
+        let config = settings.config_for_listed(DnsName::try_from(host.clone()).ok())?;
         Ok(Self { info, tls: Some(Arc::new(ServerTls { settings, config })) })
     }
 
@@ -49,7 +60,7 @@ impl ServerAddress {
 
     /// Says how the node verifies this server.
     pub(crate) fn tls_policy(&self) -> String {
-        self.tls.as_ref().map_or_else(|| "no TLS".to_owned(), |tls| tls.settings.policy.to_string())
+        self.tls.as_ref().map_or_else(|| "no TLS".to_owned(), |tls| tls.settings.to_string())
     }
 }
 

@@ -11,6 +11,7 @@ use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::address::ServerAddress;
+use crate::failure::is_mismatch;
 use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
 use crate::search::{ServerSearch, WantedServer};
@@ -138,7 +139,7 @@ impl Hello {
     }
 }
 
-/// Classifies an error as `Refused` if the server rejects this node or is too old, and otherwise as `Unreachable`.
+/// Classifies an error as `Refused` if the server rejects this node or is unsuitable, and otherwise as `Unreachable`.
 pub(crate) fn connect_error(error: RedisError) -> ConnectError {
     if error.kind() == ErrorKind::RESP3NotSupported {
         return ConnectError::Refused(format!("expected Redis 6.2 or later, or Valkey: {error}").into());
@@ -147,7 +148,8 @@ pub(crate) fn connect_error(error: RedisError) -> ConnectError {
         return ConnectError::Refused(UNKNOWN_COMMAND.into());
     }
     let is_refusal = matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
-        || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code));
+        || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code))
+        || is_mismatch(&error);
     if is_refusal { ConnectError::Refused(error.into()) } else { ConnectError::Unreachable(error.into()) }
 }
 

@@ -14,6 +14,8 @@ mod address;
 mod appender;
 mod connections;
 mod dial;
+mod failure;
+mod first_answer;
 mod leases;
 mod line;
 mod log;
@@ -48,7 +50,7 @@ pub use wingbeat_engine::Routing;
 use wingbeat_engine::hooks::{Broker, BrokerAdapter, BrokerTls, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, Link, QueueLimits, parse_urls};
 use wingbeat_phoenix::PayloadRef;
-use wingbeat_tls::Policy;
+use wingbeat_tls::{IdentityFiles, Policy};
 
 use crate::address::ServerAddress;
 use crate::leases::BrokerLeases;
@@ -180,9 +182,12 @@ impl Redis {
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. URLs must begin with `rediss://`.
+    ///
+    /// The adapter reads the files again for each connection, so a renewal needs no restart. While they are incomplete
+    /// or do not match, it logs a warning and keeps the previous pair.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.tls.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.tls.client_certificate = Some(IdentityFiles::new(certificate.into(), key.into()));
         self
     }
 

@@ -88,9 +88,10 @@ impl ShardMap {
     }
 
     /// Whether `error` from `server` ends all connections to Redis: the server has the shared log, or refuses this
-    /// node.
+    /// node's login. A shard whose TLS fails is only unavailable.
     pub(crate) fn is_fatal(&self, server: &Arc<ShardServer>, error: &RedisError) -> bool {
-        self.primary.is(server) || matches!(connect_error(error.clone()), ConnectError::Refused(_))
+        self.primary.is(server)
+            || (!error.is_io_error() && matches!(connect_error(error.clone()), ConnectError::Refused(_)))
     }
 
     /// Makes the session subscribe again to the topics of each group whose flag in `groups` is set.

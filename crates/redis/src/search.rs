@@ -13,6 +13,7 @@ use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
 
 use crate::address::ServerAddress;
 use crate::dial::{Hello, ServerMode};
+use crate::failure::{DialStep, explain, is_mismatch};
 use crate::stream::{Route, ServerStream};
 
 /// How often, and for how long, a connection tries an IP address that leads to replicas. There may be no primary behind
@@ -21,6 +22,8 @@ const MAX_ATTEMPTS: usize = 16;
 const MAX_SEARCH_TIME: Duration = Duration::from_secs(2);
 
 const REPLICA: &str = "it is a replica";
+const ALWAYS_REPLICA: &str = "it is a replica in each attempt; if this is a load balancer, it must take turns (round \
+                              robin) or check the role of its servers";
 
 /// Which server a connection needs, and how hard it tries to reach one.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +75,9 @@ impl ServerSearch {
             }
         }
         // The answer of a server says more than an address at which none listens.
-        let rank = |error: &RedisError| (is_refusal(error), !error.is_io_error(), !error.is_connection_refusal());
+        let rank = |error: &RedisError| {
+            (is_refusal(error), !error.is_io_error(), is_mismatch(error), !error.is_connection_refusal())
+        };
         let error = errors.into_iter().max_by_key(rank);
         Err(error.unwrap_or_else(|| io::Error::other("the host has no address").into()))
     }
@@ -81,7 +86,7 @@ impl ServerSearch {
     pub(crate) fn check(self, hello: &Hello) -> RedisResult<()> {
         let may_be_replica = self.wanted == WantedServer::PrimaryOrCluster && hello.mode == ServerMode::Cluster;
         if hello.is_replica && !may_be_replica {
-            return Err((ErrorKind::Client, "expected a primary", REPLICA.to_owned()).into());
+            return Err(replica_error(REPLICA));
         }
         Ok(())
     }
@@ -93,11 +98,13 @@ impl ServerSearch {
         let end = Instant::now() + MAX_SEARCH_TIME;
         let mut attempts = 1;
         loop {
-            let attempt = within(self.patience, async { log_in(route.open().await?).await }).await;
+            let mut step = DialStep::Connect;
+            let attempt = within(self.patience, async { log_in(route.open(&mut step).await?).await }).await;
             let may_retry = self.on_replica == OnReplica::Retry && attempts < MAX_ATTEMPTS && Instant::now() < end;
             match attempt {
                 Err(error) if is_replica(&error) && may_retry => attempts += 1,
-                attempt => return attempt.map_err(|error| name_who_refuses(error, &route)),
+                Err(error) if is_replica(&error) && attempts > 1 => return Err(replica_error(ALWAYS_REPLICA)),
+                attempt => return attempt.map_err(|error| explain(error, &route, &step)),
             }
         }
     }
@@ -105,18 +112,15 @@ impl ServerSearch {
 
 /// Whether `error` is that of [`ServerSearch::check`].
 pub(crate) fn is_replica(error: &RedisError) -> bool {
-    error.kind() == ErrorKind::Client && error.detail() == Some(REPLICA)
+    error.kind() == ErrorKind::Client && matches!(error.detail(), Some(REPLICA | ALWAYS_REPLICA))
+}
+
+fn replica_error(detail: &str) -> RedisError {
+    (ErrorKind::Client, "expected a primary", detail.to_owned()).into()
 }
 
 fn is_refusal(error: &RedisError) -> bool {
     error.kind() == ErrorKind::AuthenticationFailed
-}
-
-/// Adds the server to the error of a refused login. It need not be the server in the URL.
-fn name_who_refuses(error: RedisError, route: &Route<'_>) -> RedisError {
-    let Some(code @ ("WRONGPASS" | "NOAUTH")) = error.code() else { return error };
-    let answer = format!("{route} answers {code} {}", error.detail().unwrap_or_default());
-    (ErrorKind::AuthenticationFailed, "the login is refused", answer).into()
 }
 
 /// Waits for an answer of Redis. The timeout has a grace period, because this thread may have been too busy to read.

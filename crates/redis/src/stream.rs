@@ -6,12 +6,14 @@ use std::{fmt, io};
 
 use redis::ConnectionAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
+use wingbeat_base::link::outgoing::connect_to_broker;
 use wingbeat_base::lookup;
 
 use crate::address::{ServerAddress, ServerTls};
+use crate::failure::DialStep;
+use crate::first_answer::FirstAnswer;
 use crate::system::connect_unix;
 
 /// A stream of any of these kinds.
@@ -41,18 +43,22 @@ impl<'a> Route<'a> {
         }
     }
 
-    pub(crate) async fn open(&self) -> io::Result<Box<dyn ServerStream>> {
-        match *self {
-            Self::Tcp { peer, tls: None, .. } => Ok(Box::new(TcpStream::connect(peer).await?)),
+    /// Opens the stream, and records in `step` how far it has come.
+    pub(crate) async fn open(&self, step: &mut DialStep) -> io::Result<Box<dyn ServerStream>> {
+        let answer = FirstAnswer::default();
+        let stream: Box<dyn ServerStream> = match *self {
+            Self::Tcp { peer, tls: None, .. } => Box::new(answer.observe(connect_to_broker(peer).await?)),
             Self::Tcp { host, peer, tls: Some(tls) } => {
                 let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-                match TlsConnector::from(tls.config.clone()).connect(name, TcpStream::connect(peer).await?).await {
-                    Ok(stream) => Ok(Box::new(stream)),
-                    Err(error) => Err(io::Error::new(error.kind(), wingbeat_tls::explain(&error))),
-                }
+                let stream = connect_to_broker(peer).await?;
+                let connector = TlsConnector::from(tls.config().map_err(io::Error::other)?);
+                *step = DialStep::Handshake;
+                Box::new(answer.observe(connector.connect(name, stream).await?))
             }
-            Self::Unix(path) => connect_unix(path).await,
-        }
+            Self::Unix(path) => Box::new(answer.observe(connect_unix(path).await?)),
+        };
+        *step = DialStep::Login(answer);
+        Ok(stream)
     }
 }
 

@@ -8,6 +8,9 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, DnsName, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
+use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 use crate::pem_file::PemFile;
 use crate::system;
@@ -63,15 +66,27 @@ impl Identity {
     /// # Errors
     /// The key is of an unsupported kind, or does not belong to the certificate.
     pub fn add_to(&self, config: &mut ClientConfig) -> Result<(), Error> {
-        let key = config.crypto_provider().key_provider.load_private_key(self.key.clone_key())?;
-        let certified = CertifiedKey::new(self.certificates.clone(), key);
-        // Only a mismatch is an error. The other errors of `keys_match` mean that rustls cannot parse the certificate,
-        // as with X.509 version 1, but the server may parse it.
-        if let Err(error @ Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) = certified.keys_match() {
-            return Err(error);
-        }
-        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
+        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(self.certified(config.crypto_provider())?));
         Ok(())
+    }
+
+    pub(crate) fn certified(&self, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {
+        let key = provider.key_provider.load_private_key(self.key.clone_key())?;
+        // `keys_match` of rustls cannot parse X.509 version 1, which short `openssl` commands make. A certificate that
+        // cannot be parsed here is no error, because the server may parse it.
+        if let Some(own) = self.certificates.first()
+            && let Ok(own) = Certificate::from_der(own)
+            && let Some(public_key) = key.public_key()
+            && let Ok(public_key) = SubjectPublicKeyInfoOwned::from_der(&public_key)
+            && public_key.subject_public_key != own.tbs_certificate.subject_public_key_info.subject_public_key
+        {
+            return Err(InconsistentKeys::KeyMismatch.into());
+        }
+        let certified = CertifiedKey::new(self.certificates.clone(), key);
+        match certified.keys_match() {
+            Err(error @ Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => Err(error),
+            _ => Ok(certified),
+        }
     }
 }
 

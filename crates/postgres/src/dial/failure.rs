@@ -7,13 +7,16 @@ use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 use wingbeat_engine::{ConnectError, Fault};
 
+/// The advice for a server that does not answer as PostgreSQL does.
+pub(super) const OTHER_SERVICE: &str = "check that the port leads to a running PostgreSQL";
+
 /// Describes an error in one line: with the server's message and hint, or, if the error is not from the server, with
 /// all its causes. It leaves out the server's field `DETAIL`, which can quote a row.
 pub(crate) fn describe(error: &Error) -> Fault {
     let (mut text, hint) = match error.as_db_error() {
         Some(error) => (error.message().to_owned(), error.hint()),
         None => {
-            let is_untrusted = matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(_)));
+            let is_untrusted = matches!(wingbeat_tls::cause(error), Some(rustls::Error::InvalidCertificate(_)));
             let hint = is_untrusted.then_some("the CA file is sslrootcert, by default ~/.postgresql/root.crt");
             (wingbeat_tls::explain(error), hint)
         }
@@ -41,7 +44,10 @@ impl Failures {
 
     pub(super) fn add_error(&mut self, place: &str, error: &Error) {
         self.has_refusal |= is_refusal(error);
-        self.add(place, describe(error));
+        match advice(error) {
+            Some(advice) => self.add(place, format!("{} ({advice})", describe(error))),
+            None => self.add(place, describe(error)),
+        }
     }
 }
 
@@ -65,10 +71,33 @@ fn is_refusal(error: &Error) -> bool {
         Some(error) => ["22", "28", "3D", "42"].iter().any(|class| error.code().code().starts_with(class)),
         // A cause other than an IO error means that the client or the server requires something that the other lacks,
         // such as TLS or a password.
-        None => tls_error(error).is_some() || error.source().is_some_and(|cause| !cause.is::<io::Error>()),
+        None => wingbeat_tls::cause(error).is_some() || error.source().is_some_and(|cause| !cause.is::<io::Error>()),
     }
 }
 
-fn tls_error(error: &Error) -> Option<&rustls::Error> {
-    error.source()?.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()
+/// What a failed attempt to connect probably means, unless [`describe`] says so already.
+fn advice(error: &Error) -> Option<&'static str> {
+    let text = describe(error).to_string();
+    let says = |words: &str| text.contains(words);
+    Some(match error.as_db_error() {
+        Some(_) if says("valid client certificate") => "give one with sslcert=FILE and sslkey=FILE",
+        Some(_) if says("certificate authentication failed") => {
+            "the common name of the client certificate must be the user, or be mapped to it in pg_ident.conf"
+        }
+        Some(_) if says("password authentication failed") => "check the user and the password",
+        Some(_) if says("pg_hba.conf") && says("no encryption") => {
+            "pg_hba.conf must allow this host, user and database; if it does so with hostssl, use sslmode=require"
+        }
+        Some(_) => return None,
+        None if wingbeat_tls::cause(error).is_some() => return None,
+        None if says("server does not support TLS") => {
+            "set ssl = on in the server, or use sslmode=prefer; if it is on, the port may belong to another service"
+        }
+        None if says("password missing") => "the server asks for a password: put it into the URL or PGPASSWORD",
+        // The server has accepted the connection, but has ended it or has sent something else.
+        None if error.is_closed() || says("communicating with") || says("unexpected message") || says("parsing") => {
+            OTHER_SERVICE
+        }
+        None => return None,
+    })
 }

@@ -16,8 +16,8 @@ mod tls;
 use std::net::{IpAddr, SocketAddr};
 use std::{env, fmt, fs};
 
-use failure::Failures;
 pub(crate) use failure::describe;
+use failure::{Failures, OTHER_SERVICE};
 use parameters::ConnectionParameters;
 use settings::{ConnectionSettings, DatabaseHost, TlsMode};
 use tokio::time::timeout;
@@ -70,7 +70,7 @@ impl Dialer {
                 match timeout(self.0.timeout, login).await {
                     Ok(Some(connection)) => return Ok(connection),
                     Ok(None) => {}
-                    Err(_) => failures.add(&place, format!("no answer within {:?}", self.0.timeout)),
+                    Err(_) => failures.add(&place, format!("no answer within {:?} ({OTHER_SERVICE})", self.0.timeout)),
                 }
             }
         }

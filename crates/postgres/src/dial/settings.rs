@@ -3,11 +3,14 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation, TargetSessionAttrs};
+use wingbeat_base::link::outgoing::BROKER_KEEPALIVE;
 use wingbeat_engine::hooks::silence::TIMEOUT;
+use wingbeat_tls::IdentityFiles;
 
 use super::parameters::{ConnectionParameters, expected};
 
@@ -39,6 +42,8 @@ pub(super) struct TlsSettings {
     pub(super) roots: Roots,
     pub(super) certificate: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
+    /// The files that `certificate` and `key`, or their defaults, have led to.
+    pub(super) identity: OnceLock<IdentityFiles>,
     pub(super) sends_certificate: bool,
     pub(super) sends_name: bool,
     pub(super) allows_tls12: bool,
@@ -176,9 +181,7 @@ fn config(parameters: &ConnectionParameters) -> Result<Config, String> {
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
 
     config.keepalives(parameters.number("keepalives")? != Some(0));
-    if let Some(idle) = seconds(parameters, "keepalives_idle")? {
-        config.keepalives_idle(idle);
-    }
+    config.keepalives_idle(seconds(parameters, "keepalives_idle")?.unwrap_or(BROKER_KEEPALIVE));
     if let Some(interval) = seconds(parameters, "keepalives_interval")? {
         config.keepalives_interval(interval);
     }
@@ -222,6 +225,7 @@ fn tls(parameters: &ConnectionParameters) -> Result<TlsSettings, String> {
         roots,
         certificate: parameters.text("sslcert").map(PathBuf::from),
         key: parameters.text("sslkey").map(PathBuf::from),
+        identity: OnceLock::new(),
         sends_certificate: parameters.choice("sslcertmode", &[("disable", false), ("allow", true)])?.unwrap_or(true),
         sends_name: parameters.number("sslsni")? != Some(0),
         allows_tls12: parameters.choice("ssl_min_protocol_version", &oldest)?.unwrap_or(true),

@@ -226,7 +226,8 @@ async fn each_silent_host_gets_its_own_timeout() {
     let [a, b] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let start = tokio::time::Instant::now();
     let Err(ConnectError::Unreachable(error)) = connect(&format!("postgres://u@{a},{b}")).await else { panic!() };
-    assert_eq!(error.to_string(), format!("{a}: no answer within 5s; {b}: no answer within 5s"));
+    let silence = "no answer within 5s (check that the port leads to a running PostgreSQL)";
+    assert_eq!(error.to_string(), format!("{a}: {silence}; {b}: {silence}"));
     assert_eq!(start.elapsed().as_secs(), 10);
 }
 

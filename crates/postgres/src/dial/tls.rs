@@ -4,7 +4,7 @@ use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use wingbeat_engine::{Fault, prepare_tls};
-use wingbeat_tls::{ClientTls, Identity, PemFile, Policy, Trust, explain};
+use wingbeat_tls::{ClientTls, IdentityFiles, PemFile, Policy, Trust};
 
 use super::settings::{ConnectionSettings, DatabaseHost, Roots, TlsMode, TlsSettings};
 use super::system::user_file;
@@ -31,9 +31,9 @@ pub(super) fn connector(settings: &ConnectionSettings) -> Result<MakeRustlsConne
     let checks_name = tls.mode == TlsMode::VerifyFull;
     let mut config = ClientTls { checks_name, checks_roots: true, versions, ..ClientTls::new(trust) }.config()?;
     if is_used(settings)
-        && let Some(identity) = identity(tls)?
+        && let Some(files) = identity(tls)?
     {
-        identity.add_to(&mut config).map_err(|error| format!("cannot use sslcert and sslkey: {}", explain(&error)))?;
+        files.add_to(&mut config).map_err(|error| format!("{error} (see sslcert and sslkey)"))?;
     }
     config.enable_sni = tls.sends_name;
     // With `sslnegotiation=direct`, the server requires this ALPN protocol.
@@ -76,12 +76,17 @@ fn policy(tls: &TlsSettings) -> Result<Policy, Fault> {
     }
 }
 
-fn identity(tls: &TlsSettings) -> Result<Option<Identity>, Fault> {
+/// Returns the files of the client certificate. Once they are found, they stay the same, even while one is missing.
+fn identity(tls: &TlsSettings) -> Result<Option<&IdentityFiles>, Fault> {
     if !tls.sends_certificate {
         return Ok(None);
+    }
+    if let Some(files) = tls.identity.get() {
+        return Ok(Some(files));
     }
     let certificate = tls.certificate.clone().or_else(|| user_file("postgresql.crt"));
     let Some(certificate) = certificate else { return Ok(None) };
     let key = tls.key.clone().or_else(|| user_file("postgresql.key"));
-    Ok(Some(Identity::read(&certificate, &key.ok_or("a client certificate needs its key: add sslkey=FILE")?)?))
+    let key = key.ok_or("a client certificate needs its key: add sslkey=FILE")?;
+    Ok(Some(tls.identity.get_or_init(|| IdentityFiles::new(certificate, key))))
 }
