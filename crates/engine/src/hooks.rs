@@ -1,6 +1,8 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
 pub use crate::adapter::{Broker, BrokerAdapter, Settings};
+pub use crate::handover::Handover;
+pub use crate::overlap::MAX_SERVER_LAG;
 pub use crate::read_size::ReadSize;
 #[cfg(feature = "testing")]
 pub use crate::testing::distance::a_distant_node_reads_a_burst_in_few_reads;

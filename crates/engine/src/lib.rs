@@ -13,6 +13,7 @@
 
 mod adapter;
 mod backoff;
+mod handover;
 #[doc(hidden)]
 pub mod hooks;
 mod interest;
@@ -20,6 +21,7 @@ mod link;
 mod names;
 mod ordered_log;
 mod outbox;
+mod overlap;
 mod packet;
 mod patience;
 mod read_size;
@@ -34,6 +36,7 @@ mod tls;
 mod unusable;
 mod urls;
 
+use std::convert::Infallible;
 use std::fmt;
 
 pub use link::{Calls, Link};
@@ -71,6 +74,12 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
     /// [`Session::deliver`], and the end of the connection to [`Session::end`]. It needs its own timeout: the link sets
     /// none.
     fn connect(&self, session: Session) -> impl Future<Output = Result<Self::Connection, ConnectError>>;
+
+    /// Does the work that a connection needs while it lasts, such as a [`Handover`](hooks::Handover).
+    #[doc(hidden)]
+    fn maintain(&self, _: &Self::Connection) -> impl Future<Output = Infallible> {
+        std::future::pending()
+    }
 
     /// Whether the next connection runs in the same tokio runtime as the last connection. Default: no.
     ///

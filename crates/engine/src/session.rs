@@ -12,11 +12,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use wingbeat_base::{OutageCauses, random_fraction, warn_throttled};
 use wingbeat_channels::pubsub::Inbound;
 
+use crate::handover::PacketGate;
 use crate::link::{LinkState, OpenConnection};
 use crate::outbox::{OutboxReceiver, OutboxState};
 use crate::packet::unpack;
@@ -58,6 +60,10 @@ pub struct Session {
     patience: Arc<Patience>,
     /// The reason why the session has ended. `None` while it lasts.
     end: watch::Sender<Option<String>>,
+    /// The forks of a session share it.
+    pub(crate) gate: Arc<Mutex<PacketGate>>,
+    /// The number by which `gate` knows this connection.
+    pub(crate) connection: u64,
 }
 
 impl fmt::Debug for Session {
@@ -70,6 +76,13 @@ impl Session {
     /// Delivers the payload of a [`Packet`](crate::Packet) that another node has sent. Blocks only while a worker's
     /// inbox is full, and for about a second at most.
     pub fn deliver(&self, payload: &[u8]) {
+        let is_admitted = self.gate.lock().admits(self.connection, payload);
+        if is_admitted {
+            self.deliver_admitted(payload);
+        }
+    }
+
+    pub(crate) fn deliver_admitted(&self, payload: &[u8]) {
         let Some(inbound) = self.inbound() else { return };
         let log = |error| warn_throttled!(%error, "a message of another node was dropped");
         // `deliver_all` logs its errors.
@@ -124,6 +137,27 @@ impl Session {
             end.get_or_insert_with(|| reason.to_string());
             is_first
         });
+    }
+
+    /// Returns a session that delivers as this one does, but ends separately. The link does not notice its end.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        Self { end: watch::Sender::new(None), ..self.clone() }
+    }
+
+    /// Reports a packet that this connection sends. An adapter that uses a [`Handover`](crate::hooks::Handover) must
+    /// call this.
+    #[doc(hidden)]
+    pub fn handle_sent(&self, payload: &[u8]) {
+        self.gate.lock().handle_sent(self.connection, payload);
+    }
+
+    /// Whether the session has [ended](Self::end).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.end.borrow().is_some()
     }
 
     /// Waits for the [end](Self::end) and returns its reason.
@@ -181,6 +215,8 @@ impl<E: Engine> LinkDriver<E> {
             has_leases: self.shared.has_leases.load(Ordering::Relaxed),
             patience: Arc::new(Patience::new()),
             end: watch::Sender::new(None),
+            gate: Arc::default(),
+            connection: 0,
         };
         let connected = tokio::select! {
             connected = self.connect(&session) => connected,
@@ -238,6 +274,7 @@ impl<E: Engine> LinkDriver<E> {
             // `subscribe` shows that the broker has refused it. `send` is last, because it can be busy all the time.
             biased;
             error = subscribe => Some(error),
+            never = shared.engine.maintain(connection) => match never {},
             reason = session.ended() => Some(ConnectError::Unreachable(reason.into())),
             () = async {
                 let _ = closed.wait_for(|is_closed| *is_closed).await;
