@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use async_nats::{ConnectOptions, Event, jetstream};
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session};
 
@@ -39,6 +40,9 @@ pub(crate) struct ClientSettings {
     /// The JetStream domain.
     pub(crate) domain: Option<String>,
     pub(crate) directory: Arc<ServerDirectory>,
+    /// Set when the server announces that it will shut down. The clients that a node opens together share it, because
+    /// a load balancer may give them different servers.
+    pub(crate) is_announced: watch::Sender<bool>,
 }
 
 /// The NATS client of one connection, with its pings and its JetStream context. It does not reconnect. Clones share the
@@ -48,6 +52,9 @@ pub(crate) struct NatsClient {
     pub(crate) nats: async_nats::Client,
     pub(crate) jetstream: jetstream::Context,
     pub(crate) pings: Arc<Pings>,
+    /// How long it took to connect, which is more than a round trip.
+    pub(crate) connect_time: Duration,
+    is_announced: watch::Sender<bool>,
     server: NatsServer,
     directory: Arc<ServerDirectory>,
     end: watch::Sender<Option<ClientFailure>>,
@@ -75,7 +82,7 @@ enum ClientFailure {
 
 impl NatsClient {
     pub(crate) async fn connect(target: ClientSettings) -> Result<Self, ConnectError> {
-        let ClientSettings { server, options, subjects, domain, directory } = target;
+        let ClientSettings { server, options, subjects, domain, directory, is_announced } = target;
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
         let end = watch::Sender::new(None);
@@ -83,6 +90,7 @@ impl NatsClient {
         let is_account_hidden = watch::Sender::new(false);
         let events = ClientEventHandler {
             end: end.clone(),
+            is_announced: is_announced.clone(),
             refusals: refusals.clone(),
             is_account_hidden: is_account_hidden.clone(),
             own_subject: format!("\"{subjects}."),
@@ -110,6 +118,7 @@ impl NatsClient {
                 events.handle(event);
                 async {}
             });
+        let began_at = Instant::now();
         let nats = options.connect(&server.address).await.map_err(connect_error)?;
         let mut jetstream = match domain {
             Some(domain) => jetstream::with_domain(nats.clone(), domain),
@@ -117,7 +126,19 @@ impl NatsClient {
         };
         jetstream.set_timeout(TIMEOUT);
         let pings = Arc::new(Pings::new(&nats).await.map_err(ConnectError::Unreachable)?);
-        Ok(Self { nats, jetstream, pings, server, directory, end, refusals, is_account_hidden })
+        let connect_time = began_at.elapsed();
+        Ok(Self {
+            nats,
+            jetstream,
+            pings,
+            connect_time,
+            is_announced,
+            server,
+            directory,
+            end,
+            refusals,
+            is_account_hidden,
+        })
     }
 
     /// Asks JetStream for the limits and the usage of the account. NATS logs each denied request, so after the first
@@ -147,15 +168,17 @@ impl NatsClient {
             reason = self.pings.silence(limit) => ConnectError::Unreachable(reason.into()),
             never = keep_learning => never,
         };
-        // After a refusal, such as lame duck mode, the connection is still open. So the node can update its list of
-        // servers once more before it leaves.
-        if matches!(error, ConnectError::Refused(_)) {
-            let _ = timeout(CHECK_INTERVAL, self.learn()).await;
-        }
         session.end(error);
     }
 
-    async fn learn(&self) {
+    /// Waits until the server of this client, or of one that was opened with it, announces that it will shut down.
+    pub(crate) async fn announced(&self) {
+        // This cannot fail, because `self` has a sender.
+        let _ = self.is_announced.subscribe().wait_for(|is_announced| *is_announced).await;
+    }
+
+    /// Updates the node's list of the other servers in the NATS cluster.
+    pub(crate) async fn learn(&self) {
         if let Ok(pool) = self.nats.server_pool().await {
             self.directory.learn(&self.server, pool);
         }
@@ -179,6 +202,7 @@ impl NatsClient {
 
 /// Handles the events of the NATS client: logs errors, and reports when the connection is lost or unusable.
 struct ClientEventHandler {
+    is_announced: watch::Sender<bool>,
     end: watch::Sender<Option<ClientFailure>>,
     refusals: Arc<RefusedSubscriptions>,
     is_account_hidden: watch::Sender<bool>,
@@ -192,7 +216,10 @@ impl ClientEventHandler {
     fn handle(&self, event: Event) {
         let end = match event {
             Event::Disconnected => ClientFailure::Lost,
-            Event::LameDuckMode => ClientFailure::Unusable("the server shuts down".to_owned()),
+            Event::LameDuckMode => {
+                self.is_announced.send_replace(true);
+                return;
+            }
             // A node that may not use the subjects of its cluster cannot exchange broadcasts, so the connection is
             // unusable. A node that only lacks the permissions for JetStream can still exchange them.
             Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
@@ -225,7 +252,17 @@ impl ClientEventHandler {
     }
 }
 
-/// Starts a task of a connection. The box lets all these tasks share one compiled copy of tokio's code for tasks.
-pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(task.boxed());
+/// Starts a task of a connection, which ends with `session`. The box lets all these tasks share one compiled copy of
+/// tokio's code for tasks.
+pub(crate) fn spawn(session: &Session, task: impl Future<Output = ()> + Send + 'static) {
+    spawn_boxed(session.clone(), task.boxed());
+}
+
+fn spawn_boxed(session: Session, task: BoxFuture<'static, ()>) {
+    tokio::spawn(async move {
+        tokio::select! {
+            () = task => {}
+            _ = session.ended() => {}
+        }
+    });
 }

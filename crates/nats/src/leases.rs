@@ -45,10 +45,10 @@ impl LeaseClient {
         let jetstream = match client {
             Ok(client) => {
                 let round_trip = round_trip.clone();
-                spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
+                spawn(&self.session, client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
                 let pings = self.shared.pings.clone();
                 let session = self.session.clone();
-                spawn(async move { session.end(pings.output_lost(&client.pings).await) });
+                spawn(&self.session, async move { session.end(pings.output_lost(&client.pings).await) });
                 client.jetstream
             }
             Err(error) => {
@@ -89,7 +89,7 @@ impl BrokerLeases {
     ) -> BoxFuture<'_, Result<T, AdapterError>> {
         let local = self.local.clone();
         Box::pin(self.calls.call(move |connection| async move {
-            let records = connection.leases.records(None).await;
+            let records = connection.current().leases.records(None).await;
             match timeout(TIMEOUT, call(LeaseLedger { records, local })).await {
                 Ok(Err(error)) if is_missing_stream(&error) => lost.ok_or(error),
                 Ok(answer) => answer,

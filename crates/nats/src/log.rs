@@ -44,6 +44,31 @@ impl BrokerLog {
         let stream = Arc::new(LogStream::new(&calls.engine().subjects, limits, replicas));
         Self { calls, stream, lost: Arc::default(), read_size: ReadSize::default() }
     }
+
+    async fn read_from(&self, connection: &BrokerConnection, after: u64) -> Result<Vec<LogEntry>, Fault> {
+        let Self { stream, lost, read_size, .. } = self;
+        let kept = connection.reader.lock().take();
+        let mut reader = match kept.filter(|reader| reader.after() == after) {
+            Some(reader) => reader,
+            None => Box::pin(JetStreamReader::new(&connection.jetstream, stream.name(), after)).await?,
+        };
+        let mut entries = reader.next_entries(read_size).await?;
+        if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
+            match timeout(MAX_DELIVERY, reader.next_entries(read_size)).await {
+                Ok(late) => entries = late?,
+                // Returning here drops the reader, so the next read creates a new consumer. The old consumer may be
+                // on a frozen server.
+                Err(_) => {
+                    return lost.probe(&connection.jetstream, stream.name(), after + 1).await.map(|()| entries);
+                }
+            }
+        }
+        lost.forget_if(|offset| entries.last().is_some_and(|entry| entry.offset >= offset));
+        // Only a completed read keeps its reader. A cancelled read drops it, because the reader may have taken
+        // entries that the caller never got.
+        *connection.reader.lock() = Some(reader);
+        Ok(entries)
+    }
 }
 
 impl SharedLog for BrokerLog {
@@ -58,7 +83,8 @@ impl SharedLog for BrokerLog {
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         let stream = self.stream.clone();
         let lost = self.lost.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { client, jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |connection| async move {
+            let BrokerConnection { client, jetstream, .. } = BrokerConnection::clone(&connection.current());
             lost.check(stream.name())?;
             if stream.is_outdated() {
                 stream.ensure(&client).await?;
@@ -80,7 +106,8 @@ impl SharedLog for BrokerLog {
 
     fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
         let stream = self.stream.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |connection| async move {
+            let jetstream = connection.current().jetstream.clone();
             let Info { config, state, .. } = request(&jetstream, "INFO", stream.name(), &()).await?;
             let bounds = bounds_of(&jetstream, &stream, &state).await?;
             // NATS would purge the whole stream for a number below 2, or beyond the end.
@@ -93,13 +120,14 @@ impl SharedLog for BrokerLog {
 
     fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
         let stream = self.stream.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { client, .. }| async move { stream.capacity(&client).await }))
+        Box::pin(self.calls.call(move |connection| async move { stream.capacity(&connection.current().client).await }))
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         let stream = self.stream.clone();
         let lost = self.lost.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { client, jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |connection| async move {
+            let BrokerConnection { client, jetstream, .. } = BrokerConnection::clone(&connection.current());
             let state = stream.ensure(&client).await?;
             let bounds = bounds_of(&jetstream, &stream, &state).await?;
             lost.forget_if(|offset| !(bounds.first..=bounds.last).contains(&offset));
@@ -108,30 +136,21 @@ impl SharedLog for BrokerLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let Self { calls, stream, lost, read_size } = self;
         // Most reads only wait for an entry that the reader has already requested, and need not wake the link's thread.
-        Box::pin(calls.call_in_place(move |connection| async move {
-            let kept = connection.reader.lock().take();
-            let mut reader = match kept.filter(|reader| reader.after() == after) {
-                Some(reader) => reader,
-                None => Box::pin(JetStreamReader::new(&connection.jetstream, stream.name(), after)).await?,
-            };
-            let mut entries = reader.next_entries(read_size).await?;
-            if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
-                match timeout(MAX_DELIVERY, reader.next_entries(read_size)).await {
-                    Ok(late) => entries = late?,
-                    // Returning here drops the reader, so the next read creates a new consumer. The old consumer may be
-                    // on a frozen server.
-                    Err(_) => {
-                        return lost.probe(&connection.jetstream, stream.name(), after + 1).await.map(|()| entries);
+        Box::pin(self.calls.call_in_place(move |connection| async move {
+            loop {
+                let current = connection.current();
+                tokio::select! {
+                    biased;
+                    entries = self.read_from(&current, after) => return entries,
+                    // After a move, the read continues on the new connection.
+                    reason = current.session.ended() => {
+                        if connection.current().session.has_ended() {
+                            return Err(reason.into());
+                        }
                     }
                 }
             }
-            lost.forget_if(|offset| entries.last().is_some_and(|entry| entry.offset >= offset));
-            // Only a completed read keeps its reader. A cancelled read drops it, because the reader may have taken
-            // entries that the caller never got.
-            *connection.reader.lock() = Some(reader);
-            Ok(entries)
         }))
     }
 

@@ -2,15 +2,17 @@
 //! arrive through one wildcard subscription and, with routing by topic, one subscription for each topic. `connect`
 //! checks the limits and permissions of the server.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_nats::{Message, RequestErrorKind, Subject, Subscriber, jetstream};
+use async_nats::{Message, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::sync::watch;
+use tokio::time::sleep;
 use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
@@ -21,6 +23,8 @@ use crate::dial::{NatsServer, ServerDirectory};
 use crate::feed::OrderedSubscription;
 use crate::leases::LeaseClient;
 use crate::login::LoginFiles;
+use crate::moving::MovableConnection;
+use crate::probe::Probe;
 use crate::reader::JetStreamReader;
 use crate::subjects::Subjects;
 use crate::topics::TopicSubscriptions;
@@ -53,30 +57,31 @@ impl fmt::Debug for BrokerEngine {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerConnection {
     pub(crate) client: NatsClient,
-    session: Session,
-    topics: TopicSubscriptions,
+    /// A fork of the link's session. The tasks of this connection end with it.
+    pub(crate) session: Session,
+    pub(crate) probe: Arc<Probe>,
+    pub(crate) topics: TopicSubscriptions,
     pub(crate) jetstream: jetstream::Context,
     pub(crate) leases: Arc<LeaseClient>,
     /// The reader of the shared log, stored between two reads. `None` before the first read, and while a read uses it.
     pub(crate) reader: Arc<Mutex<Option<JetStreamReader>>>,
 }
 
-impl Engine for BrokerEngine {
-    const NAME: &'static str = "NATS";
-
-    type Connection = BrokerConnection;
-
-    async fn connect(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
+impl BrokerEngine {
+    /// Connects to one of the servers, and subscribes to the messages for this node and for all nodes.
+    pub(crate) async fn open(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
         let options = self.files.apply(self.urls.options.clone()).map_err(ConnectError::Refused)?;
+        let is_announced = watch::Sender::new(false);
         let target = |server: &NatsServer, purpose: &str| ClientSettings {
             server: server.clone(),
             options: options.clone().name(format!("wingbeat {}{purpose}", self.node)),
             subjects: self.subjects.clone(),
             domain: self.urls.domain.clone(),
             directory: self.directory.clone(),
+            is_announced: is_announced.clone(),
         };
         let connect = async |server: &NatsServer| {
-            spawn(server.clone().warn_of_slow_lookup());
+            spawn(&session, server.clone().warn_of_slow_lookup());
             let for_leases = async {
                 if session.has_leases() { NatsClient::connect(target(server, " leases")).await.ok() } else { None }
             };
@@ -88,25 +93,27 @@ impl Engine for BrokerEngine {
             }
         };
         let (server, (client, for_leases)) = self.directory.find(connect).await?;
-        spawn(client.clone().watch(session.clone(), || TIMEOUT));
-        spawn(measure_delays(client.nats.clone(), self.subjects.flush_probe(), session.clone()));
+        spawn(&session, client.clone().watch(session.clone(), || TIMEOUT));
+        let probe = Arc::new(Probe::new(&client, target(&server, " responder")));
+        spawn(&session, measure_delays(probe.clone()));
         let jetstream = client.jetstream.clone();
         let leases = Arc::new(LeaseClient::new(target(&server, " leases"), client.clone(), session.clone()));
         if session.has_leases() {
             let leases = leases.clone();
-            spawn(async move { drop(leases.records(for_leases).await) });
+            spawn(&session, async move { drop(leases.records(for_leases).await) });
         }
         self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
         let connection = BrokerConnection {
             client,
             session: session.clone(),
+            probe,
             topics: TopicSubscriptions::new(&session),
             jetstream,
             leases,
             reader: Arc::default(),
         };
         let confirm = async {
-            let confirmed = self.confirm(&connection).await;
+            let confirmed = connection.probe.round_trip().await;
             // Yielding lets the client's task handle the errors that NATS has reported. A second round trip, as in
             // `wait_for_errors`, would delay the renewal of the lease.
             tokio::task::yield_now().await;
@@ -114,8 +121,7 @@ impl Engine for BrokerEngine {
         };
         tokio::select! {
             biased;
-            // This branch comes first, because NATS reports a refused subscription before it answers the request of
-            // `confirm`.
+            // This branch comes first, because NATS reports a refused subscription before it answers the probe.
             error = connection.client.lost() => Err(error),
             confirmed = confirm => {
                 confirmed.map_err(ConnectError::Unreachable)?;
@@ -124,21 +130,32 @@ impl Engine for BrokerEngine {
             }
         }
     }
+}
 
-    fn max_packet_bytes(&self, BrokerConnection { client, .. }: &BrokerConnection) -> usize {
-        client.nats.max_payload()
+impl Engine for BrokerEngine {
+    const NAME: &'static str = "NATS";
+
+    type Connection = MovableConnection;
+
+    async fn connect(&self, session: Session) -> Result<MovableConnection, ConnectError> {
+        let first = self.open(session.fork()).await?;
+        Ok(MovableConnection::new(session, first))
     }
 
-    async fn send(&self, BrokerConnection { client, .. }: &BrokerConnection, packets: &[Packet]) -> Result<(), Fault> {
-        self.publish(client, packets.iter().map(|packet| (None, packet))).await
+    async fn maintain(&self, connection: &MovableConnection) -> Infallible {
+        connection.follow_announcements(self).await
     }
 
-    async fn confirm(&self, BrokerConnection { client, .. }: &BrokerConnection) -> Result<(), Fault> {
-        let answer = client.nats.request(self.subjects.flush_probe(), Default::default()).await;
-        match answer {
-            Err(error) if error.kind() != RequestErrorKind::NoResponders => Err(error.into()),
-            _ => Ok(()),
-        }
+    fn max_packet_bytes(&self, connection: &MovableConnection) -> usize {
+        connection.current().client.nats.max_payload()
+    }
+
+    async fn send(&self, connection: &MovableConnection, packets: &[Packet]) -> Result<(), Fault> {
+        self.publish(connection, packets.iter().map(|packet| (None, packet))).await
+    }
+
+    async fn confirm(&self, connection: &MovableConnection) -> Result<(), Fault> {
+        connection.current().probe.round_trip().await
     }
 
     fn sends_while_confirming(&self) -> bool {
@@ -151,18 +168,21 @@ impl Engine for BrokerEngine {
 
     async fn send_by_topic(
         &self,
-        connection: &BrokerConnection,
+        connection: &MovableConnection,
         packets: &[(Option<TopicKey>, Packet)],
     ) -> Result<(), Fault> {
-        self.publish(&connection.client, packets.iter().map(|(key, packet)| (*key, packet))).await
+        self.publish(connection, packets.iter().map(|(key, packet)| (*key, packet))).await
     }
 
-    async fn subscribe(&self, connection: &BrokerConnection, changes: &TopicChanges) -> Result<(), ConnectError> {
-        tokio::select! {
+    async fn subscribe(&self, connection: &MovableConnection, changes: &TopicChanges) -> Result<(), ConnectError> {
+        let (connection, _guard) = connection.for_subscribing().await;
+        let refused = tokio::select! {
             biased;
-            error = connection.client.lost() => Err(error),
-            confirmed = self.change_topics(connection, changes) => confirmed.map_err(ConnectError::Unreachable),
-        }
+            error = connection.client.lost() => return Err(error),
+            refused = self.change_topics(&connection, changes) => refused.map_err(ConnectError::Unreachable)?,
+        };
+        connection.session.handle_refused(refused);
+        Ok(())
     }
 }
 
@@ -185,22 +205,26 @@ impl BrokerEngine {
 
     /// Waits until the client has handled the errors that NATS reports for the commands so far.
     async fn wait_for_errors(&self, connection: &BrokerConnection) -> Result<(), Fault> {
-        self.confirm(connection).await?;
+        connection.probe.round_trip().await?;
         // The client handles reported errors in the background. When the second answer arrives, it has handled all
         // errors from before the first.
-        self.confirm(connection).await
+        connection.probe.round_trip().await
     }
 
     /// Unsubscribes from the removed topics, and subscribes to as many new topics as `max_subscriptions` allows.
-    /// Reports the remaining new topics as refused.
+    /// Returns the remaining new topics.
     ///
     /// NATS does not say which subscription it refuses. So after a refusal the node unsubscribes from the whole batch,
     /// and tries a smaller batch.
-    async fn change_topics(&self, connection: &BrokerConnection, changes: &TopicChanges) -> Result<(), Fault> {
-        let BrokerConnection { client, session, topics, .. } = connection;
+    pub(crate) async fn change_topics<'a>(
+        &self,
+        connection: &BrokerConnection,
+        changes: &'a TopicChanges,
+    ) -> Result<&'a [TopicKey], Fault> {
+        let BrokerConnection { client, topics, .. } = connection;
         topics.remove(&changes.removed).await?;
         if changes.added.is_empty() {
-            return self.confirm(connection).await;
+            return connection.probe.round_trip().await.map(|()| &[][..]);
         }
         let mut rest = &changes.added[..];
         let mut size = if client.count_refusals() == 0 { rest.len() } else { 1 };
@@ -217,8 +241,7 @@ impl BrokerEngine {
                 size /= 2;
             }
         }
-        session.handle_refused(rest);
-        Ok(())
+        Ok(rest)
     }
 
     /// Subscribes to the messages for this node and for all nodes, until the session ends.
@@ -241,9 +264,9 @@ impl BrokerEngine {
         // Through an `OrderedSubscription`, the messages of this subscription stay in order with those of the
         // subscriptions to topics.
         let feed = OrderedSubscription::new(subscriber, Arc::new(handle));
-        spawn(async move {
-            session.ended().await;
-            drop(feed);
+        spawn(&session, async move {
+            let _feed = feed;
+            std::future::pending().await
         });
         // This test message makes a missing permission for the subjects of topics show now, and not at the first
         // broadcast.
@@ -252,9 +275,11 @@ impl BrokerEngine {
 
     async fn publish(
         &self,
-        NatsClient { nats, pings, .. }: &NatsClient,
+        connection: &MovableConnection,
         packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
     ) -> Result<(), Fault> {
+        let (connection, _guard) = connection.for_sending().await;
+        let NatsClient { nats, pings, .. } = &connection.client;
         let all_nodes = Subject::from(self.subjects.all_nodes());
         for (key, Packet { node, payload }) in packets {
             let subject = match (key, node) {
@@ -262,6 +287,7 @@ impl BrokerEngine {
                 (None, Some(node)) => self.subjects.node(node).into(),
                 (None, None) => all_nodes.clone(),
             };
+            connection.session.handle_sent(payload);
             nats.publish(subject, payload.clone()).await?;
             pings.handle_published(payload.len()).await;
         }
@@ -269,22 +295,13 @@ impl BrokerEngine {
     }
 }
 
-/// Measures the delay of NATS for the metrics, until the session ends. NATS answers no broadcast, and its client does
-/// not report the answers to pings, so this sends requests to `probe`, which has no subscribers.
-async fn measure_delays(nats: async_nats::Client, probe: String, session: Session) {
-    let measure = async {
-        loop {
-            sleep(CHECK_INTERVAL).await;
-            let sent_at = Instant::now();
-            let answer = nats.request(probe.clone(), "delay".into()).await;
-            if answer.is_err_and(|error| error.kind() == RequestErrorKind::NoResponders) {
-                note_broker_delay(sent_at.elapsed());
-            }
+/// Measures the delay of NATS for the metrics. NATS answers no broadcast, so this needs round trips of its own.
+async fn measure_delays(probe: Arc<Probe>) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        if let Ok(Some(delay)) = probe.measure("delay").await {
+            note_broker_delay(delay);
         }
-    };
-    tokio::select! {
-        _ = session.ended() => {}
-        () = measure => {}
     }
 }
 

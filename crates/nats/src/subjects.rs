@@ -50,8 +50,8 @@ impl Subjects {
         format!("{}.to.*", self.prefix)
     }
 
-    /// A subject without subscribers. NATS answers a request to it at once, and has then read everything that was sent
-    /// before.
+    /// A subject without subscribers. NATS answers a request to it at once, unless somebody subscribes to a wildcard
+    /// that covers it.
     pub(crate) fn flush_probe(&self) -> String {
         format!("{}.nobody", self.prefix)
     }

@@ -33,6 +33,10 @@ impl TopicSubscriptions {
         Self { feeds: Arc::default(), deliver: Arc::new(move |message| receiver.deliver(&message.payload)) }
     }
 
+    pub(crate) fn keys(&self) -> Vec<TopicKey> {
+        self.feeds.lock().keys().copied().collect()
+    }
+
     /// Subscribes to topics, without waiting for the server. It also adds and removes [`SPARE_SUBSCRIPTIONS`] more
     /// subscriptions, so the server refuses at least one subscription if the topics leave no space for that many.
     pub(crate) async fn add(
