@@ -9,9 +9,10 @@ import { prepareServers } from "./server.js";
 /**
  * @param {import("node:test").TestContext} t
  * @param {string} [stream] the one that the result watches and breaks; by default the log
+ * @param {string} [gracePeriod] how long a server in lame duck mode serves its clients
  * @returns {Promise<import("./faults.js").Broker>}
  */
-export async function startNats(t, stream = `wingbeat-${CLUSTER}`) {
+export async function startNats(t, stream = `wingbeat-${CLUSTER}`, gracePeriod = "2s") {
   const servers = await prepareServers(t, "nats", 3);
   const routes = JSON.stringify(servers.map(({ peerPort }) => `nats://127.0.0.1:${peerPort}`));
   for (const [index, server] of servers.entries()) {
@@ -21,7 +22,7 @@ export async function startNats(t, stream = `wingbeat-${CLUSTER}`) {
       `client_advertise: "${server.relay.address}"`,
       `jetstream { store_dir: "${server.folder}" }`,
       `cluster { name: campaign, listen: "127.0.0.1:${server.peerPort}", routes: ${routes} }`,
-      'lame_duck_grace_period: "2s"',
+      `lame_duck_grace_period: "${gracePeriod}"`,
       'lame_duck_duration: "30s"',
     ];
     await server.run(config, (file) => ["nats-server", "-c", file]);
