@@ -181,6 +181,16 @@ async function listen(t, server, subject, login = {}) {
   return { heard };
 }
 
+/** Waits until the node with its metrics at `port` has measured the delay of NATS twice more. */
+async function untilMeasures(port) {
+  const count = async () => {
+    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    return Number(/broker_delay_seconds_count (\d+)/.exec(text)?.[1] ?? 0);
+  };
+  const before = await count();
+  await eventually("the node measures the delay", async () => (await count()) > before + 1);
+}
+
 describe("wide subjects", () => {
   const own = `"wingbeat.${CLUSTER}.>"`;
   const rights = `{ user: shop, password: secret, permissions: { subscribe: [${own}], publish: [${own}] } }`;
@@ -215,6 +225,17 @@ describe("wide subjects", () => {
     },
   };
 
+  test("a running node measures the delay and accepts joins after a tool has subscribed to >", options, async (t) => {
+    const server = await startServer(t);
+    const metrics = await holdPort();
+    const flags = `${FLAGS} --revoke-for off --routing by-topic --nats ${server.url}`;
+    const [idle, joined] = [await serve(t, `${flags} --metrics 127.0.0.1:${metrics}`), await serve(t, flags)];
+    await listen(t, server, ">");
+    await member(joined);
+    await untilMeasures(metrics);
+    for (const node of [idle, joined]) assert.doesNotMatch(node.output, OUTAGE);
+  });
+
   for (const [name, setUp] of Object.entries(setups)) {
     test(`nodes connect, subscribe, reconnect and measure the delay beside ${name}`, options, async (t) => {
       const { server, login = "", flags = "--revoke-for off" } = await setUp(t);
@@ -233,13 +254,7 @@ describe("wide subjects", () => {
       server.relay.cut();
       for (const node of nodes) await node.untilPrints(/NATS is connected again/);
       await exchange("plain:2");
-
-      const delays = async () => {
-        const text = await (await fetch(`http://127.0.0.1:${metrics}/metrics`)).text();
-        return Number(/broker_delay_seconds_count (\d+)/.exec(text)?.[1] ?? 0);
-      };
-      const before = await delays();
-      await eventually("the node measures the delay", async () => (await delays()) > before + 1);
+      await untilMeasures(metrics);
     });
   }
 });

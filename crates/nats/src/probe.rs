@@ -8,6 +8,7 @@
 //! The connection for leases cannot be the responder: the requests would count as its input, and hide its silence.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,12 +18,21 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_engine::Fault;
+use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 
 use crate::client::{ClientSettings, NatsClient};
 
 /// An answer is overdue if it takes this much longer than it took to connect.
 const OVERDUE_AFTER: Duration = Duration::from_millis(250);
+
+/// Once NATS has answered on a connection, a late answer more likely waits behind broadcasts. So it is overdue only
+/// after this time, which leaves a responder the rest of the request's timeout.
+const OVERDUE_WHEN_BUSY: Duration = Duration::from_secs(2);
+
+/// Nothing waits for a measurement of the delay. So it opens a responder only after this many timeouts in a row.
+const MAX_FAILED_MEASUREMENTS: usize = 3;
 
 /// How much longer than it took to connect the node waits before it repeats a request to a new responder.
 const REPEAT_AFTER: Duration = Duration::from_millis(50);
@@ -31,6 +41,8 @@ const REPEAT_AFTER: Duration = Duration::from_millis(50);
 pub(crate) struct Probe {
     nats: Client,
     connect_time: Duration,
+    /// Whether a request has had an answer without a responder.
+    has_answered: AtomicBool,
     /// Where the responder connects.
     target: ClientSettings,
     /// The responder that overdue requests share. It closes when they get their answers after all.
@@ -57,6 +69,7 @@ impl Probe {
         Self {
             nats: client.nats.clone(),
             connect_time: client.connect_time,
+            has_answered: false.into(),
             target,
             trial: tokio::sync::Mutex::default(),
             needed: Mutex::default(),
@@ -65,12 +78,25 @@ impl Probe {
 
     /// Waits until the server has read all earlier commands, and the client has received all earlier answers.
     pub(crate) async fn round_trip(&self) -> Result<(), Fault> {
-        self.measure("").await.map(drop)
+        self.measure("", true).await.map(drop)
+    }
+
+    /// Measures the delay of NATS for the metrics. NATS answers no broadcast, so this needs round trips of its own.
+    pub(crate) async fn measure_delays(self: Arc<Self>) {
+        let mut failures = 0;
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let measured = self.measure("delay", failures >= MAX_FAILED_MEASUREMENTS).await;
+            failures = if measured.is_ok() { 0 } else { failures + 1 };
+            if let Ok(Some(delay)) = measured {
+                note_broker_delay(delay);
+            }
+        }
     }
 
     /// Makes a round trip with this payload, and returns the delay of the server. That is `None` if the time includes
     /// opening a responder.
-    pub(crate) async fn measure(&self, payload: &'static str) -> Result<Option<Duration>, Fault> {
+    async fn measure(&self, payload: &'static str, may_open_responder: bool) -> Result<Option<Duration>, Fault> {
         let responder = self.needed.lock().clone().filter(|responder| responder.is_open());
         let sent_at = Instant::now();
         if let Some(responder) = responder {
@@ -81,9 +107,11 @@ impl Probe {
         tokio::select! {
             biased;
             answer = self.request(self.target.subjects.flush_probe().into(), payload) => {
-                answer.map(|()| Some(sent_at.elapsed()))
+                answer?;
+                self.has_answered.store(true, Ordering::Relaxed);
+                Ok(Some(sent_at.elapsed()))
             }
-            responder = self.ask_responder(payload) => {
+            responder = self.ask_responder(payload), if may_open_responder => {
                 *self.needed.lock() = Some(responder);
                 Ok(None)
             }
@@ -100,8 +128,12 @@ impl Probe {
 
     /// Waits until an answer is overdue, and then until a responder has answered.
     async fn ask_responder(&self, payload: &'static str) -> Arc<Responder> {
+        let mut patience = self.connect_time + OVERDUE_AFTER;
+        if self.has_answered.load(Ordering::Relaxed) {
+            patience = patience.max(OVERDUE_WHEN_BUSY);
+        }
         let responder = loop {
-            sleep(self.connect_time + OVERDUE_AFTER).await;
+            sleep(patience).await;
             match self.trial_responder().await {
                 Ok(responder) => break responder,
                 Err(error) => tracing::debug!(%error, "NATS has not answered, and takes no further connection"),

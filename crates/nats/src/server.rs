@@ -12,9 +12,7 @@ use async_nats::{Message, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::sleep;
-use wingbeat_channels::hooks::note_broker_delay;
-use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
+use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
@@ -95,7 +93,7 @@ impl BrokerEngine {
         let (server, (client, for_leases)) = self.directory.find(connect).await?;
         spawn(&session, client.clone().watch(session.clone(), || TIMEOUT));
         let probe = Arc::new(Probe::new(&client, target(&server, " responder")));
-        spawn(&session, measure_delays(probe.clone()));
+        spawn(&session, probe.clone().measure_delays());
         let jetstream = client.jetstream.clone();
         let leases = Arc::new(LeaseClient::new(target(&server, " leases"), client.clone(), session.clone()));
         if session.has_leases() {
@@ -292,16 +290,6 @@ impl BrokerEngine {
             pings.handle_published(payload.len()).await;
         }
         Ok(nats.flush().await?)
-    }
-}
-
-/// Measures the delay of NATS for the metrics. NATS answers no broadcast, so this needs round trips of its own.
-async fn measure_delays(probe: Arc<Probe>) {
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        if let Ok(Some(delay)) = probe.measure("delay").await {
-            note_broker_delay(delay);
-        }
     }
 }
 
