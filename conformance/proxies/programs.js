@@ -90,6 +90,30 @@ export async function startBalancingNginx(t, nodes) {
   return (await startNginx(t, (address) => `access_log off; ${upstream} ${server(address)}`, { isQuiet: true })).address;
 }
 
+/**
+ * Starts haproxy in front of several nodes, and returns its address. It takes turns, and sticks by a cookie as in
+ * docs/guide/deploy.md.
+ * @param {import("node:test").TestContext} t
+ * @param {string[]} nodes
+ */
+export async function startStickyHaproxy(t, nodes) {
+  const [folder, address] = [await makeFolder(), await holdAddress()];
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  const lines = [
+    "listen nodes",
+    `bind ${address}`,
+    "mode http",
+    ...["connect", "client", "server"].map((name) => `timeout ${name} 75s`),
+    "balance roundrobin",
+    "cookie NODE insert indirect nocache",
+    ...nodes.map((node, index) => `server node${index} ${node} cookie node${index}`),
+  ];
+  const path = join(folder, "haproxy.cfg");
+  await writeFile(path, `${lines.join("\n")}\n`);
+  await start(t, "haproxy", ["-db", "-q", "-f", path]).untilAccepts(portOf(address));
+  return address;
+}
+
 /** Starts tinyproxy, a proxy for clients that supports CONNECT. Returns its address. */
 export async function startTinyproxy(t, { name, password } = {}) {
   const [folder, address] = [await makeFolder(), await holdAddress()];

@@ -323,6 +323,7 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
     let app = workspace.build("proxied-app")?;
     let client = workspace.build("peer-client")?;
     let mut node = node_test(workspace, "proxies");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     let output = workspace.run(node.env("WINGBEAT_PROXIED_APP", app).env("WINGBEAT_PEER_CLIENT", client))?;
     Ok(Tally::of(&output))
 }

@@ -225,7 +225,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,
         "our server behind nginx and haproxy, our clients behind tinyproxy and microsocks")
-        .needs(&[PROXIES, NPM]),
+        .needs(&[PROXIES, CHROMIUM, NPM]),
     Step::new("inspector", Waits, conformance::inspector,
         "the inspector's page in a real browser").needs(&[PAGES]),
     Step::new("watched", Waits, conformance::watched,

@@ -3,6 +3,7 @@
 //! with its id in the name, such as `ch_l1`.
 
 mod budgets;
+mod credentials;
 mod repeats;
 mod slow_links;
 

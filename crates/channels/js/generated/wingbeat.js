@@ -554,6 +554,7 @@ const RETRY_DELAYS = [
 ];
 const CURSOR = "_wingbeat_cursor";
 const BINARY = "_wingbeat_binary";
+const CREDENTIALS = "_wingbeat_credentials";
 const NO_ANSWER = { status: 0 };
 var LongPoll = class {
 	skipHeartbeat = true;
@@ -561,11 +562,13 @@ var LongPoll = class {
 	bufferedAmount = 0;
 	binaryType = "arraybuffer";
 	timeout = 2e4;
+	withCredentials = false;
 	onopen = null;
 	onmessage = null;
 	onerror = null;
 	onclose = null;
 	onprogress;
+	_onsession;
 	_address;
 	_retryAfterMs = 0;
 	_headers = {};
@@ -627,6 +630,7 @@ var LongPoll = class {
 		} else {
 			this._cursor = cursor;
 			this._repeats = cursor !== void 0;
+			this._onsession?.(true);
 		}
 		for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
 	}
@@ -692,12 +696,17 @@ var LongPoll = class {
 				signal: controller.signal,
 				keepalive
 			};
+			let address = this._addressOf(isPoll);
+			if (this.withCredentials) {
+				init.credentials = "include";
+				address += `&${CREDENTIALS}=1`;
+			}
 			const handleProgress = (retryAfter) => {
 				wait();
 				this._retryAfterMs = retryAfter * 1e3;
 				if (isPoll && this.readyState <= 1) this.onprogress?.();
 			};
-			return await request(this._addressOf(isPoll), init, handleProgress) ?? NO_ANSWER;
+			return await request(address, init, handleProgress) ?? NO_ANSWER;
 		} catch {
 			return NO_ANSWER;
 		} finally {
@@ -715,6 +724,7 @@ var LongPoll = class {
 		this.readyState = 2;
 		this._lines = [];
 		this._posting?.abort();
+		if (status === 410) this._onsession?.(false);
 		callSafely(() => this.onerror?.(status));
 		this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
 	}
@@ -1526,6 +1536,18 @@ function watchPage(leave, see, goOnline) {
 	window.addEventListener("online", goOnline, options);
 	return () => watch.abort();
 }
+// crates/channels/js/wingbeat/stickiness.js
+const LOSSES = 4;
+var Stickiness = class {
+	_losses = 0;
+	_hasWarned = false;
+	handleSession(isFound) {
+		this._losses = isFound ? 0 : this._losses + 1;
+		if (this._losses < LOSSES || this._hasWarned) return;
+		this._hasWarned = true;
+		console.warn("wingbeat: long-poll sessions keep vanishing, so the load balancer is probably not sticky; a sticky cookie needs a browser, and withCredentials from another origin");
+	}
+};
 // crates/channels/js/wingbeat/connector.js
 const CLOSE_TIMEOUT_MS = 2e3;
 const ignore = () => {};
@@ -1545,6 +1567,7 @@ var Connector = class {
 	login = new Login();
 	_fallback;
 	_outage = new Outage();
+	_stickiness = new Stickiness();
 	_timer;
 	constructor(socket, options) {
 		this._socket = socket;
@@ -1679,6 +1702,10 @@ var Connector = class {
 		};
 		conn.onprogress = () => this._socket._heartbeat.handleFrame();
 		conn.onclose = (event) => this._handleClose(event);
+		if (conn instanceof LongPoll) {
+			conn.withCredentials = this._socket.withCredentials;
+			conn._onsession = (isFound) => this._stickiness.handleSession(isFound);
+		}
 		this._socket.conn = conn;
 		this.needsParams = false;
 		this._await("the connection to open");
@@ -2162,6 +2189,7 @@ var Socket = class {
 		this.endPoint = `${endPoint.replace(/\/$/, "")}/websocket`;
 		this.transport = options.transport ?? globalThis.WebSocket ?? LongPoll;
 		this.longPollFallbackMs = options.longPollFallbackMs;
+		this.withCredentials = options.withCredentials ?? false;
 		this.params = callable(options.params ?? {});
 		this.authToken = options.authToken;
 		this.longpollerTimeout = options.longpollerTimeout || 2e4;

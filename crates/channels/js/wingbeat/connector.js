@@ -6,9 +6,11 @@ import { Fallback } from "./fallback.js";
 import { sendable } from "./json.js";
 import { publicAddress } from "./log.js";
 import { Login, REFUSAL, TOLD } from "./login.js";
+import { LongPoll } from "./longpoll.js";
 import { Outage } from "./outage.js";
 import { isHidden, watchPage } from "./page.js";
 import { whenGiven } from "./params.js";
+import { Stickiness } from "./stickiness.js";
 import { Timer } from "./timer.js";
 import { CONNECTING, OPEN } from "./transport.js";
 
@@ -49,6 +51,7 @@ export class Connector {
   /** @internal */ login = new Login();
   /** @internal */ _fallback;
   /** @internal */ _outage = new Outage();
+  /** @internal */ _stickiness = new Stickiness();
   /** The timer for the next attempt to connect. @internal */
   _timer;
 
@@ -236,6 +239,10 @@ export class Connector {
     };
     conn.onprogress = () => this._socket._heartbeat.handleFrame();
     conn.onclose = (event) => this._handleClose(event);
+    if (conn instanceof LongPoll) {
+      conn.withCredentials = this._socket.withCredentials;
+      conn._onsession = (isFound) => this._stickiness.handleSession(isFound);
+    }
     this._socket.conn = conn;
     this.needsParams = false;
     this._await("the connection to open");

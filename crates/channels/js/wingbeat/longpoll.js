@@ -45,6 +45,8 @@ const CURSOR = "_wingbeat_cursor";
  * plain base64 strings, which the first builds of this client in release 0.1.0 expect.
  */
 const BINARY = "_wingbeat_binary";
+/** The query param that asks the server to allow credentials. A preflight has no other sign that they will be sent. */
+const CREDENTIALS = "_wingbeat_credentials";
 
 /** @typedef {{text: string, alone: boolean}} Line one frame, and whether it needs a separate request */
 
@@ -72,6 +74,8 @@ export class LongPoll {
   binaryType = "arraybuffer";
   /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
   timeout = 20_000;
+  /** Whether requests to another origin carry cookies. */
+  withCredentials = false;
   /** @type {((event: any) => void) | null} */
   onopen = null;
   /** @type {((event: {data: string | ArrayBuffer}) => void) | null} */
@@ -82,6 +86,8 @@ export class LongPoll {
   onclose = null;
   /** @type {(() => void) | undefined} called when a part of the response to a poll arrives */
   onprogress;
+  /** @type {((isFound: boolean) => void) | undefined} told whether a request has found its session @internal */
+  _onsession;
 
   /** @internal */ _address;
   /** The `Retry-After` of the latest response, in milliseconds; 0 or NaN without one. @internal */
@@ -188,6 +194,7 @@ export class LongPoll {
     } else {
       this._cursor = cursor;
       this._repeats = cursor !== undefined;
+      this._onsession?.(true);
     }
     // Deliver each message in a separate task of the event loop, as a WebSocket does.
     for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
@@ -279,7 +286,13 @@ export class LongPoll {
     const maxKeptAlive = this.readyState === OPEN ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
     const keepalive = !isPoll && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
     try {
+      /** @type {import("./request.js").Init} */
       const init = { method: isPoll ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
+      let address = this._addressOf(isPoll);
+      if (this.withCredentials) {
+        init.credentials = "include";
+        address += `&${CREDENTIALS}=1`;
+      }
       const handleProgress = (/** @type {any} */ retryAfter) => {
         wait();
         this._retryAfterMs = retryAfter * 1000;
@@ -287,7 +300,7 @@ export class LongPoll {
         // dead one.
         if (isPoll && this.readyState <= OPEN) this.onprogress?.();
       };
-      return (await request(this._addressOf(isPoll), init, handleProgress)) ?? NO_ANSWER;
+      return (await request(address, init, handleProgress)) ?? NO_ANSWER;
     } catch {
       return NO_ANSWER;
     } finally {
@@ -323,6 +336,7 @@ export class LongPoll {
     // Drop the unsent messages, because the application is about to get an error for its connection.
     this._lines = [];
     this._posting?.abort();
+    if (status === 410) this._onsession?.(false);
     callSafely(() => this.onerror?.(status));
     // Put the retry time into the reason, in the same form as a server that refuses a WebSocket with a Close.
     this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);

@@ -7,6 +7,7 @@
  * @property {string | undefined} body
  * @property {AbortSignal} signal
  * @property {boolean} keepalive
+ * @property {"include"} [credentials] not for React Native, whose XMLHttpRequest always sends cookies
  */
 
 /** Random text that makes a request unique, so that no cache has a response for it. It need not be secret. @internal */

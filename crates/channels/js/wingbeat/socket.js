@@ -35,6 +35,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {Store} [sessionStorage] stores that long polling is needed; default: the page's session storage
  * @property {number} [longpollerTimeout] how many milliseconds the server may be silent during a long-poll request;
  *   default 20,000
+ * @property {boolean} [withCredentials] whether long polling sends cookies to another origin, such as the cookie of a
+ *   sticky load balancer; the server must list the page's origin by name; default false
  * @property {import("./params.js").Given<Params>} [params] the params for `connect` on the server; a function is called
  *   for each connection, and for each renewal of its credentials
  * @property {import("./params.js").Given<string | null | undefined>} [authToken] sent as a subprotocol, or as a header
@@ -99,6 +101,7 @@ export class Socket {
     /** @type {Transport} */
     this.transport = options.transport ?? globalThis.WebSocket ?? LongPoll;
     this.longPollFallbackMs = options.longPollFallbackMs;
+    this.withCredentials = options.withCredentials ?? false;
     /** `params()` returns the params of the next connection. */
     this.params = callable(options.params ?? {});
     this.authToken = options.authToken;

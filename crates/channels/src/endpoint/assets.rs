@@ -45,6 +45,7 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/rights.js", include_str!("../../js/wingbeat/rights.js")),
     ("/wingbeat/serializer.js", include_str!("../../js/wingbeat/serializer.js")),
     ("/wingbeat/socket.js", include_str!("../../js/wingbeat/socket.js")),
+    ("/wingbeat/stickiness.js", include_str!("../../js/wingbeat/stickiness.js")),
     ("/wingbeat/timer.js", include_str!("../../js/wingbeat/timer.js")),
     ("/wingbeat/token.js", include_str!("../../js/wingbeat/token.js")),
     ("/wingbeat/transport.js", include_str!("../../js/wingbeat/transport.js")),

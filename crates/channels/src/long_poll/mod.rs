@@ -29,7 +29,7 @@ use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 use wingbeat_transport::hooks::note_limit;
-use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
+use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, refuse};
 
 use self::answer::{PollResponse, PollStatus};
 use self::batch::FrameError;
@@ -40,6 +40,7 @@ pub(crate) use self::raw::RawOpener;
 use self::session::{PollSession, PostPermit};
 use self::sessions::{PollSessionId, PollSessions};
 use crate::over_http::cors::{Response, preflight};
+use crate::over_http::credentials::{CREDENTIALS, Credentials};
 use crate::over_http::{Opener, accept, not_opened};
 use crate::params::{Params, ParamsError};
 use crate::telemetry::{PeerIp, client_span};
@@ -59,6 +60,9 @@ const BINARY: &str = "_wingbeat_binary";
 
 /// The value of `BINARY` that selects binary messages in the form `{"binary": "<base64>"}`.
 const OBJECT: &str = "object";
+
+/// The query parameters that the application does not get.
+const OWN_PARAMS: [&str; 3] = [CURSOR, BINARY, CREDENTIALS];
 
 /// A socket that is mounted for long polling.
 #[derive(Clone)]
@@ -82,12 +86,21 @@ impl HttpMount for LongPollMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
         let polling = self.0.clone();
         let span = client_span(PeerIp::new(request.peer_addr), None);
-        Box::pin(async move { polling.answer(request, body).await }.instrument(span))
+        let answer = async move {
+            let credentials = Credentials::of(&request, polling.opener.check_origin());
+            let response = polling.answer(request, body, &credentials).await;
+            credentials.add_to(response)
+        };
+        Box::pin(answer.instrument(span))
+    }
+
+    fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> Response {
+        Credentials::of(request, self.0.opener.check_origin()).add_to(refusal.map(ResponseBody::new))
     }
 }
 
 impl PollMountState {
-    async fn answer(self: Arc<Self>, request: Request, body: RequestBody) -> Response {
+    async fn answer(self: Arc<Self>, request: Request, body: RequestBody, credentials: &Credentials) -> Response {
         self.opener.note_request(&request);
         let params = match Params::of(&request) {
             Ok(params) => params,
@@ -99,6 +112,7 @@ impl PollMountState {
         if !self.opener.allows(self.options.check_origin.as_ref(), &request) {
             return answer::refused(refuse(StatusCode::FORBIDDEN, ""));
         }
+        credentials.warn_if_denied(&request);
         match request.head.method {
             Method::OPTIONS => preflight(&request.head.headers),
             Method::GET => self.poll(request, params).await,
@@ -161,7 +175,7 @@ impl PollMountState {
 
     /// Opens a session for a client that has none. `is_counted` says whether the client sends `_wingbeat_cursor`.
     async fn open(&self, mut request: Request, mut params: Params, is_counted: bool) -> Response {
-        if [CURSOR, BINARY].iter().any(|name| params.get(name).is_some()) {
+        if OWN_PARAMS.iter().any(|name| params.get(name).is_some()) {
             let Ok(rest) = forget(&mut request, is_ours) else { return answer::failed(StatusCode::BAD_REQUEST) };
             params = rest;
         }
@@ -257,7 +271,7 @@ fn forget_token(request: &mut Request, token: &str) -> Result<Params, ParamsErro
 /// Whether the `name=value` pair is a query parameter that Wingbeat's client adds for long polling, and not one of the
 /// application.
 fn is_ours(pair: &str) -> bool {
-    [CURSOR, BINARY].contains(&pair.split('=').next().unwrap_or_default())
+    OWN_PARAMS.contains(&pair.split('=').next().unwrap_or_default())
 }
 
 /// Removes from the request's query each `name=value` pair for which `is_forgotten` returns `true`, and returns the

@@ -52,7 +52,8 @@ pub struct LongPollOptions {
     pub max_lines: usize,
     /// How long a session may last. Default: 14 days. After that, the client gets a new one.
     pub max_age: Duration,
-    /// Which origins may poll from a browser. Default: `None`, the same as for WebSockets.
+    /// Which origins may poll from a browser. Default: `None`, the same as for WebSockets. A page of another origin
+    /// may send cookies only if the check for WebSockets [lists it by name](CheckOrigin::List).
     pub check_origin: Option<CheckOrigin>,
 }
 

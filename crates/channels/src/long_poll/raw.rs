@@ -28,8 +28,8 @@ impl<M> Opener for RawOpener<M>
 where
     M: Fn(&Request) -> Result<Accept, Response<Bytes>> + Send + Sync + 'static,
 {
-    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
-        check_origin.unwrap_or(&self.options.check_origin).allows(request)
+    fn check_origin(&self) -> &CheckOrigin {
+        &self.options.check_origin
     }
 
     fn open<'a>(&'a self, request: &'a Request, _: Params) -> OpenFuture<'a> {

@@ -65,8 +65,8 @@ impl<S: Socket> Opener for SocketMount<S> {
         self.0.note_request(request);
     }
 
-    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
-        check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
+    fn check_origin(&self) -> &CheckOrigin {
+        &self.0.options.check_origin
     }
 
     fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a> {
@@ -99,8 +99,8 @@ impl<S: Socket> Opener for SseOpener<S> {
         self.mount.note_request(request);
     }
 
-    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
-        self.mount.allows(check_origin, request)
+    fn check_origin(&self) -> &CheckOrigin {
+        self.mount.check_origin()
     }
 
     fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a> {

@@ -2,6 +2,7 @@
 //! whose stream is in memory.
 
 pub(crate) mod cors;
+pub(crate) mod credentials;
 mod opener;
 
 use std::sync::atomic::{AtomicUsize, Ordering};

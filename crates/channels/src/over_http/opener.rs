@@ -17,9 +17,14 @@ pub(crate) trait Opener: Send + Sync + 'static {
         let _ = request;
     }
 
+    /// The mount's check for WebSockets.
+    fn check_origin(&self) -> &CheckOrigin;
+
     /// Whether the request's origin may connect according to `check_origin`. With `None`, the mount's check for
     /// WebSockets applies.
-    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool;
+    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
+        check_origin.unwrap_or(self.check_origin()).allows(request)
+    }
 
     /// Accepts a client, or returns the response with which its WebSocket would be refused.
     fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a>;

@@ -8,8 +8,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use http::HeaderMap;
 use http::header::ORIGIN;
+use http::{HeaderMap, HeaderValue};
 
 /// Which origins may open a connection.
 ///
@@ -31,6 +31,9 @@ pub enum CheckOrigin {
     /// The origin's host equals this one; scheme and port do not matter (`check_origin: true`).
     Host(String),
     /// The origin matches one of these patterns (`check_origin: [..]`).
+    ///
+    /// A page whose origin is listed by name, with its scheme and without `*`, may also send cookies with long polling,
+    /// as it does with a WebSocket.
     List(Vec<OriginPattern>),
     /// The function decides. It gets the text of the `Origin` field, which may be anything.
     Custom(Arc<dyn Fn(&str) -> bool + Send + Sync>),
@@ -60,6 +63,21 @@ impl CheckOrigin {
                 parsed().is_some_and(|origin| origin.scheme.as_deref() == Some(scheme) && origin.is_at(host))
             }
         }
+    }
+}
+
+#[doc(hidden)]
+impl CheckOrigin {
+    /// For long polling: the request's `Origin` field, if a list has exactly this origin. A wildcard, and a pattern
+    /// without a scheme, name no origin. Neither does `file://`, which every local file has.
+    #[must_use]
+    pub fn listed_origin<'a>(&self, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
+        let Self::List(patterns) = self else { return None };
+        let mut fields = headers.get_all(ORIGIN).iter();
+        let field = fields.next()?;
+        let origin: OriginPattern = field.to_str().ok()?.parse().ok()?;
+        let is_one_site = origin.scheme.is_some() && !origin.host.is_empty() && !origin.host.contains('*');
+        (is_one_site && fields.next().is_none() && patterns.contains(&origin)).then_some(field)
     }
 }
 
@@ -150,8 +168,6 @@ fn default_port(scheme: &str) -> Option<u16> {
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderValue;
-
     use super::*;
 
     /// Whether a request to `http://example.com:4000` with these Origin fields may open a connection.

@@ -43,6 +43,7 @@
     ("wingbeat/rights.d.ts", include_str!("wingbeat/rights.d.ts")),
     ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
     ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
+    ("wingbeat/stickiness.d.ts", include_str!("wingbeat/stickiness.d.ts")),
     ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),
     ("wingbeat/token.d.ts", include_str!("wingbeat/token.d.ts")),
     ("wingbeat/transport.d.ts", include_str!("wingbeat/transport.d.ts")),

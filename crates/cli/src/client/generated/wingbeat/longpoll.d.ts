@@ -34,6 +34,8 @@ export declare class LongPoll {
     binaryType: "arraybuffer" | "blob";
     /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
     timeout: number;
+    /** Whether requests to another origin carry cookies. */
+    withCredentials: boolean;
     /** @type {((event: any) => void) | null} */
     onopen: ((event: any) => void) | null;
     /** @type {((event: {data: string | ArrayBuffer}) => void) | null} */

@@ -4,6 +4,10 @@ export type Init = {
     body: string | undefined;
     signal: AbortSignal;
     keepalive: boolean;
+    /**
+     * not for React Native, whose XMLHttpRequest always sends cookies
+     */
+    credentials?: "include";
 };
 /**
  * @param {string} address

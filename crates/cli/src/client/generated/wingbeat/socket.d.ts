@@ -30,6 +30,11 @@ export type SocketOptions = {
      */
     longpollerTimeout?: number;
     /**
+     * whether long polling sends cookies to another origin, such as the cookie of a
+     * sticky load balancer; the server must list the page's origin by name; default false
+     */
+    withCredentials?: boolean;
+    /**
      * the params for `connect` on the server; a function is called
      * for each connection, and for each renewal of its credentials
      */
@@ -124,6 +129,7 @@ export declare class Socket<R extends Route[] = any> {
     /** @type {Transport} */
     transport: Transport;
     longPollFallbackMs: number | undefined;
+    withCredentials: boolean;
     /** `params()` returns the params of the next connection. */
     params: any;
     authToken: import("./params.js").Given<string | null | undefined>;
