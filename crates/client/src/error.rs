@@ -148,7 +148,7 @@ impl ConnectError {
 /// The longest delay that `Retry-After` can ask for.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
-fn location<T>(response: &Response<T>) -> Option<&str> {
+pub(crate) fn location<T>(response: &Response<T>) -> Option<&str> {
     if !response.status().is_redirection() {
         return None;
     }
@@ -174,7 +174,7 @@ fn is_transient_status(status: StatusCode) -> bool {
 pub enum ProxyRefusal {
     /// The proxy answered CONNECT with this status, which is not 2xx. 407 means that it needs credentials, or other
     /// ones.
-    #[error("it answered {0}")]
+    #[error("it answered {0}{meaning}", meaning = meaning_of_proxy_status(*.0))]
     Status(StatusCode),
     /// The response is not a valid answer to CONNECT.
     #[error("{0}")]
@@ -182,6 +182,17 @@ pub enum ProxyRefusal {
     /// A SOCKS5 error, for example wrong credentials (RFC 1928, RFC 1929).
     #[error(transparent)]
     Socks(#[from] tokio_socks::Error),
+}
+
+/// What a proxy probably means by its answer to CONNECT, to append to the status.
+fn meaning_of_proxy_status(status: StatusCode) -> &'static str {
+    match status.as_u16() {
+        401 | 407 => "; it needs a valid user and password in its URL, and must accept Basic authentication",
+        403 => "; its rules probably forbid this host, or CONNECT to this port",
+        400 | 404 | 405 | 501 => "; it is probably no proxy, or does not support CONNECT",
+        500 | 502..=504 => "; it probably cannot reach this host",
+        _ => "",
+    }
 }
 
 impl ProxyRefusal {

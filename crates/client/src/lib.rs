@@ -39,6 +39,8 @@ mod deprecated;
 mod dial;
 mod error;
 mod headers;
+#[doc(hidden)]
+pub mod hooks;
 mod persistent;
 mod random;
 mod uri;

@@ -28,6 +28,7 @@ use hyper::client::conn::http1::{Builder, Connection, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
+use wingbeat_base::Sentence;
 
 use super::error::{Lost, RequestError};
 use super::event::Protocol;
@@ -360,7 +361,7 @@ fn failed(stream: &ListedStream, error: &hyper::Error) -> RequestOutcome {
     if reason != Lost::Cancelled {
         stream.handle_lost();
     }
-    RequestOutcome::Failed(RequestError::Lost(error.to_string()), reason)
+    RequestOutcome::Failed(RequestError::Lost(Sentence(error).to_string()), reason)
 }
 
 /// Translates an error of hyper into the reason why the connection has ended.
@@ -371,6 +372,6 @@ fn lost(error: &hyper::Error) -> Lost {
     } else if error.is_user() {
         Lost::Cancelled
     } else {
-        Lost::Broken(error.to_string())
+        Lost::Broken(Sentence(error).to_string())
     }
 }

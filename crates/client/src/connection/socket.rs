@@ -167,6 +167,15 @@ impl SharedStreamState {
     }
 }
 
+/// Puts the meaning of a TLS alert into the error's text, which is all that `h2` keeps of it. With TLS 1.3, the alert
+/// that refuses a client arrives after the handshake.
+fn explain_alert(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::AlertReceived(_)) => io::Error::new(error.kind(), wingbeat_tls::explain(&error)),
+        _ => error,
+    }
+}
+
 fn is_reset(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
 }
@@ -180,7 +189,7 @@ impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut state = self.lock();
         let before = buffer.filled().len();
-        ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer)))?;
+        ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer))).map_err(explain_alert)?;
         let count = buffer.filled().len() - before;
         if count > 0 {
             state.read_bytes = state.read_bytes.wrapping_add(count);
