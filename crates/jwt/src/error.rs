@@ -62,6 +62,9 @@ pub enum Cause {
     UnknownKey(String),
     #[error("the token's signature is wrong")]
     Signature,
+    /// No key has signed the token, which also shows that it is meant for somebody else.
+    #[error("{0}")]
+    OtherService(String),
     #[error("expected an access token or an ID token, found {0}")]
     Kind(String),
     #[error("the token expired {0} s ago")]

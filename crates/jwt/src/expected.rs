@@ -53,10 +53,7 @@ impl ExpectedClaims {
     /// leeway.
     pub(crate) fn check(&self, claims: &Map<String, Value>, now: SystemTime) -> Result<SystemTime, Cause> {
         kind::check_claims(claims)?;
-        self.check_issuer(claims.get("iss"))?;
-        if let Some(claim) = &self.audience_claim {
-            self.check_audience(claim, claims.get(claim))?;
-        }
+        self.check_parties(claims)?;
         if let Some(claim) = self.text_claim
             && !claims.get(claim).is_some_and(Value::is_string)
         {
@@ -71,6 +68,13 @@ impl ExpectedClaims {
         let nbf = nbf.map(|nbf| times::seconds(nbf).ok_or_else(|| Cause::Claims(no_time("nbf")))).transpose()?;
         times::check(exp, nbf, self.leeway, now)?;
         times::end(exp, self.leeway).ok_or_else(|| Cause::RequiredClaim(no_time("exp")))
+    }
+
+    /// Checks who has issued a token, and for whom.
+    pub(crate) fn check_parties(&self, claims: &Map<String, Value>) -> Result<(), Cause> {
+        self.check_issuer(claims.get("iss"))?;
+        let Some(claim) = &self.audience_claim else { return Ok(()) };
+        self.check_audience(claim, claims.get(claim))
     }
 
     fn check_issuer(&self, found: Option<&Value>) -> Result<(), Cause> {
@@ -106,7 +110,7 @@ fn is_among(found: &Value, accepted: &[String]) -> bool {
 }
 
 /// Returns the start of a claim as JSON in ASCII, which cannot break a line of the log.
-fn show(found: Option<&Value>) -> String {
+pub(crate) fn show(found: Option<&Value>) -> String {
     let Some(found) = found else { return "none".to_owned() };
     let printable = |letter: char| if letter == ' ' || letter.is_ascii_graphic() { letter } else { '?' };
     found.to_string().chars().take(SHOWN_CHARACTERS).map(printable).collect()

@@ -31,6 +31,7 @@ pub mod hooks;
 mod jwks;
 mod key;
 mod kind;
+mod other_service;
 mod parts;
 mod pem;
 #[cfg(feature = "jwks")]

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use wingbeat_phoenix::shorten;
+use wingbeat_websocket::hooks::redact;
 
+use crate::expected::show;
 use crate::jwks::{self, JwkError};
 use crate::key::Key;
 use crate::pem;
@@ -65,16 +67,34 @@ fn read_certificates(text: &str) -> Option<Published> {
 }
 
 fn read_set(text: &str) -> Result<Published, String> {
-    let listed = jwks::list(text).map_err(|error| match text.contains("\"jwks_uri\"") {
-        true => "expected a set of keys, found an OpenID configuration; use the address in its jwks_uri".to_owned(),
-        false => format!("expected a set of keys: {}", explain(error)),
-    })?;
+    let listed = jwks::list(text).map_err(|error| explain_other_document(text, error))?;
     let mut published = Published::default();
     // Keys for encryption are normal in a set, so they cause no warning.
     for jwk in listed.iter().filter(|jwk| !jwks::is_for_encryption(jwk)) {
         published.add(jwk["kid"].as_str().unwrap_or_default(), read_key(jwk));
     }
     Ok(published)
+}
+
+/// Says what the provider has sent instead of a set of keys.
+fn explain_other_document(text: &str, error: JwkError) -> String {
+    const ADVICE: &str = "use the jwks_uri in the provider's /.well-known/openid-configuration";
+
+    let text = text.trim_start_matches('\u{FEFF}').trim();
+    let json: Value = serde_json::from_str(text).unwrap_or_default();
+    let found = if let Some(address) = json["jwks_uri"].as_str() {
+        let address = show(Some(&redact::url(address).into()));
+        format!("an OpenID configuration; use the address in its jwks_uri, {address}")
+    } else if text.starts_with('<') {
+        format!("an HTML or XML page, probably of a login, a website or a firewall; {ADVICE}")
+    } else if text.starts_with("-----BEGIN") {
+        format!("PEM; give it to --jwt-key or Verifier::from_pem, or {ADVICE}")
+    } else if text.is_empty() {
+        format!("an empty body; {ADVICE}")
+    } else {
+        return format!("expected a set of keys: {}; {ADVICE}", explain(error));
+    };
+    format!("expected a set of keys, found {found}")
 }
 
 fn read_key(jwk: &Value) -> Result<Key, String> {

@@ -16,6 +16,8 @@ use crate::parts::TokenParts;
 pub(crate) struct UnverifiedToken<'a> {
     algorithm: Algorithm,
     kid: Option<String>,
+    /// Whether the header has a `nonce`, as that of a token for Microsoft Graph does.
+    pub(crate) has_nonce: bool,
     pub(crate) parts: TokenParts<'a>,
 }
 
@@ -49,7 +51,7 @@ impl<'a> UnverifiedToken<'a> {
         };
         let parts =
             TokenParts::split(token).ok_or_else(|| malformed("expected base64url without padding in its parts"))?;
-        Ok(Self { algorithm, kid: text("kid").map(str::to_owned), parts })
+        Ok(Self { algorithm, kid: text("kid").map(str::to_owned), has_nonce: header.contains_key("nonce"), parts })
     }
 
     /// Checks that one of `keys` has signed the token.
@@ -110,16 +112,23 @@ impl<'a> UnverifiedToken<'a> {
     }
 }
 
-/// Refuses a token with one of the mistakes that are common in a new client: the prefix `Bearer `, or other than three
-/// parts. The error names the mistake.
+/// Refuses a token with one of the mistakes that are common in a new client: the prefix `Bearer `, or a token that is no
+/// signed JWT. The error names the mistake.
 fn check_form(token: &str) -> Result<(), String> {
     if token.get(..7).is_some_and(|start| start.eq_ignore_ascii_case("bearer ")) {
         return Err("it begins with \"Bearer \"; remove that".to_owned());
     }
+    if token.starts_with("ya29.") {
+        return Err("it is an opaque access token for Google's APIs: the page must send the ID token".to_owned());
+    }
     match token.split('.').count() {
         3 => Ok(()),
+        5 => Err("expected 3 parts between dots, found 5; it is probably an encrypted token for the provider itself, \
+                  as Auth0 issues without an audience: the page must request a token for the audience of your API"
+            .to_owned()),
         parts => Err(format!(
-            "expected 3 parts between dots, found {parts}; opaque and encrypted access tokens cannot be verified"
+            "expected 3 parts between dots, found {parts}; if it is an opaque access token, only its provider can verify \
+             it: the page must request a JWT for the audience of your API"
         )),
     }
 }

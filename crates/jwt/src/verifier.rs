@@ -15,6 +15,7 @@ use wingbeat_phoenix::{PayloadError, from_json};
 use crate::error::{Cause, SetupError, VerifyError};
 use crate::expected::ExpectedClaims;
 use crate::key::{Key, MIN_SECRET_BYTES};
+use crate::other_service;
 use crate::pem;
 #[cfg(feature = "jwks")]
 use crate::provider::{Jwks, Provider};
@@ -224,8 +225,9 @@ impl Verifier {
             (Err(_), Some(provider)) if !token.needs_secret() => self.check_with_provider(provider, &token).await,
             (signed, _) => signed,
         };
-        signed?;
-        let Verified { expires_at, .. } = self.check_claims(&token)?;
+        let checked = signed.and_then(|()| self.check_claims(&token));
+        let Verified { expires_at, .. } =
+            checked.map_err(|cause| other_service::explain(cause, &token, &self.expected))?;
         // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
         // data.
         let claims = from_json(token.parts.claims_json().unwrap_or_default());

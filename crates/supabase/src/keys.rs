@@ -257,7 +257,7 @@ impl TokenError {
                 Self::Malformed
             }
             Cause::WrongAlgorithm(_) | Cause::UnknownKey(_) | Cause::Unavailable { .. } => Self::NoKey(kid()),
-            Cause::Signature => Self::Signature,
+            Cause::Signature | Cause::OtherService(_) => Self::Signature,
             Cause::RequiredClaim(_) | Cause::Issuer(_) | Cause::Audience(_) => Self::MissingClaims,
             Cause::Expired(seconds) => Self::Expired(*seconds),
             Cause::NotYet(_) => Self::NotYet,

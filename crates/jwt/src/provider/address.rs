@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use wingbeat_client::connection::{Connection, ConnectionOptions, RequestError, Retry};
+use wingbeat_client::hooks::{redirect_target, unused_proxy_remark};
 use wingbeat_client::http::header::{ACCEPT, USER_AGENT};
-use wingbeat_client::http::{Request, StatusCode};
+use wingbeat_client::http::{Request, Response, StatusCode};
 use wingbeat_client::{Bytes, DialOptions};
 use wingbeat_websocket::handshake::WebSocketUri;
 
@@ -107,6 +108,11 @@ impl Jwks {
         format!("{}://{}", self.scheme, self.uri.host_header())
     }
 
+    /// The remark for a failed fetch that has ignored a proxy in the environment; otherwise empty.
+    pub(super) fn unused_proxy_remark(&self) -> String {
+        unused_proxy_remark(&self.dial, &self.origin())
+    }
+
     /// Returns the body of the provider's answer. Blocks the thread.
     pub(super) fn fetch(&self) -> Result<Bytes, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -129,12 +135,32 @@ impl Jwks {
             .header(USER_AGENT, concat!("wingbeat/", env!("CARGO_PKG_VERSION")));
         let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
         let response = connection.request(request).await.map_err(explain)?.response().await.map_err(explain)?;
-        match response.status() {
-            StatusCode::OK => Ok(response.into_body()),
-            status if status.is_redirection() => Err(format!("expected 200, found {status}; use the final address")),
-            status => Err(format!("expected 200, found {status}")),
-        }
+        if response.status() == StatusCode::OK { Ok(response.into_body()) } else { Err(explain_refusal(&response)) }
     }
+}
+
+/// Says what the provider has answered instead of 200, and what that probably means.
+fn explain_refusal(response: &Response<Bytes>) -> String {
+    let status = response.status();
+    let target = redirect_target(response).map(|target| format!(" to {target}")).unwrap_or_default();
+    let meaning = match status.as_u16() {
+        300..=399 => {
+            "; the server follows no redirect: use the final address, or if that is a login page, make the keys public"
+        }
+        401 | 403 => {
+            "; keys need no login, so the address is probably not the provider's jwks_uri, or a gateway or firewall \
+             blocks this server"
+        }
+        400 | 404 | 405 | 410 => {
+            "; the path, tenant or realm is probably wrong: use the jwks_uri in the provider's \
+             /.well-known/openid-configuration"
+        }
+        407 => "; a proxy on the way wants a user and a password",
+        429 => "; the provider limits the requests from this address",
+        500..=599 => "; the provider, or a gateway in front of it, is probably down",
+        _ => "",
+    };
+    format!("expected 200, found {status}{target}{meaning}")
 }
 
 fn explain(error: RequestError) -> String {

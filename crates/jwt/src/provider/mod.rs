@@ -156,7 +156,7 @@ impl FetchThread {
                 FetchResult { number, keys: published.keys.into(), failure: None }
             }
             Err(why) => {
-                let failure = format!("cannot fetch the keys from {url}: {why}");
+                let failure = format!("cannot fetch the keys from {url}: {why}{}", self.jwks.unused_proxy_remark());
                 tracing::warn!(kept_keys = last.keys.len(), "{failure}");
                 FetchResult { number, keys: last.keys, failure: Some(failure) }
             }
