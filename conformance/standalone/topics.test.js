@@ -61,3 +61,10 @@ for (const { name, skip } of brokersFor(["nats"])) {
     await eventually("it counts again", async () => (await api(second, "topic?topic=news")).members === 3);
   });
 }
+
+test("a join of a pattern succeeds, and the log warns of it", limit, async (t) => {
+  const server = await serve(t, "--public prices:*");
+  const user = await User.connect(server);
+  for (const topic of ["prices:a*b", "prices:*"]) assert.equal((await user.join(topic)).status, "ok");
+  assert.match(await server.untilPrints(/a join takes no patterns.*/), /topic="prices:\*"/);
+});

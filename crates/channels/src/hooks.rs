@@ -10,6 +10,7 @@ use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::{Redaction, SendError};
 
+pub use crate::api::request::is_pattern;
 use crate::channel::{Channel, ChannelCommand, Context, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{

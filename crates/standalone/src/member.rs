@@ -9,12 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::Level;
-use wingbeat::channels::hooks::{admit_relay, is_revoked_in};
+use wingbeat::channels::hooks::{admit_relay, is_pattern, is_revoked_in, name_in_log};
 use wingbeat::phoenix::hooks::{PayloadCheck, check_readable};
 use wingbeat::phoenix::{FromEvent, Name, PayloadError, PayloadRef, events, shorten};
 use wingbeat::prelude::*;
 use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE, TrackError};
 use wingbeat::token::TokenError;
+use wingbeat_base::warn_throttled;
 
 use crate::claims::UserClaims;
 use crate::client::Client;
@@ -114,6 +115,11 @@ impl Channel for Member {
         member.rights = member.current_rights(cx);
         if !member.rights.join {
             return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
+        }
+        // The join still succeeds, because a backend can broadcast to a topic with such a name.
+        if is_pattern(topic.as_str()) {
+            let _client = name_in_log(cx);
+            warn_throttled!(topic = topic.as_str(), "a join takes no patterns: the client gets only this exact topic");
         }
         member.watch_tokens(cx);
         member.meta = member.current_meta(cx).map(Box::new);

@@ -14,7 +14,7 @@ mod keys;
 mod options;
 mod pages;
 mod query;
-mod request;
+pub(crate) mod request;
 mod revoking;
 #[cfg(test)]
 mod tests;
