@@ -85,6 +85,7 @@ const GROUPS: &[Group] = &[
             "webhook_ca",
             "webhook_insecure",
             "offline_after",
+            "env_proxy",
         ],
     },
     Group {

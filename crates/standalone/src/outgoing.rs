@@ -1,13 +1,22 @@
-//! The options that say how the server verifies the identity provider and the webhook.
+//! The options that say how the server reaches and verifies the identity provider and the webhook.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use wingbeat::client::{DialOptions, TlsOptions};
+use wingbeat::client::{DialOptions, Proxy, TlsOptions};
 use wingbeat::jwt::Jwks;
 use wingbeat_tls::{PemFile, Policy};
 
 use crate::options::named;
+
+#[derive(Args, Default, PartialEq)]
+pub(crate) struct ProxyArgs {
+    /// Reaches --jwks and --webhook through the proxy in HTTPS_PROXY, HTTP_PROXY or ALL_PROXY, except for the hosts in
+    /// NO_PROXY
+    #[arg(long, env = "WINGBEAT_ENV_PROXY")]
+    env_proxy: bool,
+}
 
 #[derive(Args, Default, PartialEq)]
 pub(crate) struct JwksTlsArgs {
@@ -32,20 +41,55 @@ pub(crate) struct WebhookTlsArgs {
     webhook_insecure: bool,
 }
 
+impl ProxyArgs {
+    /// The proxy for `url`, which must be valid.
+    fn find(&self, url: &str) -> Result<Option<Proxy>, String> {
+        if !self.env_proxy {
+            return Ok(None);
+        }
+        let url = url.trim().split(['?', '#']).next().unwrap_or_default();
+        let invalid = |error| named("env-proxy")(format!("invalid environment variable: {error}"));
+        Proxy::from_environment(url).map_err(invalid)
+    }
+
+    /// Names the proxy for `url`, to append to a line of the settings.
+    pub(crate) fn describe(&self, url: &str) -> Result<String, String> {
+        let describe = |proxy: Proxy| format!(", through the proxy {}:{}", proxy.host(), proxy.port());
+        Ok(self.find(url)?.map(describe).unwrap_or_default())
+    }
+
+    pub(crate) fn dial(&self, tls: TlsOptions) -> DialOptions {
+        DialOptions::default().with_tls(tls).with_proxy_from_environment(self.env_proxy)
+    }
+}
+
+fn is_on_this_machine(proxy: &Proxy) -> bool {
+    proxy.host().eq_ignore_ascii_case("localhost") || proxy.host().parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 impl JwksTlsArgs {
     /// Returns the address of the provider's keys, with these options.
-    pub(crate) fn jwks(&self, url: &str) -> Result<Jwks, String> {
+    pub(crate) fn jwks(&self, url: &str, proxy: &ProxyArgs) -> Result<Jwks, String> {
         let destination = self.destination();
         let jwks = Jwks::danger_allow_http(url).map_err(|error| destination.error("", &error.to_string()))?;
-        if Jwks::new(url).is_err() {
+        let exposure = if Jwks::new(url).is_err() {
+            Some("with another host than this machine")
+        } else if !is_https(url) && proxy.find(url)?.is_some_and(|proxy| !is_on_this_machine(&proxy)) {
+            Some("through a proxy on another machine, because NO_PROXY lacks the host")
+        } else {
+            None
+        };
+        if let Some(exposure) = exposure {
             if !self.jwks_allow_http {
-                let why = "expected https://, found http:// with another host than this machine; in a network that you \
-                           trust, add --jwks-allow-http or WINGBEAT_JWKS_ALLOW_HTTP=true";
-                return Err(destination.error("", why));
+                let why = format!(
+                    "expected https://, found http:// {exposure}; in a network that you trust, add --jwks-allow-http or \
+                     WINGBEAT_JWKS_ALLOW_HTTP=true"
+                );
+                return Err(destination.error("", &why));
             }
             tracing::warn!("--jwks has no TLS, so anyone on the network can {}", destination.risk);
         }
-        Ok(jwks.with_dial(DialOptions::default().with_tls(destination.options()?)))
+        Ok(jwks.with_dial(proxy.dial(destination.options()?)))
     }
 
     /// Says how the server verifies the provider at `url`.
@@ -115,7 +159,7 @@ impl Destination<'_> {
     /// Fails if an option has no `https://` URL to apply to, because its user expects a connection with TLS.
     fn describe(&self, url: Option<&str>) -> Result<Option<String>, String> {
         let policy = self.policy()?;
-        if url.is_some_and(|url| url.trim().to_ascii_lowercase().starts_with("https://")) {
+        if url.is_some_and(is_https) {
             return Ok(Some(policy.to_string()));
         }
         if policy == Policy::System {
@@ -129,4 +173,8 @@ impl Destination<'_> {
     fn error(&self, suffix: &str, why: &str) -> String {
         named(&format!("{}{suffix}", self.flag))(why.into())
     }
+}
+
+fn is_https(url: &str) -> bool {
+    url.trim().to_ascii_lowercase().starts_with("https://")
 }

@@ -9,7 +9,7 @@ use wingbeat_base::setting::secret::Secret;
 
 use super::base64_secrets::base64_secrets;
 use super::{named, values};
-use crate::outgoing::JwksTlsArgs;
+use crate::outgoing::{JwksTlsArgs, ProxyArgs};
 
 /// The limit for the file of `--jwt-key`, in bytes.
 const MAX_FILE_BYTES: usize = 1 << 20;
@@ -95,7 +95,7 @@ impl VerifierParts {
 
 impl VerifierOptions {
     /// Reads the options, and describes them in `rules`.
-    pub(super) fn check(&self, rules: &mut Vec<String>) -> Result<VerifierParts, String> {
+    pub(super) fn check(&self, proxy: &ProxyArgs, rules: &mut Vec<String>) -> Result<VerifierParts, String> {
         let issuers = names("issuer", &self.issuer)?;
         let audiences = names("audience", &self.audience)?;
         if self.audience_claim.is_some() && audiences.is_empty() {
@@ -124,12 +124,12 @@ impl VerifierOptions {
             own.push(from_decoded(secrets).map_err(named("jwt-secret-base64"))?);
         }
         let url = self.jwks.as_deref();
-        let provider = url.map(|url| self.jwks_tls.jwks(url)).transpose()?;
+        let provider = url.map(|url| self.jwks_tls.jwks(url, proxy)).transpose()?;
         let policy = self.jwks_tls.policy(url)?;
         if let Some(url) = url
             && let Some(policy) = policy
         {
-            rules.push(format!("provider: {}, {policy}", values::host(url)));
+            rules.push(format!("provider: {}, {policy}{}", values::host(url), proxy.describe(url)?));
         }
         if own.is_empty() && provider.is_none() {
             return Err(NO_KEY.into());

@@ -28,7 +28,7 @@ use crate::claims::ClaimNames;
 use crate::client::Client;
 use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
-use crate::outgoing::WebhookTlsArgs;
+use crate::outgoing::{ProxyArgs, WebhookTlsArgs};
 use crate::rules::TopicRule;
 use crate::webhook::{self, Webhook};
 use keys::{KEY_VARIABLES, VerifierOptions, VerifierParts};
@@ -76,6 +76,8 @@ pub struct Options {
     webhook_secret: Option<Secret>,
     #[command(flatten)]
     webhook_tls: WebhookTlsArgs,
+    #[command(flatten)]
+    proxy: ProxyArgs,
     /// How long a user must have no connection before the webhook reports it [default: 10s]
     #[arg(long, value_name = "TIME", env = "WINGBEAT_OFFLINE_AFTER")]
     offline_after: Option<String>,
@@ -179,7 +181,7 @@ impl Options {
         }
         let mut rules = Vec::new();
         let gate = self.gate(&mut rules)?;
-        let keys = if self.has_users() { Some(self.keys.check(&mut rules)?) } else { None };
+        let keys = if self.has_users() { Some(self.keys.check(&self.proxy, &mut rules)?) } else { None };
 
         let mut api = ApiOptions::new().with_online_list().with_topic_info();
         for key in api_keys {
@@ -285,11 +287,12 @@ impl Options {
         let keys = secrets.and_then(|secrets| secrets.into_iter().map(webhook::WebhookKey::parse).collect());
         let webhook = Webhook::new(url, keys.map_err(named("webhook-secret"))?).map_err(named("webhook"))?;
         rules.push(format!(
-            "webhook: {}, {policy}, offline after {}",
+            "webhook: {}, {policy}{}, offline after {}",
             values::host(url),
+            self.proxy.describe(url)?,
             format_duration(offline_after)
         ));
-        Ok(Some((webhook.with_tls(self.webhook_tls.options()?), offline_after)))
+        Ok(Some((webhook.with_dial(self.proxy.dial(self.webhook_tls.options()?)), offline_after)))
     }
 }
 

@@ -3,6 +3,7 @@
 //! again.
 
 mod concurrency_limit;
+mod refusal;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,7 +21,8 @@ use time::format_description::well_known::Rfc3339;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
-use wingbeat::client::{Bytes, TlsOptions};
+use wingbeat::client::hooks::unused_proxy_remark;
+use wingbeat::client::{Bytes, DialOptions};
 use wingbeat::online::{Change, Reporter, Retry};
 
 /// How long the backend may take to answer, and the shortest key in bytes. Standard Webhooks recommends both values.
@@ -41,7 +43,7 @@ pub(crate) struct Webhook {
     /// The path and the query.
     target: String,
     keys: Vec<WebhookKey>,
-    tls: TlsOptions,
+    dial: DialOptions,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
     limit: Mutex<ConcurrencyLimit>,
@@ -110,15 +112,15 @@ impl Webhook {
             origin: format!("{scheme}://{authority}"),
             target,
             keys,
-            tls: TlsOptions::system(),
+            dial: DialOptions::default(),
             idle: Mutex::default(),
             limit: Mutex::new(ConcurrencyLimit::new()),
         })
     }
 
-    /// Sets which certificates the backend may show.
-    pub(crate) fn with_tls(self, tls: TlsOptions) -> Self {
-        Self { tls, ..self }
+    /// Sets which certificates the backend may show, and whether a proxy leads to it.
+    pub(crate) fn with_dial(self, dial: DialOptions) -> Self {
+        Self { dial, ..self }
     }
 
     fn request(&self, change: &Change) -> Result<Request<Bytes>, WebhookError> {
@@ -151,7 +153,7 @@ impl Webhook {
             return Ok(response);
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
-        options.dial.tls = self.tls.clone();
+        options.dial = self.dial.clone();
         options.max_body_bytes = MAX_BODY_BYTES;
         let (connection, _) = Connection::open(&self.origin, options)?;
         connection.wait_for_lookup().await;
@@ -206,13 +208,12 @@ impl Reporter for Webhook {
                 tracing::warn!(id = change.id(), "dropping an event: the webhook has answered 410");
                 return Ok(());
             }
-            Ok(response) => {
-                (format!("expected a status from 200 to 299, found {}", response.status()), retry(&response))
-            }
+            Ok(response) => (refusal::explain(&response), retry(&response)),
             Err(error) if error.is::<Elapsed>() => (format!("no answer within {TIMEOUT:?}"), Retry::new()),
             Err(error) => (format!("{error:?}"), Retry::new()),
         };
         counter!(CALLS, "result" => "failed").increment(1);
+        let why = why + &unused_proxy_remark(&self.dial, &self.origin);
         tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
         Err(retry)
     }
