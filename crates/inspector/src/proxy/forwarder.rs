@@ -69,9 +69,11 @@ impl Forwarder {
             return Ok(answer);
         }
         let requested = request.headers().get(HOST).cloned();
+        // Browsers send this header only to addresses that they treat as secure.
+        let is_trusted = request.headers().contains_key("sec-fetch-site");
         let mut answer = self.forward(request).await;
         if let Some(requested) = requested.as_ref().and_then(|requested| requested.to_str().ok()) {
-            target.rewrite_response(answer.headers_mut(), requested, self.context.options.tls.is_some());
+            target.rewrite_response(answer.headers_mut(), requested, self.context.options.tls.is_some(), is_trusted);
         }
         Ok(answer)
     }

@@ -1,5 +1,5 @@
 //! Replaces the target's address in response headers by that of the proxy. Otherwise clients would continue directly
-//! with the target.
+//! with the target. Also adapts the attributes of cookies, so that clients keep them for the proxy.
 
 use std::net::IpAddr;
 
@@ -8,6 +8,9 @@ use http::header::{CONTENT_LOCATION, HeaderName, HeaderValue, LOCATION, SET_COOK
 use http::uri::Authority;
 use wingbeat_websocket::handshake::WebSocketUri;
 
+/// `Secure`, and the attributes of a cookie that browsers accept only together with it.
+const TLS_ATTRIBUTES: [&str; 3] = ["secure", "samesite=none", "partitioned"];
+
 /// Rewrites the headers of a response.
 pub(super) struct ResponseRewriter<'a> {
     pub(super) target: &'a WebSocketUri,
@@ -15,6 +18,9 @@ pub(super) struct ResponseRewriter<'a> {
     pub(super) proxy: &'a str,
     /// Whether the client uses TLS with the proxy.
     pub(super) is_secure: bool,
+    /// Whether the client is a browser that treats the proxy's address as secure even without TLS, as it does for
+    /// loopback.
+    pub(super) is_trusted: bool,
 }
 
 impl ResponseRewriter<'_> {
@@ -90,15 +96,36 @@ impl ResponseRewriter<'_> {
         has_changed.then_some(rewritten)
     }
 
-    /// Removes the `Domain` of a cookie if it belongs to the target, because browsers would reject it from the proxy.
+    /// Removes the attributes for which clients would reject a cookie from the proxy, or would not send it back: a
+    /// `Domain` that belongs to the target, and those that need TLS.
     fn cookie(&self, cookie: &str) -> Option<String> {
         let proxy_host = self.proxy.parse::<Authority>().ok()?.host().to_ascii_lowercase();
         // Filter only the attributes after the first `;`. The part before it is the cookie itself, even if its name is
         // `domain`.
         let (first, attributes) = cookie.split_once(';')?;
-        let attributes = attributes.split(';').filter(|attribute| !self.is_domain_of_target(attribute, &proxy_host));
+        let drops_tls = self.drops_tls(first, attributes);
+        let is_dropped = |attribute: &str| {
+            let needs_tls = TLS_ATTRIBUTES.iter().any(|name| is_attribute(attribute, name));
+            (drops_tls && needs_tls) || self.is_domain_of_target(attribute, &proxy_host)
+        };
+        let attributes = attributes.split(';').filter(|attribute| !is_dropped(attribute));
         let rewritten = std::iter::once(first).chain(attributes).collect::<Vec<_>>().join(";");
         (rewritten.len() < cookie.len()).then_some(rewritten)
+    }
+
+    /// Whether the cookie `first` must lose those of its `attributes` that need TLS.
+    fn drops_tls(&self, first: &str, attributes: &str) -> bool {
+        if self.is_secure || !self.target.is_secure() {
+            return false;
+        }
+        // Browsers reject a cookie with one of these prefixes unless it is `Secure`.
+        let first = first.trim_start().to_ascii_lowercase();
+        if ["__host-", "__secure-", "__http-"].iter().any(|prefix| first.starts_with(prefix)) {
+            return false;
+        }
+        // Without `SameSite=None`, a page of another site would lose a cookie that the browser accepts as it is.
+        let is_for_other_sites = attributes.split(';').any(|attribute| is_attribute(attribute, "samesite=none"));
+        !(self.is_trusted && is_for_other_sites)
     }
 
     /// Whether a cookie's `attribute` is a `Domain` that covers the target, but not the proxy.
@@ -110,6 +137,11 @@ impl ResponseRewriter<'_> {
         let domain = domain.trim().trim_start_matches('.').to_ascii_lowercase();
         covers(&domain, self.target.host()) && !covers(&domain, proxy_host)
     }
+}
+
+/// Whether the `attribute` of a cookie is `expected`, which is in lower case and has no spaces.
+fn is_attribute(attribute: &str, expected: &str) -> bool {
+    attribute.replace([' ', '\t'], "").eq_ignore_ascii_case(expected)
 }
 
 /// Whether `host` is `domain` or one of its subdomains. An IP address is no subdomain.
@@ -133,9 +165,13 @@ mod tests {
 
     /// The rewritten header of a response of `target`, for a client that uses `localhost:4001` for the proxy.
     fn directed(target: &str, name: &str, value: &str) -> String {
+        directed_for(false, false, target, name, value)
+    }
+
+    fn directed_for(is_secure: bool, is_trusted: bool, target: &str, name: &str, value: &str) -> String {
         let target = WebSocketUri::parse(target).unwrap();
         let mut headers = HeaderMap::from_iter([(name.parse::<HeaderName>().unwrap(), value.parse().unwrap())]);
-        ResponseRewriter { target: &target, proxy: "localhost:4001", is_secure: false }.rewrite(&mut headers);
+        ResponseRewriter { target: &target, proxy: "localhost:4001", is_secure, is_trusted }.rewrite(&mut headers);
         headers[name].to_str().unwrap().to_owned()
     }
 
@@ -190,5 +226,24 @@ mod tests {
             assert_eq!(directed("wss://h", name, value), expected);
         }
         assert_eq!(directed("wss://app.h.example", "set-cookie", "a=b; Domain=.h.example"), "a=b");
+    }
+
+    #[test]
+    fn a_client_without_tls_keeps_a_secure_cookie() {
+        let for_other_sites = "a=b; SameSite=None; Secure";
+        for (cookie, expected) in [
+            ("a=b; Path=/; Secure; HttpOnly; SameSite=Lax", "a=b; Path=/; HttpOnly; SameSite=Lax"),
+            ("a=b;secure;Domain=h; samesite = none; Partitioned", "a=b"),
+            ("secure=Secure; Path=/secure", "secure=Secure; Path=/secure"),
+            ("__Host-a=b; Secure; Path=/", "__Host-a=b; Secure; Path=/"),
+            ("__secure-a=b; Secure; Domain=h", "__secure-a=b; Secure"),
+            (for_other_sites, "a=b"),
+        ] {
+            assert_eq!(directed("wss://h", "set-cookie", cookie), expected);
+        }
+        assert_eq!(directed_for(false, true, "wss://h", "set-cookie", "a=b; Secure"), "a=b");
+        assert_eq!(directed_for(false, true, "wss://h", "set-cookie", for_other_sites), for_other_sites);
+        assert_eq!(directed_for(true, false, "wss://h", "set-cookie", for_other_sites), for_other_sites);
+        assert_eq!(directed("ws://h", "set-cookie", for_other_sites), for_other_sites);
     }
 }

@@ -122,9 +122,15 @@ impl Target {
 
     /// Replaces the target's address in response headers by that of the proxy, which the client calls `proxy_host`. If
     /// the target has a path, redirects stay unchanged, because they would lead to the same path again.
-    pub(super) fn rewrite_response(&self, headers: &mut HeaderMap, proxy_host: &str, is_secure: bool) {
+    pub(super) fn rewrite_response(
+        &self,
+        headers: &mut HeaderMap,
+        proxy_host: &str,
+        is_secure: bool,
+        is_trusted: bool,
+    ) {
         if self.resource.is_none() {
-            ResponseRewriter { target: &self.uri, proxy: proxy_host, is_secure }.rewrite(headers);
+            ResponseRewriter { target: &self.uri, proxy: proxy_host, is_secure, is_trusted }.rewrite(headers);
         }
     }
 
