@@ -70,4 +70,8 @@ fn a_file_may_have_the_line_breaks_of_an_encoder() {
         let ended = Ended::of(with_file(variable, content).arg("--check").spawn().unwrap());
         assert!(ended.stderr.contains("expected one line in the file, found 2"), "{ended:?}");
     }
+    for content in [wrapped(64, " \n"), wrapped(76, "\t\r\n"), wrapped(64, "\n").replacen('\n', " \n", 1)] {
+        let ended = Ended::of(with_file("WINGBEAT_JWT_SECRET_BASE64_FILE", content).arg("--check").spawn().unwrap());
+        assert!(ended.stderr.contains("found a space around a line"), "{ended:?}");
+    }
 }

@@ -150,8 +150,14 @@ pub fn from_base64_file(path: &Path, has_value: bool) -> Result<String, String> 
     const LINE_BYTES: [usize; 3] = [60, 64, 76];
 
     let text = read_file(path, has_value)?;
-    let is_wrapped = filled_lines(&text).next().is_some_and(|line| LINE_BYTES.contains(&line.len()));
-    if is_wrapped { only_line(&filled_lines(&text).collect::<String>()) } else { only_line(&text) }
+    let is_wrapped = filled_lines(&text).next().is_some_and(|line| LINE_BYTES.contains(&line.trim().len()));
+    if !is_wrapped {
+        return only_line(&text);
+    }
+    if filled_lines(&text).any(|line| line.trim() != line) {
+        return Err("expected only the value in the file, found a space around a line of it".into());
+    }
+    only_line(&filled_lines(&text).collect::<String>())
 }
 
 fn read_file(path: &Path, has_value: bool) -> Result<String, String> {
