@@ -65,7 +65,8 @@ pub(crate) struct Connect {
     /// Waits this long for answers after the end of the input
     #[arg(long, value_name = "TIME|infinity", default_value = "0", value_parser = seconds_or_infinity)]
     linger: Duration,
-    /// Reconnects when the connection is lost or fails, with a longer delay after each attempt
+    /// Reconnects when the connection is lost or fails, with a longer delay after each attempt; lines that were
+    /// already sent, such as a login or a subscription, are not sent again
     #[arg(short, long)]
     reconnect: bool,
     /// Prints messages and control frames, sent and received, as lines of JSON with direction, time, kind and data
