@@ -115,9 +115,8 @@ impl ConnectionDriver {
         loop {
             match open(&self.inner).await {
                 Ok(opened) => {
-                    if self.run_session(opened).await.is_break() {
-                        // The attempt itself has succeeded, so there is no error to return.
-                        return None;
+                    if let ControlFlow::Break(error) = self.run_session(opened).await {
+                        return error.map(Arc::new);
                     }
                 }
                 Err(error) => {
@@ -130,8 +129,11 @@ impl ConnectionDriver {
     }
 
     /// Runs one connection until it is lost, and waits until the next attempt is due. Returns `Break` if no attempt
-    /// follows.
-    async fn run_session(&mut self, OpenedLink { link, session, report }: OpenedLink) -> ControlFlow<()> {
+    /// follows, with an error if the connection has broken before its first answer.
+    async fn run_session(
+        &mut self,
+        OpenedLink { link, session, report }: OpenedLink,
+    ) -> ControlFlow<Option<ConnectError>> {
         let opened_at = Instant::now();
         self.handle_open(&link);
 
@@ -141,13 +143,18 @@ impl ConnectionDriver {
 
         let Ok(reason) = report.await else {
             // The session was dropped without a report: it has panicked, or has run into a timeout while closing.
-            return ControlFlow::Break(());
+            return ControlFlow::Break(None);
         };
         if self.inner.closing.is_cancelled() {
-            return ControlFlow::Break(());
+            return ControlFlow::Break(None);
         }
 
-        let Some(retry) = self.handle_loss(reason, &link, opened_at) else { return ControlFlow::Break(()) };
+        // With TLS 1.3, a server refuses a client only after the handshake. Requests that still wait need that cause.
+        let error = match &reason {
+            Lost::Broken(why) if !link.has_answered() => Some(RequestError::Lost(why.clone()).into()),
+            _ => None,
+        };
+        let Some(retry) = self.handle_loss(reason, &link, opened_at) else { return ControlFlow::Break(error) };
         self.wait_before_retry(&retry, &link).await;
         ControlFlow::Continue(())
     }
