@@ -128,7 +128,7 @@ async fn the_error_of_a_malformed_token_names_the_mistake() {
         (String::new(), Some("missing")),
         (format!("Bearer {good}"), Some("remove that")),
         ("undefined".to_owned(), Some("expected 3 parts between dots, found 1")),
-        (format!("{}..iv.text.tag", base64(r#"{"alg":"dir"}"#)), Some("opaque and encrypted")),
+        (format!("{}..iv.text.tag", base64(r#"{"alg":"dir"}"#)), Some("probably an encrypted token")),
         ("a.b.c".to_owned(), Some("as its header")),
         (format!("{good}="), Some("without padding")),
         (token(json!({ "groups": "x".repeat(50_000) })), Some("at most 65536 bytes")),
