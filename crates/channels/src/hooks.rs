@@ -29,9 +29,11 @@ pub use crate::history::read_control_messages;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
+use crate::socket::WeakClient;
 #[cfg(feature = "testing")]
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
+use crate::telemetry::{PeerIp, client_span, story};
 #[cfg(feature = "testing")]
 pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_message};
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
@@ -56,6 +58,16 @@ pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
 /// Adds the address and the socket id of the channel's client to all log lines, until the result is dropped.
 pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
     cx.client.name_in_log()
+}
+
+/// The span that adds a socket id to log lines, for code that has no channel at hand.
+pub fn user_span(socket_id: Option<&str>) -> tracing::Span {
+    socket_id.map_or_else(tracing::Span::none, |id| client_span(PeerIp::new(None), Some(id)))
+}
+
+/// Logs that the channel has refused a renewal which came to its `handle_in`, with the payload `sent`.
+pub fn log_refused_renewal<C: Channel>(cx: &Context<C>, refusal: &Refusal, sent: &Payload) {
+    story::refused_renewal(&cx.client, Some(cx.topic()), refusal, sent);
 }
 
 /// Logs a broadcast that did not reach all subscribers, as [`Context::broadcast`] does.
@@ -93,7 +105,8 @@ pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Re
     let connection = cx.member().connection;
     // The sender is the socket id, or the connection if the socket has no id.
     let sender = cx.socket_id().ok_or(connection);
-    cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes)
+    let admitted = cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes);
+    admitted.inspect_err(|_| cx.client.note_limit("relayed_pushes", Some(cx.topic())))
 }
 
 /// Call this before a broadcast whose sender waits for the outcome.
@@ -186,7 +199,12 @@ pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
     if cx.has_joined {
         return None;
     }
-    Some(Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
+    Some(Recipient::new(
+        cx.endpoint().pubsub().local().clone(),
+        cx.topic().clone(),
+        cx.member(),
+        WeakClient::new(&cx.client),
+    ))
 }
 
 /// Lets `forwarder` handle the pushes that wait for the channel of `cx`, as long as it exists. Call this once, in

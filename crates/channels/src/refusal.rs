@@ -13,6 +13,7 @@ use serde_json::json;
 use wingbeat_base::{Sentence, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
+use crate::telemetry::logged_id;
 use crate::token::TokenError;
 
 /// Why a client may not connect or join. If a join is refused, the client gets the payload. If a connection is refused,
@@ -38,7 +39,12 @@ pub struct Refusal {
     kind: RefusalKind,
     retry_after: Option<Duration>,
     source: Option<RefusalSource>,
+    user: Option<Arc<RefusedUser>>,
 }
+
+/// The id of the user whom a refusal concerns. A thin pointer to it keeps the refusal small.
+#[derive(Debug)]
+struct RefusedUser(Box<str>);
 
 /// The error from which a refusal was created.
 #[derive(Clone, Debug)]
@@ -170,6 +176,24 @@ impl Refusal {
     /// After which time the client may try again, if that was set.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
+    }
+
+    /// Names the refused user in the log, as [`Socket::id`](crate::Socket::id) would. The client does not get the id.
+    /// Use it in `connect`, and only for credentials that are authentic, such as a signed token of a banned user.
+    /// Otherwise anybody could write log lines in that user's name.
+    #[must_use]
+    pub fn with_socket_id(self, id: &str) -> Self {
+        Self { user: Some(Arc::new(RefusedUser(logged_id(id).into()))), ..self }
+    }
+
+    pub(crate) fn socket_id(&self) -> Option<&str> {
+        self.user.as_deref().map(|RefusedUser(id)| &**id)
+    }
+
+    /// The reason, if it is the fixed text of a [`TokenError`].
+    pub(crate) fn token_error(&self) -> Option<String> {
+        let errors = [TokenError::Missing, TokenError::Invalid, TokenError::Expired];
+        self.as_reason().filter(|reason| errors.iter().any(|error| error.to_string() == *reason))
     }
 
     /// The HTTP status for a refused connection without an error handler: 403, or 401 for

@@ -208,11 +208,14 @@ impl Verifier {
         &self,
         token: impl Into<Option<&str>>,
     ) -> Result<Verified<T>, VerifyError> {
-        let token = token.into();
-        self.check(token).await.inspect_err(|cause| self.log(cause)).map_err(VerifyError)
+        self.verify_and_show(token.into(), |_| {}).await
     }
 
-    async fn check<T: DeserializeOwned>(&self, token: Option<&str>) -> Result<Verified<T>, Cause> {
+    async fn check<T: DeserializeOwned>(
+        &self,
+        token: Option<&str>,
+        show: impl FnOnce(&str),
+    ) -> Result<Verified<T>, Cause> {
         let token = token.map(str::trim).filter(|token| !token.is_empty()).ok_or(Cause::Missing)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Cause::Malformed(format!("expected at most {MAX_TOKEN_BYTES} bytes, found {}", token.len())));
@@ -225,12 +228,13 @@ impl Verifier {
             (Err(_), Some(provider)) if !token.needs_secret() => self.check_with_provider(provider, &token).await,
             (signed, _) => signed,
         };
-        let checked = signed.and_then(|()| self.check_claims(&token));
+        let json = token.parts.claims_json().unwrap_or_default();
+        let checked = signed.and_then(|()| self.check_claims(&token).inspect_err(|_| show(json)));
         let Verified { expires_at, .. } =
             checked.map_err(|cause| other_service::explain(cause, &token, &self.expected))?;
         // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
         // data.
-        let claims = from_json(token.parts.claims_json().unwrap_or_default());
+        let claims = from_json(json);
         let claims = claims.map_err(|error| Cause::Claims(PayloadError::Json(error).outline()))?;
         Ok(Verified { claims, expires_at })
     }
@@ -268,6 +272,19 @@ impl Verifier {
 /// For Wingbeat's other crates. Applications must not use these functions: they may change in any release.
 #[doc(hidden)]
 impl Verifier {
+    /// As [`verify`](Self::verify). If the token's signature is valid but its claims are refused, as after its expiry,
+    /// calls `show` with the JSON of the claims.
+    ///
+    /// # Errors
+    /// The token is invalid.
+    pub async fn verify_and_show<T: DeserializeOwned>(
+        &self,
+        token: Option<&str>,
+        show: impl FnOnce(&str),
+    ) -> Result<Verified<T>, VerifyError> {
+        self.check(token, show).await.inspect_err(|cause| self.log(cause)).map_err(VerifyError)
+    }
+
     /// Also accepts the signatures of the secrets and public keys that `other` was created with.
     #[must_use]
     pub fn or_keys_of(mut self, other: &Self) -> Self {

@@ -110,11 +110,12 @@ impl Audience {
         let id = attendee.member.id;
         let generation = self.generation;
         self.attendees.insert(id, attendee.clone());
+        let busy = || attendee.member.span().in_scope(|| RoomReply::Outcome(ServerRefusal::Busy.into()));
         let session = match &attendee.place {
             ChannelLocation::Here(recipient) if recipient.begin() => {
                 return Some(RoomReply::Outcome(Outcome::ok(snapshot)));
             }
-            ChannelLocation::Here(_) => return Some(RoomReply::Outcome(ServerRefusal::Busy.into())),
+            ChannelLocation::Here(_) => return Some(busy()),
             ChannelLocation::Guest(session) => *session,
         };
         *self.guests.entry(session).or_default() += 1;
@@ -124,7 +125,7 @@ impl Audience {
         }
 
         let Some(bytes) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
-            return Some(RoomReply::Outcome(ServerRefusal::Busy.into()));
+            return Some(busy());
         };
         let binary = snapshot.as_binary().is_some();
         let entered = WireMessage::Entered { id, generation, bytes: Some(bytes), binary };

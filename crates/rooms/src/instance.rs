@@ -126,6 +126,7 @@ impl<R: Room> Instance for TypedInstance<R> {
                 Err(error) => {
                     let room = type_name::<R>();
                     let error = error.outline();
+                    let _client = from.map(|member| member.span().entered());
                     warn_throttled!(
                         room,
                         topic = cx.topic().as_str(),

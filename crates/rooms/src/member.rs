@@ -42,4 +42,9 @@ impl Member {
     pub fn meta(&self) -> &Payload {
         &self.meta
     }
+
+    /// The span that adds the member's socket id to log lines.
+    pub(crate) fn span(&self) -> tracing::Span {
+        wingbeat_channels::hooks::user_span(self.socket_id())
+    }
 }

@@ -226,9 +226,9 @@ impl<R: Room> Membership<R> {
                 let (sender, mut answer) = oneshot::channel();
                 let call = slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
                 let request = RoomRequest::Call(CallOrigin::Member(self.stay.id), call, WaitingCaller::Here(sender));
-                let offered = slot.offer(request, Runner::start_here);
+                let offered = slot.offer_from(Some(&self.recipient), request, Runner::start_here);
                 let answer = match answered_here(offered, &mut answer) {
-                    None => Box::pin(wait_here(slot, offered, answer)).await,
+                    None => Box::pin(wait_here(slot, offered, answer, &self.recipient)).await,
                     answer => answer,
                 };
                 settle(answer, &slot.kind, &self.recipient)
@@ -278,7 +278,12 @@ fn answered_here(offered: OfferResult, answer: &mut oneshot::Receiver<RoomAnswer
 
 /// Waits for the answer to a call on this node. If the call is still queued at its timeout, this withdraws it and
 /// returns `RoomAnswer::Miss`.
-async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
+async fn wait_here(
+    slot: &RoomSlot,
+    offered: OfferResult,
+    answer: oneshot::Receiver<RoomAnswer>,
+    member: &Recipient,
+) -> Option<RoomAnswer> {
     let mut pending = WithdrawGuard::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {
         Ok(answer) => answer.ok(),
@@ -286,6 +291,7 @@ async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Recei
             if !pending.give_up() {
                 return None;
             }
+            let _client = member.name_in_log();
             warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
             Some(RoomAnswer::MISS)
         }

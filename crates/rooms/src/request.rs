@@ -7,6 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
+use tracing::Span;
 use wingbeat_channels::hooks::Recipient;
 use wingbeat_channels::{Outcome, Topic};
 
@@ -137,6 +138,14 @@ impl RoomRequest {
                 let _ = sender.send(RoomAnswer::Miss { owner, call });
             }
             WaitingCaller::Guest(caller) => caller.miss(),
+        }
+    }
+
+    /// The span that names the client of a join in log lines. A call has only the number of its member.
+    pub(crate) fn client_span(&self) -> Span {
+        match self {
+            Self::Join(attendee, _) => attendee.member.span(),
+            _ => Span::none(),
         }
     }
 

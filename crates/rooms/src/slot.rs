@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use wingbeat_channels::Topic;
+use wingbeat_channels::hooks::Recipient;
 use wingbeat_transport::WorkerId;
 
 use crate::instance::RoomKind;
@@ -107,6 +108,11 @@ impl RoomSlot {
 
     /// Hands a request to the room, and calls `start` if the room is idle.
     pub(crate) fn offer(&self, request: RoomRequest, start: Start) -> OfferResult {
+        self.offer_from(None, request, start)
+    }
+
+    /// As [`offer`](Self::offer). If the room's queue is full, the log names the client of `member`.
+    pub(crate) fn offer_from(&self, member: Option<&Recipient>, request: RoomRequest, start: Start) -> OfferResult {
         let mut state = self.state.lock();
         if let Some(runner) = state.idle.take() {
             drop(state);
@@ -123,6 +129,7 @@ impl RoomSlot {
         match queued {
             Ok(ticket) => OfferResult::Queued(ticket),
             Err(request) => {
+                let _client = member.map_or_else(|| request.client_span().entered(), Recipient::name_in_log);
                 request.refuse(ServerRefusal::Busy);
                 OfferResult::Refused
             }

@@ -60,6 +60,11 @@ impl ClaimNames {
     pub(crate) fn new(user: &str, rules: &[TopicRule]) -> Self {
         Self { user: user.into(), in_patterns: rules.iter().flat_map(TopicRule::claim_names).map(Arc::from).collect() }
     }
+
+    /// The id of the user in `json`, the object with all claims of a token.
+    pub(crate) fn user_in(&self, json: &str) -> Option<Box<str>> {
+        user_id(find(json, &self.user)).ok()
+    }
 }
 
 impl UserClaims {

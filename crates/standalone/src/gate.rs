@@ -41,10 +41,17 @@ pub(crate) struct AccessRules {
 impl AccessRules {
     /// Checks the token of a socket or of a join. The log gets the cause of each refusal.
     pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<UserClaims, Refusal> {
-        let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
-        let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify::<Box<RawValue>>(token).await?;
-        let claims = UserClaims::read(verified.claims.get(), &self.names, verified.expires_at);
-        let claims = claims.map_err(Refusal::reason).map_err(logged)?;
+        let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"), None);
+        let verifier = self.verifier.as_ref().ok_or_else(no_key)?;
+        let mut signed_user = None;
+        let verified = verifier.verify_and_show::<Box<RawValue>>(token, |json| signed_user = self.names.user_in(json));
+        let verified = verified.await;
+        let verified = verified.map_err(|error| name_user(error.into(), signed_user.as_deref()))?;
+        let json = verified.claims.get();
+        let claims = UserClaims::read(json, &self.names, verified.expires_at).map_err(|why| {
+            let user = self.names.user_in(json);
+            name_user(logged(Refusal::reason(why), user.as_deref()), user.as_deref())
+        })?;
         if let Some(revoke_for) = self.revoke_for {
             check_revocation(&claims, revoke_for, endpoint).await?;
         }
@@ -93,7 +100,7 @@ impl AccessRules {
                 && claims.issued_at.is_none()
             {
                 let advice = "give tokens an iat: without it, new tokens are revoked, too";
-                wingbeat_base::log_throttled!(info, id = &*claims.sub, topic, advice, "refused a join");
+                wingbeat_base::log_throttled!(info, socket_id = &*claims.sub, topic, advice, "refused a join");
             }
         }
         Refusal::with(payload)
@@ -115,7 +122,7 @@ async fn check_revocation(claims: &UserClaims, revoke_for: Duration, endpoint: &
     let sub = &*claims.sub;
     if claims.expires_at > SystemTime::now() + revoke_for + MAX_AHEAD {
         let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
-        WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
+        WARNING.call_once(|| tracing::warn!(socket_id = sub, ?revoke_for, "{text}"));
     }
     endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| {
         if refusal.status().is_server_error() {
@@ -129,9 +136,17 @@ pub(crate) fn is_reserved(topic: &str) -> bool {
     topic == events::PHOENIX || RESERVED_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
 }
 
-fn logged(refusal: Refusal) -> Refusal {
-    tracing::info!(why = refusal.to_string(), "refused a JWT");
+fn logged(refusal: Refusal, socket_id: Option<&str>) -> Refusal {
+    tracing::info!(why = refusal.to_string(), socket_id, "refused a JWT");
     refusal
+}
+
+/// `user` must come from a token whose signature is valid.
+fn name_user(refusal: Refusal, user: Option<&str>) -> Refusal {
+    match user {
+        Some(user) => refusal.with_socket_id(user),
+        None => refusal,
+    }
 }
 
 #[cfg(test)]

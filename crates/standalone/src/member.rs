@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tracing::Level;
-use wingbeat::channels::hooks::{admit_relay, is_pattern, is_revoked_in, name_in_log};
+use tracing::{Instrument as _, Level};
+use wingbeat::channels::hooks::{admit_relay, is_pattern, is_revoked_in, log_refused_renewal, name_in_log};
 use wingbeat::phoenix::hooks::{PayloadCheck, check_readable};
 use wingbeat::phoenix::{FromEvent, Name, PayloadError, PayloadRef, events, shorten};
 use wingbeat::prelude::*;
@@ -124,7 +124,9 @@ impl Channel for Member {
         member.watch_tokens(cx);
         member.meta = member.current_meta(cx).map(Box::new);
         let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
-        cx.join_presence(sub(cx).to_owned(), meta).await?;
+        // The conversion of the error logs a reached limit.
+        let tracked = cx.join_presence(sub(cx).to_owned(), meta).await;
+        tracked.map_err(|error| name_in_log(cx).exit().in_scope(|| Refusal::from(error)))?;
         Ok(Joined::from(member).deaf_to(HIDDEN))
     }
 
@@ -132,8 +134,8 @@ impl Channel for Member {
         // The event `reauth` arrives here only if the channel has no expiry, and otherwise goes to the callback
         // `reauth`. It must not be relayed, because its payload has a token, which nobody else may see.
         if push.event == events::REAUTH {
-            let renewed = Box::pin(self.reauth(push.payload, cx)).await;
-            return reply_with(renewed);
+            let renewed = Box::pin(self.reauth(push.payload.clone(), cx)).await;
+            return reply_with(renewed.inspect_err(|refusal| log_refused_renewal(cx, refusal, &push.payload)));
         }
         if !self.rights.send {
             let topic = cx.topic().as_str();
@@ -167,7 +169,8 @@ impl Channel for Member {
 impl Member {
     /// Adds the rights of `token` to this channel.
     async fn accept(&mut self, token: &str, cx: &mut Context<Self>) -> Result<(), Refusal> {
-        let claims = cx.state().verify(Some(token), cx.endpoint()).await?;
+        let client = name_in_log(cx).exit();
+        let claims = cx.state().verify(Some(token), cx.endpoint()).instrument(client).await?;
         if cx.socket_id() != Some(&claims.sub) {
             let claim = &cx.state().names.user;
             return Err(Refusal::reason(format!(

@@ -94,7 +94,7 @@ impl Broadcaster {
             }
             Err(fault) => fault,
         };
-        tracing::debug!(topic = ?cx.topic(), reason = fault.reason(), "a broadcast is refused");
+        tracing::debug!(topic = ?cx.topic(), socket_id = cx.socket_id(), reason = fault.reason(), "a broadcast is refused");
         if self.acks {
             return fault.to_reply().into();
         }

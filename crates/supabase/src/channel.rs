@@ -120,7 +120,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             "presence" => self.presence.handle(&payload, self.grants, cx),
             "access_token" => self.renew(&payload, cx).await,
             _ => {
-                tracing::debug!(topic = ?cx.topic(), "a client sent an event that Realtime does not have");
+                tracing::debug!(topic = ?cx.topic(), socket_id = cx.socket_id(), "a client sent an event that Realtime does not have");
                 Outcome::NoReply
             }
         }
@@ -309,7 +309,7 @@ fn push_system<A: Send + Sync + 'static>(cx: &mut Cx<A>, extension: &'static str
 
 /// Sends the client the reason, then ends the channel. The client receives `phx_close`, after which it does not rejoin.
 pub(crate) fn shut_down<A: Send + Sync + 'static>(cx: &mut Cx<A>, message: &str) -> Outcome {
-    tracing::debug!(topic = ?cx.topic(), message, "ChannelShutdown");
+    tracing::debug!(topic = ?cx.topic(), socket_id = cx.socket_id(), message, "ChannelShutdown");
     push_system(cx, "system", ERROR, message);
     Outcome::stop(Reason::Normal)
 }

@@ -113,12 +113,12 @@ impl ClientPresence {
                 self.tracked = Some(hash);
                 Reply::status("ok").into()
             }
-            Err(error) => self.refuse(&error),
+            Err(error) => self.refuse(&error, cx.socket_id()),
         }
     }
 
-    fn refuse(&self, error: &TrackError) -> Outcome {
-        tracing::debug!(error = error.to_string(), "a presence is not tracked");
+    fn refuse(&self, error: &TrackError, socket_id: Option<&str>) -> Outcome {
+        tracing::debug!(error = error.to_string(), socket_id, "a presence is not tracked");
         refused(&error.to_string())
     }
 }

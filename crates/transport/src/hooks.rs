@@ -40,6 +40,13 @@ impl Context<'_> {
         })
     }
 
+    /// The bytes in the connection's output, and those that wait for the next poll of a long-poll client.
+    #[must_use]
+    pub fn waiting_bytes(&self) -> usize {
+        let connection = self.connection_ref();
+        connection.output.len() + connection.stream.long_poll().map_or(0, crate::MemoryStream::waiting_bytes)
+    }
+
     /// Whether [`pause`](Self::pause) has an effect.
     #[must_use]
     pub fn can_pause(&self) -> bool {

@@ -19,6 +19,7 @@ mod revoking;
 #[cfg(test)]
 mod tests;
 mod topic_info;
+mod user_info;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -56,7 +57,7 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 /// All HTTP statuses with which the API can answer. The metrics count the API's calls by these statuses.
 const STATUSES: &[u16] = &[200, 400, 401, 404, 405, 408, 413, 415, 422, 429, 503, 504];
 
-const ROUTES: [(&str, ApiRoute); 8] = [
+const ROUTES: [(&str, ApiRoute); 9] = [
     ("broadcast", ApiRoute::Broadcast),
     ("batch", ApiRoute::Batch),
     ("disconnect", ApiRoute::Disconnect),
@@ -65,6 +66,7 @@ const ROUTES: [(&str, ApiRoute); 8] = [
     ("presence", ApiRoute::Presence),
     ("online", ApiRoute::Online),
     ("topic", ApiRoute::Topic),
+    ("user", ApiRoute::User),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,6 +79,7 @@ enum ApiRoute {
     Presence,
     Online,
     Topic,
+    User,
 }
 
 /// A request to the API that has been parsed and checked, with its arguments.
@@ -87,6 +90,7 @@ enum ApiCall {
     Kick(String, String),
     List(PageRequest),
     Describe(Topic),
+    DescribeUser(Topic),
 }
 
 /// Answers the requests for one route.
@@ -144,6 +148,7 @@ pub(crate) fn mounts(
             ApiRoute::Revoke => options.revocations.is_some(),
             ApiRoute::Online => options.has_online_list,
             ApiRoute::Topic => options.has_topic_info,
+            ApiRoute::User => options.has_user_info,
             _ => true,
         };
         if is_enabled {
@@ -183,7 +188,7 @@ impl HttpMount for ApiMount {
 impl Api {
     async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<Bytes, ApiFailure> {
         self.keys.check(&request.head.headers).map_err(ApiFailure::unauthorized)?;
-        let only_reads = matches!(route, ApiRoute::Presence | ApiRoute::Online | ApiRoute::Topic);
+        let only_reads = matches!(route, ApiRoute::Presence | ApiRoute::Online | ApiRoute::Topic | ApiRoute::User);
         let method = if only_reads { Method::GET } else { Method::POST };
         if request.head.method != method {
             return Err(ApiFailure::wrong_method(&method));
@@ -221,6 +226,9 @@ impl Api {
             ApiCall::List(page) => Box::pin(page.list(&self.handle)).await.map(Bytes::from),
             ApiCall::Describe(topic) => {
                 Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await.map(Bytes::from)
+            }
+            ApiCall::DescribeUser(id) => {
+                Box::pin(user_info::describe(self.handle.pubsub(), &id)).await.map(Bytes::from)
             }
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
@@ -355,6 +363,7 @@ impl ApiCall {
             ApiRoute::Presence => return PageRequest::parse(query, true).map(Self::List),
             ApiRoute::Online => return PageRequest::parse(query, false).map(Self::List),
             ApiRoute::Topic => return ApiQuery::parse(query)?.topic(request::check_topic).map(Self::Describe),
+            ApiRoute::User => return ApiQuery::parse(query)?.name("id", request::check_name).map(Self::DescribeUser),
         };
         let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
         let messages: Vec<_> = messages.into_iter().map(convert).collect();

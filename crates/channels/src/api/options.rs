@@ -19,6 +19,7 @@ pub struct ApiOptions {
     pub(crate) revocations: Option<Duration>,
     pub(super) has_online_list: bool,
     pub(super) has_topic_info: bool,
+    pub(super) has_user_info: bool,
 }
 
 impl ApiOptions {
@@ -32,6 +33,7 @@ impl ApiOptions {
             revocations: None,
             has_online_list: false,
             has_topic_info: false,
+            has_user_info: false,
         }
     }
 
@@ -98,6 +100,13 @@ impl ApiOptions {
     pub fn with_topic_info(self) -> Self {
         Self { has_topic_info: true, ..self }
     }
+
+    /// Adds the route `/user`, which lists the connections of one [`Socket::id`](crate::Socket::id) on all nodes, with
+    /// their topics. Default: no such route, so an application can have its own.
+    #[must_use]
+    pub fn with_user_info(self) -> Self {
+        Self { has_user_info: true, ..self }
+    }
 }
 
 impl Default for ApiOptions {
@@ -116,6 +125,7 @@ impl std::fmt::Debug for ApiOptions {
             .field("revocations", &self.revocations)
             .field("has_online_list", &self.has_online_list)
             .field("has_topic_info", &self.has_topic_info)
+            .field("has_user_info", &self.has_user_info)
             .finish()
     }
 }

@@ -20,9 +20,14 @@ impl ApiQuery {
 
     /// The required parameter `topic`.
     pub(super) fn topic(&self, check: fn(&str) -> Result<(), String>) -> Result<Topic, InvalidField> {
-        let missing = || InvalidField::new("topic", "expected this parameter, found nothing");
-        let topic = self.text("topic")?.ok_or_else(missing)?;
-        check(topic).map_err(|why| InvalidField::new("topic", why))?;
-        Ok(topic.into())
+        self.name("topic", check)
+    }
+
+    /// A required parameter that holds a topic or an id.
+    pub(super) fn name(&self, parameter: &str, check: fn(&str) -> Result<(), String>) -> Result<Topic, InvalidField> {
+        let missing = || InvalidField::new(parameter, "expected this parameter, found nothing");
+        let name = self.text(parameter)?.ok_or_else(missing)?;
+        check(name).map_err(|why| InvalidField::new(parameter, why))?;
+        Ok(name.into())
     }
 }

@@ -9,6 +9,7 @@ use super::failure::ApiFailure;
 use super::request::{InvalidField, RevokeRequest};
 use crate::cluster::BatchMessage;
 use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
+use crate::worker::Removal;
 
 impl Api {
     /// Returns only when the broker has the revocations, and late enough that a token which the caller signs afterwards
@@ -39,10 +40,8 @@ impl Api {
         let mut removed = Ok(());
         for key in &keys {
             feed.handle_confirmed_revocation(key, revocation, history::now());
-            let result = match &key.topic {
-                Some(topic) => self.handle.kick(&key.user, topic.clone()),
-                None => self.handle.disconnect(&key.user),
-            };
+            let result =
+                self.handle.pubsub().remove_revoked(&Removal { id: key.user.clone(), topic: key.topic.clone() });
             // Keep the first error, but still remove the other users.
             removed = removed.and(result);
         }

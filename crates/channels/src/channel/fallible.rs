@@ -116,6 +116,7 @@ pub trait TryChannel: Sized + Send + 'static {
     ) -> impl Future<Output = Result<Outcome, Self::Error>> + Send {
         let _ = info;
         warn_throttled!(
+            socket_id = cx.socket_id().map(crate::telemetry::logged_id),
             topic = cx.topic().as_str(),
             "a channel without handle_info received a message; the message is dropped"
         );

@@ -19,6 +19,7 @@ use super::last_work::{LastWork, QueuedWork};
 use super::outcome::Outcome;
 use super::right::AccessRight;
 use crate::callback::{discard, within};
+use crate::socket::WeakClient;
 
 /// How long after the end of its connection a channel may begin queued callbacks, unless the grace period is longer.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(60);
@@ -29,6 +30,7 @@ pub(crate) struct ShutdownGrace {
     pub(crate) period: Duration,
     pub(crate) topic: Topic,
     pub(crate) guard: TaskGuard,
+    pub(crate) client: WeakClient,
 }
 
 impl ShutdownGrace {

@@ -32,7 +32,7 @@ use crate::payload::payload_or_panic;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::TypedClient;
-use crate::telemetry::{Verdict, Watch};
+use crate::telemetry::{Verdict, Watch, story};
 
 /// A successful join: the channel, and the reply to the client.
 ///
@@ -121,6 +121,7 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
         let timeout = cx.client.mounted.options.join_timeout;
         let watch = Watch::join(cx.watched(), C::LOG_JOIN, &payload, timeout);
         let _stopwatch = cx.stopwatch(|route| &route.join);
+        let sent = kept_for_story(&payload);
         let joined = catch(pin!(Some(watch.within(async { C::join(&topic, payload, &mut cx).await })))).await;
         watch.joined(cx.client.tally(), Verdict::of(joined.as_ref()));
         match joined {
@@ -133,6 +134,9 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
             Some(Err(refusal)) => {
                 let _client = cx.client.name_in_log();
                 refusal.log("join", std::any::type_name::<C>(), Some(topic.as_str()));
+                if let Some(sent) = sent {
+                    story::refused_by_channel(&cx.client, &topic, &refusal, &sent);
+                }
                 CallbackEnd::Refused(cx.explain(refusal))
             }
             None => {
@@ -356,6 +360,7 @@ impl<C: Channel> JoinedChannel<C> {
         let payload_ref = payload.borrow();
         let watch = Watch::handle_in(watched, C::LOG_HANDLE_IN, events::REAUTH, &message_ref, payload_ref);
         self.cx.request = CurrentMessage::Push(message_ref);
+        let sent = kept_for_story(&payload);
         Box::pin(async move {
             let renewed =
                 catch_or_stop(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await }))))
@@ -366,6 +371,9 @@ impl<C: Channel> JoinedChannel<C> {
                 Err(refusal) => {
                     let _client = self.cx.client.name_in_log();
                     refusal.log("reauth", std::any::type_name::<C>(), Some(self.cx.topic.as_str()));
+                    if let Some(sent) = sent {
+                        story::refused_renewal(&self.cx.client, Some(&self.cx.topic), &refusal, &sent);
+                    }
                     Reply::from(self.cx.explain(refusal)).into()
                 }
             });
@@ -395,4 +403,9 @@ impl<C: Channel> JoinedChannel<C> {
             }
         }
     }
+}
+
+/// Keeps the payload of a join or a renewal if the log needs it, to mask the secrets that a refusal may quote.
+fn kept_for_story(payload: &Payload) -> Option<Box<Payload>> {
+    story::is_enabled().then(|| Box::new(payload.clone()))
 }

@@ -209,6 +209,7 @@ pub trait Channel: Sized + Send + 'static {
     fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = info;
         warn_throttled!(
+            socket_id = cx.socket_id().map(crate::telemetry::logged_id),
             topic = cx.topic().as_str(),
             "a channel without handle_info received a message; the message is dropped"
         );

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use tracing::{Instrument as _, Span};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{ConnectionHandle, timeout};
 
@@ -100,6 +101,11 @@ enum Terminator {
 }
 
 impl CancelRequest {
+    /// The span that names the client in the log lines of its last callbacks. An `AccessRight` brings its own.
+    fn span(&self, grace: &ShutdownGrace) -> Span {
+        if self.right.is_some() { Span::none() } else { grace.client.span() }
+    }
+
     /// Takes the place of a request if the `CallbackTask` was dropped without sending one.
     const CLOSED: Self = Self { reason: Reason::Closed, work: None, terminator: Terminator::Task, right: None };
 }
@@ -121,7 +127,9 @@ impl Drop for TaskReport {
         let cancel = self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED);
         let grace = self.grace.clone();
         // `drop` cannot wait. So poll `terminate` once, and continue it as a task if it waits and a runtime exists.
-        let mut ending = Box::pin(async move { end_channel(Box::pin(ready(done)), cancel, &grace).await });
+        let span = cancel.span(&grace);
+        let mut ending =
+            Box::pin(async move { end_channel(Box::pin(ready(done)), cancel, &grace).instrument(span).await });
         if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
         }
@@ -301,7 +309,7 @@ async fn run_callback(
             }
             TimeLimit::Grace => {
                 let _ = timeout(grace.period, pending::<()>()).await;
-                grace.log_cancelled_terminate();
+                grace.client.span().in_scope(|| grace.log_cancelled_terminate());
             }
         }
     };
@@ -318,18 +326,21 @@ async fn run_callback(
     };
 
     // The channel has to end. Few callbacks are cancelled, so these futures are boxed to keep all other tasks small.
+    let span = cancel.span(grace);
     if let TimeLimit::Grace = limit {
         // The running callback is `terminate` itself.
-        Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
+        Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation)).instrument(span))
+            .await;
         return CallbackEnd::Terminated;
     }
     match cancel.terminator {
         Terminator::Multiplexer => {
-            let done = Box::pin(grace.run_with(activation, *cancel.work.unwrap_or_default(), None)).await;
+            let done =
+                Box::pin(grace.run_with(activation, *cancel.work.unwrap_or_default(), None).instrument(span)).await;
             done.unwrap_or(CallbackEnd::Terminated)
         }
         Terminator::Task => {
-            Box::pin(end_channel(activation, cancel, grace)).await;
+            Box::pin(end_channel(activation, cancel, grace).instrument(span)).await;
             CallbackEnd::Terminated
         }
     }

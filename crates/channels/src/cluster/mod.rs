@@ -44,7 +44,7 @@ pub use leases::{Claim, Lease, LeaseKeeper, LeaseState, Leases};
 pub(crate) use outbound::Cluster;
 pub use shared_log::SharedLog;
 pub(crate) use subsystem::Subsystem;
-pub(crate) use survey::{MemberCount, Surveys};
+pub(crate) use survey::{MemberCount, Surveys, UserSurvey};
 
 pub use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 pub use crate::history::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};

@@ -72,6 +72,7 @@ impl Cluster {
             has_caught_up: false,
             enforces_topic_revocations,
             share_bytes: None,
+            lists_connections: true,
         });
         self.adapter.start(Inbound {
             local: self.local.clone(),

@@ -1,5 +1,6 @@
-//! Collects the topics of all nodes, or the members of one topic: one node asks, and the others answer. Nodes that answer
-//! too late, or in a format that this node cannot read, are missing in the result. Applications do not see these messages.
+//! Collects the topics of all nodes, the members of one topic, or the connections of one user: one node asks, and the
+//! others answer. Nodes that answer too late, or in a format that this node cannot read, are missing in the result.
+//! Applications do not see these messages.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +18,9 @@ use super::background;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topics};
+use crate::worker::{
+    LocalDelivery, TopicCount, UserConnections, add_up, count_members, count_topics, list_connections,
+};
 
 /// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,10 +41,40 @@ enum SurveyMessage {
     Answer(Vec<(String, usize, usize)>),
     /// Asks for an `Answer` with only the members of this topic. Nodes up to 0.1.0 do not answer.
     AskMembers(String),
+    /// Asks for the `Connections` of the sockets with this id. Only nodes that announce `lists_connections` get it,
+    /// because the others would warn of a malformed question.
+    AskConnections(String),
+    Connections(UserConnections),
 }
 
-/// The name of a node, and its counts.
-type NodeAnswer = (String, Vec<TopicCount>);
+/// The name of a node, and its answer.
+type NodeAnswer = (String, SurveyAnswer);
+
+enum SurveyAnswer {
+    Counts(Vec<TopicCount>),
+    Connections(UserConnections),
+}
+
+/// The connections of one user, as the HTTP API returns them.
+#[derive(Serialize)]
+pub(crate) struct UserSurvey {
+    #[serde(flatten)]
+    list: UserConnections,
+    /// The nodes whose connections are missing in the list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unanswered: Vec<String>,
+}
+
+impl UserSurvey {
+    pub(crate) async fn on_this_node(local: &LocalDelivery, node: &str, id: &Topic) -> Self {
+        let mut survey = Self { list: UserConnections::new(UserConnections::MAX_BYTES), unanswered: Vec::new() };
+        match timeout(ANSWER_TIMEOUT, list_connections(local, id, UserConnections::MAX_BYTES)).await {
+            Ok(Some(list)) => survey.list.merge(list),
+            _ => survey.unanswered.push(node.to_owned()),
+        }
+        survey
+    }
+}
 
 /// The number of channels in one topic.
 pub(crate) struct MemberCount {
@@ -103,7 +136,11 @@ impl Surveys {
         let asked_at = Instant::now();
         loop {
             let wait = if awaited.is_empty() { MIN_TOPICS_WAIT } else { ANSWER_TIMEOUT };
-            let Ok(Some((node, answer))) = timeout_at(asked_at + wait, question.answers.recv()).await else { break };
+            let Ok(Some((node, SurveyAnswer::Counts(answer)))) =
+                timeout_at(asked_at + wait, question.answers.recv()).await
+            else {
+                break;
+            };
             awaited.retain(|other| *other != node);
             counts.extend(answer);
         }
@@ -117,7 +154,7 @@ impl Surveys {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         let mut count = MemberCount::on_this_node(&self.local, self.cluster.adapter().node_name(), topic).await;
         while !awaited.is_empty()
-            && let Ok(Some((node, answer))) = timeout_at(deadline, question.answers.recv()).await
+            && let Ok(Some((node, SurveyAnswer::Counts(answer)))) = timeout_at(deadline, question.answers.recv()).await
         {
             if let Some(index) = awaited.iter().position(|other| *other == node) {
                 awaited.swap_remove(index);
@@ -129,11 +166,46 @@ impl Surveys {
         Some(count)
     }
 
-    /// Sends `message` to all other nodes. Their answers arrive in the returned guard.
-    fn ask(&self, message: &SurveyMessage) -> SurveyGuard<'_> {
+    /// Lists the connections of the user `id` on all nodes; `None` while this node does not know the others.
+    pub(crate) async fn connections(&self, id: &Topic) -> Option<UserSurvey> {
+        let mut awaited = self.cluster.other_nodes(|node| node.lists_connections).await?;
+        let mut unable = self.cluster.nodes().names(|node| !node.lists_connections);
+        let mut question = self.open_question();
+        let message = SurveyMessage::AskConnections(id.to_string());
+        for node in &awaited {
+            if let Err(error) = self.send(Some(node), &question.id, &message) {
+                warn_throttled!(node, %error, "cannot ask another node for the connections of a user");
+            }
+        }
+
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        let mut survey = UserSurvey::on_this_node(&self.local, self.cluster.adapter().node_name(), id).await;
+        while !awaited.is_empty()
+            && let Ok(Some((node, SurveyAnswer::Connections(list)))) =
+                timeout_at(deadline, question.answers.recv()).await
+        {
+            if let Some(index) = awaited.iter().position(|other| *other == node) {
+                awaited.swap_remove(index);
+                survey.list.merge(list);
+            }
+        }
+        survey.unanswered.append(&mut awaited);
+        survey.unanswered.append(&mut unable);
+        survey.unanswered.sort_unstable();
+        Some(survey)
+    }
+
+    /// Gives a question its id. The answers arrive in the returned guard.
+    fn open_question(&self) -> SurveyGuard<'_> {
         let (sender, answers) = mpsc::unbounded_channel();
         let question = SurveyGuard { surveys: self, id: random_u64().to_string(), answers };
         self.questions.lock().insert(question.id.clone(), sender);
+        question
+    }
+
+    /// Sends `message` to all other nodes. Their answers arrive in the returned guard.
+    fn ask(&self, message: &SurveyMessage) -> SurveyGuard<'_> {
+        let question = self.open_question();
         if let Err(error) = self.send(None, &question.id, message) {
             warn_throttled!(%error, "cannot ask other nodes for their topics");
         }
@@ -150,14 +222,35 @@ impl Surveys {
                     members,
                     subscriptions,
                 };
-                if let Some(question) = self.questions.lock().get(envelope.topic()) {
-                    let _ = question.send((envelope.origin().to_owned(), counts.into_iter().map(count).collect()));
-                }
+                self.handle_answer(envelope, SurveyAnswer::Counts(counts.into_iter().map(count).collect()));
             }
+            Ok(SurveyMessage::AskConnections(id)) => self.send_connections(envelope, id.into()),
+            Ok(SurveyMessage::Connections(list)) => self.handle_answer(envelope, SurveyAnswer::Connections(list)),
             Err(error) => {
                 warn_throttled!(node = envelope.origin(), %error, "ignoring a malformed question of another node");
             }
         }
+    }
+
+    fn handle_answer(&self, envelope: &Envelope, answer: SurveyAnswer) {
+        if let Some(question) = self.questions.lock().get(envelope.topic()) {
+            let _ = question.send((envelope.origin().to_owned(), answer));
+        }
+    }
+
+    /// Answers with the connections of the user `id`, as far as they fit into one message of the broker.
+    fn send_connections(self: Arc<Self>, asked: &Envelope, id: Topic) {
+        let Some(workers) = self.local.workers().cloned() else { return };
+        let node = asked.origin().to_owned();
+        let question = asked.topic().to_owned();
+        let answer = async move {
+            let max_bytes = self.cluster.max_payload_bytes(Subsystem::Survey, &question);
+            let Some(list) = list_connections(&self.local, &id, max_bytes).await else { return };
+            if let Err(error) = self.send(Some(&node), &question, &SurveyMessage::Connections(list)) {
+                warn_throttled!(node, %error, "cannot tell another node the connections of a user");
+            }
+        };
+        background::start(&workers, None, Box::pin(answer));
     }
 
     /// Answers with the counts of this node's topics, or `only` of one. A task does that, because counting has to wait

@@ -19,6 +19,7 @@ use super::registry::{DeliveryPath, Registry};
 use super::topic_members::TopicMembers;
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
+use crate::worker::{ConnectionQuestion, RemovalCause};
 
 /// A command for the handler of a connection: work that the worker cannot do by just sending a frame to the client.
 pub(crate) enum SocketCommand {
@@ -30,15 +31,17 @@ pub(crate) enum SocketCommand {
     /// Ends the channel with this instance number, after the work that already waits in its mailbox.
     End(u32, &'static Reason),
     /// Ends the client's channel in this topic. The number is the time at which the node has learnt of the kick.
-    Kick(Topic, u64),
+    Kick(Topic, u64, RemovalCause),
     /// Ends the client's channel in this topic, or refuses its next join if it has none. A room has kicked the client
     /// after its channel had ended with `phx_error`, so the client joins again by itself.
     LateKick(Topic),
     /// Ends all channels of the client, whose connection is closing.
-    Disconnect,
+    Disconnect(RemovalCause),
     /// Closes the connection, because the node may have missed a message for the client, or a logout or kick of the
     /// client.
     FallenBehind,
+    /// Asks the socket to describe its connection.
+    Describe(ConnectionQuestion),
 }
 
 /// Sends `broadcast` to the members of one worker, each by the [`DeliveryPath`] that its delivery rules give for the
@@ -82,7 +85,7 @@ pub(crate) fn send_along(
 #[inline]
 pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     if *broadcast.event() == *events::DISCONNECT {
-        disconnect(broadcast.topic(), registry, turn);
+        disconnect(broadcast, registry, turn);
     }
     registry.listeners(broadcast.topic(), |listener| {
         if !broadcast.is_not_for(listener.into()) {
@@ -92,31 +95,33 @@ pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn
     });
 }
 
-/// Closes the sockets with this id.
+/// Closes the sockets whose id is the topic of `logout`.
 #[cold]
-fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
-    for connection in sockets(id, registry) {
+fn disconnect(logout: &Broadcast, registry: &Registry, turn: &mut Turn) {
+    let cause = RemovalCause::of(logout.payload());
+    for connection in sockets(logout.topic(), registry) {
         // Close the connection now: further broadcasts may be delivered before its handler gets the `Disconnect`
         // command.
         turn.close(connection, CloseCode::GOING_AWAY, "");
-        turn.info(connection, Box::new(SocketCommand::Disconnect));
+        turn.info(connection, Box::new(SocketCommand::Disconnect(cause)));
     }
 }
 
 /// The connections of this worker whose socket has this id.
-fn sockets(id: &Topic, registry: &Registry) -> Vec<ConnectionId> {
+pub(crate) fn sockets(id: &Topic, registry: &Registry) -> Vec<ConnectionId> {
     let connections = |members: &TopicMembers| {
         members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
     };
     registry.visit(id, connections).unwrap_or_default()
 }
 
-/// Sends a kick to the sockets with this id.
-pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, turn: &mut Turn) {
-    for connection in sockets(id, registry) {
+/// Sends a kick to the sockets whose id is the topic of `removal`.
+pub(crate) fn kick(removal: &Broadcast, topic: &Topic, time: u64, registry: &Registry, turn: &mut Turn) {
+    let cause = RemovalCause::of(removal.payload());
+    for connection in sockets(removal.topic(), registry) {
         // Stop the broadcasts to the channel now: more may be delivered before the handler gets the `Kick` command.
         registry.mute(topic, connection);
-        turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time)));
+        turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time, cause)));
     }
 }
 

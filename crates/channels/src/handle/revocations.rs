@@ -7,6 +7,7 @@ use wingbeat_transport::timeout;
 
 use super::EndpointHandle;
 use crate::refusal::Refusal;
+use crate::telemetry::logged_id;
 
 /// How long `check_revocation` waits for this node to read the old entries of the shared log, before it refuses the
 /// client as `unavailable`.
@@ -25,19 +26,24 @@ impl EndpointHandle {
     /// If the node has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
         let Some(histories) = self.pubsub().histories() else { return Ok(()) };
+        let socket_id = logged_id(id);
         if let Some(driver) = histories.driver().filter(|driver| !driver.is_ready()) {
             let not_ready = |_| {
-                log_throttled!(info, id, "refused a token: this node has not yet read the revocations from the broker");
-                Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1))
+                log_throttled!(
+                    info,
+                    socket_id,
+                    "refused a token: this node has not yet read the revocations from the broker"
+                );
+                Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1)).with_socket_id(id)
             };
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }
         let now = SystemTime::now();
         if !histories.feed().accept_token(id, issued_at, now) {
             let advice = issued_at.is_none().then_some("give tokens an iat: without it, new tokens are revoked, too");
-            log_throttled!(info, id, advice, "refused a token: the token is revoked");
+            log_throttled!(info, socket_id, advice, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
-            let refusal = Refusal::stale_token(&"token is revoked");
+            let refusal = Refusal::stale_token(&"token is revoked").with_socket_id(id);
             return Err(match wait {
                 Some(wait) => refusal.with_retry_after(wait),
                 None => refusal,

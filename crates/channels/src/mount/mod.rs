@@ -33,7 +33,7 @@ use crate::socket::{
     expiry_of,
 };
 use crate::sse;
-use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request};
+use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
 use refused::RefusalHandler;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
@@ -124,7 +124,7 @@ impl<S: Socket> Mount for SocketMount<S> {
             Ok(checked) => checked,
             Err(status) => return respond(status, ""),
         };
-        if let Err(refusal) = self.0.admit(&request) {
+        if let Err(refusal) = self.0.admit(&request, Transport::WebSocket.name()) {
             return self.0.refuse(&refusal, &request.head, agreed.subprotocol.as_deref());
         }
         let info = self.0.connect_info(request, &params, agreed.auth_token);
@@ -134,7 +134,16 @@ impl<S: Socket> Mount for SocketMount<S> {
             match mounted.connect::<S>(Transport::WebSocket, &params, serializer, &info).await {
                 Some(Ok(multiplexer)) => {
                     let options = mounted.socket_options.clone();
-                    accept(&info.head, subprotocol, Box::new(multiplexer), options)
+                    let socket_id = story::is_enabled().then(|| multiplexer.socket_id().map(str::to_owned));
+                    let answer = accept(&info.head, subprotocol, Box::new(multiplexer), options);
+                    if let Some(socket_id) = socket_id
+                        && !matches!(answer, Answer::Upgrade(_))
+                    {
+                        let reason = Some("invalid WebSocket handshake");
+                        let peer = PeerIp::new(info.peer_addr);
+                        story::refused_connection(socket_id.as_deref(), reason, Transport::WebSocket.name(), peer);
+                    }
+                    answer
                 }
                 Some(Err(refusal)) => mounted.refuse(&refusal, &info.head, subprotocol),
                 None => respond(StatusCode::INTERNAL_SERVER_ERROR, ""),
@@ -170,8 +179,12 @@ impl MountState {
         let connected = pin!(Some(connecting.within(async {
             let socket = S::connect(params, info).await?;
             let id = socket.id();
-            let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
-            let counted = self.count_connection(id.as_deref())?;
+            let name_user = |refusal: Refusal| match &id {
+                Some(id) => refusal.with_socket_id(id),
+                None => refusal,
+            };
+            let expiry = expiry_of(&socket).map_err(name_user)?.map(|at| Box::new((at, KeptRequest::of(info))));
+            let counted = self.count_connection(id.as_deref()).map_err(name_user)?;
             let mounted = self.clone();
             let peer = PeerIp::new(info.peer_addr);
             let login_time = info.login_time;
@@ -185,9 +198,19 @@ impl MountState {
             refusal.log("connect", type_name::<S>(), None);
         }
         let serializer = &**self.serializers.get(serializer);
-        let socket_id = connected.as_ref().and_then(|connected| connected.as_ref().ok()?.socket_id());
+        let socket_id = connected.as_ref().and_then(|connected| match connected {
+            Ok(multiplexer) => multiplexer.socket_id(),
+            Err(refusal) => refusal.socket_id(),
+        });
         let name = if info.is_sse() { sse::NAME } else { transport.name() };
-        connecting.end(name, params, serializer, socket_id, Verdict::of(connected.as_ref()));
+        connecting.end(
+            name,
+            PeerIp::new(info.peer_addr),
+            params,
+            serializer,
+            socket_id,
+            Verdict::of(connected.as_ref()),
+        );
         connected
     }
 
@@ -199,10 +222,14 @@ impl MountState {
     }
 
     /// Checks the rate limit for connections, before the application's `connect` runs.
-    fn admit(&self, request: &Request) -> Result<(), Refusal> {
+    fn admit(&self, request: &Request, transport: &str) -> Result<(), Refusal> {
         let Err(retry_after) = self.limits.take_connect(request, self.started_at) else { return Ok(()) };
         let is_dry = self.note_limit(Limit::Connects, None);
-        if is_dry { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
+        if is_dry {
+            return Ok(());
+        }
+        story::refused_connection(None, Some("rate_limited"), transport, PeerIp::new(request.peer_addr));
+        Err(Refusal::rate_limited(retry_after))
     }
 
     /// Counts the connection for its socket id, if the connections per id are limited.

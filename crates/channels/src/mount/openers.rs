@@ -47,7 +47,8 @@ impl<S: Socket> SocketMount<S> {
         other_token: Option<String>,
     ) -> Result<Box<Multiplexer<S>>, Option<Refusal>> {
         let mounted = &self.0;
-        mounted.admit(&request)?;
+        let is_sse = request.head.extensions.get::<IsSse>().is_some();
+        mounted.admit(&request, if is_sse { sse::NAME } else { Transport::LongPoll.name() })?;
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options).or(other_token);
         let info = mounted.connect_info(request, params, auth_token);
         // Server-sent events count as `LongPoll`, too. The extension `IsSse` of their request tells them apart.

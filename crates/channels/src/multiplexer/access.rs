@@ -6,13 +6,12 @@
 
 use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
-use wingbeat_websocket::CloseCode;
 
 use super::open_socket::OpenSocket;
 use crate::channel::AccessRight;
 use crate::reason::Reason;
 use crate::socket::LoginTime;
-use crate::worker::StaleLogin;
+use crate::worker::{RemovalCause, StaleLogin};
 
 impl OpenSocket<'_> {
     /// Why the client may no longer use its socket, or its channel in `topic`: an expiry, a logout or a kick. `None`
@@ -35,7 +34,7 @@ impl OpenSocket<'_> {
         let Some(id) = self.client.id.as_deref() else { return };
         match self.client.mounted.removals.check_login(id, at, &self.client.checked) {
             Ok(()) => {}
-            Err(StaleLogin::LoggedOut) => self.disconnect(CloseCode::GOING_AWAY, "", cx),
+            Err(StaleLogin::LoggedOut) => self.log_out(RemovalCause::Request, cx),
             Err(StaleLogin::Unknown) => self.handle_fallen_behind(cx),
         }
     }
@@ -59,13 +58,20 @@ impl OpenSocket<'_> {
     }
 
     /// Carries out a kick that the node has learnt of at `time`. Afterwards the client may join again.
-    pub(super) fn handle_kick(&mut self, topic: &Topic, time: u64, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_kick(
+        &mut self,
+        topic: &Topic,
+        time: u64,
+        cause: RemovalCause,
+        cx: &mut transport::Context<'_>,
+    ) {
         // Record that all logouts and kicks up to `time` have been applied to this client, unless a logout is still
         // pending. The command that closes the connection may still be on its way, and the client must count as logged
         // out until it arrives.
         if !self.client.is_logged_out() {
             self.client.checked.advance(time);
         }
+        self.removal_cause = cause;
         self.kick(topic, cx);
     }
 }

@@ -9,7 +9,7 @@ use wingbeat_phoenix::{PayloadRef, Topic};
 
 use super::slots::TopicSlots;
 use crate::refusal::Refusal;
-use crate::socket::{KeptRequest, Renewal, Socket, TypedClient};
+use crate::socket::{KeptRequest, Renewal, Socket, TypedClient, WeakClient};
 
 /// A future that checks a client's new credentials, and returns the socket's new expiry time.
 type CredentialCheck = Pin<Box<dyn Future<Output = Result<Option<SystemTime>, Refusal>> + Send>>;
@@ -29,6 +29,8 @@ pub(super) trait AnySocket: Any {
 
     /// Reads the payload of a `reauth`, and returns a future that checks its credentials.
     fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<CredentialCheck, Refusal>;
+
+    fn downgrade(&self) -> WeakClient;
 }
 
 impl<S: Socket> AnySocket for Arc<TypedClient<S>> {
@@ -46,5 +48,9 @@ impl<S: Socket> AnySocket for Arc<TypedClient<S>> {
 
     fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<CredentialCheck, Refusal> {
         Ok(Box::pin(Renewal::read(payload, request, &self.mounted)?.check(self.clone())))
+    }
+
+    fn downgrade(&self) -> WeakClient {
+        WeakClient::new(self)
     }
 }

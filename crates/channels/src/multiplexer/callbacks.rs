@@ -212,7 +212,7 @@ impl OpenSocket<'_> {
             CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
             // The channel has not come back, for example because its task was dropped, so `terminate` cannot be called.
             _ => {
-                self.unsubscribe(index, &join, cx);
+                self.unsubscribe(index, &join, &Reason::Crashed, cx);
                 return self.remove_with_error(index, &join.join_ref, Reason::Crashed.error(), cx);
             }
         };
@@ -309,6 +309,11 @@ impl OpenSocket<'_> {
     pub(super) fn grace(&self, topic: &Topic) -> ShutdownGrace {
         let workers = self.client.mounted.endpoint.workers().expect("a channel runs on a worker");
         let guard = workers.task_guard(self.client.connection.id().worker());
-        ShutdownGrace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
+        ShutdownGrace {
+            period: self.client.mounted.options.shutdown_grace,
+            topic: topic.clone(),
+            guard,
+            client: self.socket.downgrade(),
+        }
     }
 }

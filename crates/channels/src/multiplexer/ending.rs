@@ -45,7 +45,7 @@ impl OpenSocket<'_> {
         reason: &Reason,
         cx: &mut transport::Context<'_>,
     ) {
-        self.unsubscribe(index, join, cx);
+        self.unsubscribe(index, join, reason, cx);
         self.block_replies_if_dismissed(join.instance, reason, cx);
         let slot = self.slots.remove(index);
         self.send_close(&join.join_ref, &slot.topic, reason, cx);
@@ -119,12 +119,12 @@ impl OpenSocket<'_> {
                 return self.refuse_joins(&topic, &queued_joins, cx);
             }
             TaskActivity::Handling(join, _) if reason.is_graceful() => {
-                self.unsubscribe(index, &join, cx);
+                self.unsubscribe(index, &join, &reason, cx);
                 self.send_close(&join.join_ref, &topic, &reason, cx);
                 None
             }
             TaskActivity::Handling(join, _) => {
-                self.unsubscribe(index, &join, cx);
+                self.unsubscribe(index, &join, &reason, cx);
                 Some(join.join_ref)
             }
             // In the other cases, the client still waits for the reply to a join, which is refused.
@@ -219,7 +219,7 @@ impl OpenSocket<'_> {
         reason: Reason,
         cx: &mut transport::Context<'_>,
     ) {
-        self.unsubscribe(index, &join, cx);
+        self.unsubscribe(index, &join, &reason, cx);
         self.block_replies_if_dismissed(join.instance, &reason, cx);
         let error = reason.error();
         let mut terminating = actor.terminate(reason.clone());

@@ -22,7 +22,7 @@ use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_reminder};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState};
-use crate::telemetry::{enabled, log_at};
+use crate::telemetry::{enabled, log_at, story};
 use crate::worker::post;
 
 /// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an
@@ -137,8 +137,15 @@ impl OpenSocket<'_> {
         };
         let connection = self.client.connection.clone();
         let message_ref = message.message_ref.to_buf();
+        // The reason of a refusal may quote the credentials, so the log needs them to mask it.
+        let for_story = story::is_enabled().then(|| (self.socket.downgrade(), message.payload.to_payload()));
         let task = tokio::spawn(async move {
             let checked = RenewalResult { message_ref, expires_at: check.await };
+            if let Err(refusal) = &checked.expires_at
+                && let Some((client, sent)) = for_story
+            {
+                client.visit(|client| story::refused_renewal(client, None, refusal, &sent));
+            }
             post::report(&connection, ChannelCommand::Checked(Box::new(checked)));
         });
         expiry.check = Some(task.abort_handle());
@@ -152,6 +159,7 @@ impl OpenSocket<'_> {
         let (status, payload) = match checked.expires_at {
             Ok(expires_at) => {
                 expiry.renew(expires_at, cx);
+                story::renewed(self.client);
                 let mut response = expiry.remaining();
                 if self.client.mounted.options.renews_channels {
                     response["renews_channels"] = true.into();

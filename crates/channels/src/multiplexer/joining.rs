@@ -26,6 +26,7 @@ use crate::history::{HistoryRequest, Revocation};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{JoinChannel, JoinFunction};
+use crate::telemetry::story;
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
@@ -194,6 +195,7 @@ impl OpenSocket<'_> {
         let join_ref = joining.join_ref.clone();
         let refusal =
             if *reason == Reason::Expired { Refusal::reason(reason.error()) } else { Refusal::reason(reason) };
+        story::refused_join(self.client, Some(topic), &refusal.to_string());
         self.finish_join(topic.clone(), joining, CallbackEnd::Refused(refusal), cx);
         // Send `phx_close`, so that the client does not try the join again. An expired or disconnected client gets
         // none, because it should try again with a new token or connection.
@@ -391,11 +393,15 @@ impl OpenSocket<'_> {
         };
         let error_status = http_status.as_ref().map_or("error", http::StatusCode::as_str);
         let refused = |refusal: Refusal| (error_status, refusal.payload().cloned(), None);
+        let failed = |reason| {
+            story::refused_join(self.client, Some(topic), reason);
+            refused(Refusal::reason(reason))
+        };
         let (status, payload, accepted) = match done {
             CallbackEnd::Joined(actor, reply, deaf_to) => ("ok", reply, Some((actor, deaf_to))),
             CallbackEnd::Refused(refusal) => refused(refusal),
-            CallbackEnd::JoinTimedOut => refused(Refusal::reason(self.note_join_timeout(topic))),
-            _ => refused(Refusal::reason(CRASHED)),
+            CallbackEnd::JoinTimedOut => failed(self.note_join_timeout(topic)),
+            _ => failed(CRASHED),
         };
 
         let name = &Name::from(topic.as_str());
@@ -407,6 +413,7 @@ impl OpenSocket<'_> {
         let Err(error) = answer(status, payload.as_ref()) else {
             if accepted.is_some() {
                 self.client.tally().joins.increment();
+                story::joined(self.client, topic);
             }
             return accepted;
         };
@@ -421,6 +428,7 @@ impl OpenSocket<'_> {
         let _ = answer("error", Refusal::reason(CRASHED).payload());
         if let Some((actor, _)) = accepted {
             self.client.tally().joins_crashed.increment();
+            story::refused_join(self.client, Some(topic), CRASHED);
             self.terminate(topic, joining.instance, actor, &Reason::Crashed);
         }
         None

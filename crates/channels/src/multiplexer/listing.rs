@@ -2,15 +2,17 @@
 //! a connection whose callback is running would be missing.
 
 use std::any::type_name;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use wingbeat_transport::{ConnectionId, Turn};
+use wingbeat_transport::{self as transport, ConnectionId, Turn};
 
-use super::open_socket::SocketState;
+use super::open_socket::{OpenSocket, SocketState};
 use super::slots::{SlotStage, TaskActivity, TopicSlot};
 use super::{Multiplexer, SocketPhase};
 use crate::handle::{ChannelStatus, ListedChannel, ListedSocket};
 use crate::long_poll::SessionHandler;
 use crate::socket::Socket;
+use crate::worker::UserConnection;
 
 /// Lists the clients of one socket type on one worker. With `only`, lists only that client, and its channels.
 pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
@@ -34,6 +36,27 @@ pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(L
         listed.push((socket, channels));
     }
     listed
+}
+
+impl OpenSocket<'_> {
+    /// Describes this connection for the HTTP API. Topics that the client is still joining or leaving are left out.
+    pub(super) fn describe(&self, cx: &transport::Context<'_>) -> UserConnection {
+        let joined = self.slots.iter().filter(|slot| status(slot) == ChannelStatus::Joined);
+        // The deadline comes from another clock. Rounding restores the whole second that the token has.
+        let rounded = |remaining| unix_seconds(SystemTime::now() + remaining + Duration::from_millis(500));
+        UserConnection {
+            node: self.pubsub().node_name().to_owned(),
+            transport: self.client.transport_name().to_owned(),
+            connected_at: (*self.connected_at).into(),
+            expires_at: self.expiry().map(|expiry| rounded(expiry.deadline.remaining())),
+            waiting_bytes: cx.waiting_bytes(),
+            topics: joined.map(|slot| slot.topic.to_string()).collect(),
+        }
+    }
+}
+
+pub(super) fn unix_seconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 fn channels(state: &SocketState) -> Vec<ListedChannel> {

@@ -7,6 +7,8 @@ use super::open_socket::OpenSocket;
 use super::recovery::HistoryChannel;
 use super::slots::{ActiveJoin, JoinRef, Joining};
 use crate::delivery::{Interest, Member, MemberId, TopicBroker as _};
+use crate::reason::Reason;
+use crate::telemetry::story;
 use crate::worker::Deliveries;
 
 /// The memory of a joined channel besides its names and the application's state, roughly.
@@ -64,7 +66,14 @@ impl OpenSocket<'_> {
     }
 
     /// Call this when a channel ends while its connection stays. The client gets no more broadcasts and questions.
-    pub(super) fn unsubscribe(&mut self, index: usize, join: &ActiveJoin, cx: &mut transport::Context<'_>) {
+    pub(super) fn unsubscribe(
+        &mut self,
+        index: usize,
+        join: &ActiveJoin,
+        reason: &Reason,
+        cx: &mut transport::Context<'_>,
+    ) {
+        story::left(self.client, &self.slots[index].topic, reason, self.removal_cause);
         self.end_questions(join.instance);
         self.leave_topic(&self.slots[index].topic, join, cx);
     }

@@ -73,7 +73,8 @@ use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
 use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient};
-use crate::telemetry::{PeerIp, Telemetry, logged_id};
+use crate::telemetry::{PeerIp, Telemetry, logged_id, story};
+use crate::worker::RemovalCause;
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
 pub(crate) struct AcceptedClient {
@@ -96,11 +97,15 @@ enum SocketPhase<S: Socket> {
     /// The connection is not open yet. The field is an `Option` only so that `handle_open` can move its value out.
     Opening(Option<Box<(AcceptedClient, S)>>),
     Open(Arc<TypedClient<S>>, SocketState),
-    /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. The
-    /// field is `Some` until the telemetry has counted the disconnect.
-    Closed(Option<Arc<Telemetry>>),
-    /// As `Closed`, for a client that the node had no memory for; see `first_joins.rs`.
-    SentAway(Arc<Telemetry>),
+    /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored.
+    Closed {
+        /// `Some` until the telemetry has counted the disconnect.
+        telemetry: Option<Arc<Telemetry>>,
+        /// For the transport's last log lines about the connection.
+        socket_id: Option<Box<str>>,
+        /// Whether the node had no memory for the client; see `first_joins.rs`.
+        is_sent_away: bool,
+    },
 }
 
 impl<S: Socket> Multiplexer<S> {
@@ -119,13 +124,13 @@ impl<S: Socket> Multiplexer<S> {
     /// Whether `handler`, which must be a multiplexer, ignores the messages of its client.
     pub(crate) fn has_ended(handler: &dyn Handler) -> bool {
         let handler: &dyn Any = handler;
-        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed(_) | SocketPhase::SentAway(_) }))
+        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed { .. } }))
     }
 
     /// Whether `handler`, which must be a multiplexer, has told its client to try again later, for lack of memory.
     pub(crate) fn is_sent_away(handler: &dyn Handler) -> bool {
         let handler: &dyn Any = handler;
-        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::SentAway(_) }))
+        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed { is_sent_away: true, .. } }))
     }
 
     /// Calls `handle` if the socket is open. Drops the socket's state afterwards if `handle` has ended the socket.
@@ -142,9 +147,8 @@ impl<S: Socket> Multiplexer<S> {
 
     fn close(&mut self, is_sent_away: bool) {
         if let SocketPhase::Open(client, _) = &self.phase {
-            let telemetry = client.telemetry().clone();
-            let closed =
-                if is_sent_away { SocketPhase::SentAway(telemetry) } else { SocketPhase::Closed(Some(telemetry)) };
+            let telemetry = Some(client.telemetry().clone());
+            let closed = SocketPhase::Closed { telemetry, socket_id: client.id.clone(), is_sent_away };
             discard(std::mem::replace(&mut self.phase, closed));
         }
     }
@@ -201,8 +205,8 @@ impl<S: Socket> Handler for Multiplexer<S> {
             open.count_dropped(cx);
             open.end_with(&closed, cx);
         });
-        if let SocketPhase::Closed(Some(telemetry)) | SocketPhase::SentAway(telemetry) =
-            std::mem::replace(&mut self.phase, SocketPhase::Closed(None))
+        if let SocketPhase::Closed { telemetry, .. } = &mut self.phase
+            && let Some(telemetry) = telemetry.take()
         {
             telemetry.note_disconnect(cx.id(), &closed);
         }
@@ -215,7 +219,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
                 accepted.id.as_deref().map(logged_id)
             }
             SocketPhase::Open(client, _) => client.id.as_deref().map(logged_id),
-            SocketPhase::Closed(_) | SocketPhase::SentAway(_) => None,
+            SocketPhase::Closed { socket_id, .. } => socket_id.as_deref().map(logged_id),
         }
     }
 }
@@ -332,13 +336,14 @@ impl OpenSocket<'_> {
                 self.notify(instance, Notification::Broadcast(intercepted), cx);
             }
             SocketCommand::End(instance, reason) => self.notify(instance, Notification::End(reason), cx),
-            SocketCommand::Kick(topic, time) => self.handle_kick(&topic, time, cx),
+            SocketCommand::Kick(topic, time, cause) => self.handle_kick(&topic, time, cause, cx),
             SocketCommand::LateKick(topic) => self.handle_late_kick(topic, cx),
-            SocketCommand::Disconnect => {
+            SocketCommand::Disconnect(cause) => {
                 self.client.logged_out.store(true, Ordering::Relaxed);
-                self.disconnect(CloseCode::GOING_AWAY, "", cx);
+                self.log_out(cause, cx);
             }
             SocketCommand::FallenBehind => self.handle_fallen_behind(cx),
+            SocketCommand::Describe(question) => question.answer(|| self.describe(cx)),
         }
     }
 
@@ -379,13 +384,14 @@ impl OpenSocket<'_> {
                 "closing the connection: the client sent a malformed message"
             );
         }
-        self.disconnect(code, advice.unwrap_or_default(), cx);
+        self.disconnect_for("malformed message", code, advice.unwrap_or_default(), cx);
     }
 
     /// Ends a socket whose credentials have expired. Every Phoenix client reconnects after this close code.
     #[cold]
     fn expire(&mut self, cx: &mut transport::Context<'_>) {
         self.client.logged_out.store(true, Ordering::Relaxed);
+        story::closing(self.client, story::EXPIRED, CloseCode::GOING_AWAY);
         cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
         self.end_now(&Reason::Expired, cx);
     }
@@ -396,7 +402,18 @@ impl OpenSocket<'_> {
         self.disconnect(CloseCode::TRY_AGAIN_LATER, "node fell behind", cx);
     }
 
+    fn log_out(&mut self, cause: RemovalCause, cx: &mut transport::Context<'_>) {
+        self.disconnect_for(story::logout_reason(cause), CloseCode::GOING_AWAY, "", cx);
+    }
+
+    /// Closes the connection. The client and the log get the same `reason`.
     fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
+        self.disconnect_for(reason, code, reason, cx);
+    }
+
+    /// Closes the connection. The log gets `cause`, and the client gets `reason`.
+    fn disconnect_for(&mut self, cause: &str, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
+        story::closing(self.client, cause, code);
         cx.close(code, reason);
         self.end_now(&Reason::Closed, cx);
     }

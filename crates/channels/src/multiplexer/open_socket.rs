@@ -7,7 +7,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use wingbeat_base::bucket::Bucket;
 use wingbeat_base::error_throttled;
@@ -24,6 +24,7 @@ use super::first_joins::FirstJoins;
 use super::forwarding::Forwarders;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
+use super::listing::unix_seconds;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::open_questions::OpenQuestions;
 use super::slots::{SlotStage, TaskActivity, TopicSlots};
@@ -35,8 +36,8 @@ use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Transport};
-use crate::telemetry::client_span;
-use crate::worker::Deliveries;
+use crate::telemetry::{client_span, story};
+use crate::worker::{Deliveries, RemovalCause};
 
 /// The state of a client's open connection.
 pub(super) struct SocketState {
@@ -49,6 +50,8 @@ pub(super) struct SocketState {
     member_index: Option<MemberIndex>,
     /// The number of channels in which the client gets positions. With it, a heartbeat visits no channel.
     history_count: Cell<u32>,
+    /// When the connection has opened, in seconds since 1970.
+    connected_at: u32,
     /// The token bucket for the rate limit of this client's joins.
     joins: Bucket,
     first_joins: FirstJoins,
@@ -66,6 +69,7 @@ pub(super) struct OpenSocket<'a> {
     pub(super) instances: &'a mut u32,
     pub(super) member_index: &'a mut Option<MemberIndex>,
     pub(super) history_count: &'a Cell<u32>,
+    pub(super) connected_at: &'a u32,
     pub(super) joins: &'a mut Bucket,
     pub(super) first_joins: &'a mut FirstJoins,
     pub(super) rare: &'a mut Option<Box<RareSocketState>>,
@@ -75,6 +79,8 @@ pub(super) struct OpenSocket<'a> {
     /// Set when a first join has found no memory. The client is sent away at the end of the current event, because the
     /// callers of a join expect the slots to stay.
     pub(super) must_leave: bool,
+    /// For the log: the cause of the kick, if the current event is one.
+    pub(super) removal_cause: RemovalCause,
 }
 
 /// State that few clients need. It is boxed to save memory for the other clients. Its larger fields are boxed too,
@@ -109,6 +115,7 @@ pub(super) struct SeldomState {
 
 /// Checks the size of a field that every client has, because there may be millions of idle clients.
 const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
+const _: () = assert!(size_of::<SocketState>() <= 56);
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,6 +157,7 @@ impl SocketState {
             mounted,
         };
         client.note_heartbeat();
+        story::connected(&client);
 
         let counted = counted.map(Box::new);
         let rare = if counted.is_some() || online.is_some() || expiry.is_some() {
@@ -162,6 +170,7 @@ impl SocketState {
             instances: SOCKET,
             member_index,
             history_count: Cell::new(0),
+            connected_at: unix_seconds(SystemTime::now()).try_into().unwrap_or(u32::MAX),
             joins: Bucket::default(),
             first_joins: FirstJoins::now(&client),
             rare,
@@ -171,7 +180,7 @@ impl SocketState {
 
     #[inline]
     pub(super) fn view<'a>(&'a mut self, client: &'a Client, socket: &'a dyn AnySocket) -> OpenSocket<'a> {
-        let Self { slots, instances, member_index, history_count, joins, first_joins, rare } = self;
+        let Self { slots, instances, member_index, history_count, connected_at, joins, first_joins, rare } = self;
         OpenSocket {
             client,
             socket,
@@ -179,11 +188,13 @@ impl SocketState {
             instances,
             member_index,
             history_count,
+            connected_at,
             joins,
             first_joins,
             rare,
             has_ended: false,
             must_leave: false,
+            removal_cause: RemovalCause::Request,
         }
     }
 }
@@ -358,6 +369,7 @@ impl OpenSocket<'_> {
 
     /// Ends every channel after the connection has closed.
     pub(super) fn end_with(&mut self, closed: &Closed, cx: &mut transport::Context<'_>) {
+        story::closed(self.client, closed);
         let is_closed_by_server = matches!(closed.cause, Cause::Local | Cause::Shutdown);
         let is_draining = is_closed_by_server && closed.sent.unwrap_or(closed.code) == CloseCode::SERVICE_RESTART;
         let is_inactive = closed.cause == Cause::Idle && self.client.transport == Transport::LongPoll;
@@ -446,9 +458,27 @@ impl OpenSocket<'_> {
         payload: Option<&Payload>,
         cx: &mut transport::Context<'_>,
     ) {
+        if status != "ok" && story::is_enabled() {
+            self.log_refusal(message, payload);
+        }
         let join_ref = join_ref.clone();
         let message_ref = message.message_ref.clone();
         self.send(&Outgoing::Reply { join_ref, message_ref, topic: &message.topic, status, payload }, cx);
+    }
+
+    /// Logs that the server itself has refused `message` with this `payload`, if it is a join or a renewal.
+    #[cold]
+    fn log_refusal(&self, message: &Message<'_>, payload: Option<&Payload>) {
+        let refusal = || payload.cloned().map_or_else(Refusal::plain, Refusal::with);
+        let topic = message.topic.as_str();
+        match message.event.as_str() {
+            Some(events::JOIN) => story::refused_join(self.client, topic, &refusal().to_string()),
+            Some(events::REAUTH) => {
+                let topic = topic.filter(|topic| *topic != events::PHOENIX);
+                story::refused_renewal(self.client, topic, &refusal(), &Payload::empty());
+            }
+            _ => {}
+        }
     }
 
     /// Sends an error reply to a malformed message, whose refs and topic are unknown.

@@ -14,6 +14,7 @@ use crate::channel::{AnyRawChannel, Info, RawChannelPanic, RawJoin};
 use crate::delivery::{BrokerSubscription, Member, MemberId};
 use crate::reason::Reason;
 use crate::socket::JoinRaw;
+use crate::telemetry::story;
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
@@ -40,9 +41,10 @@ impl OpenSocket<'_> {
                 at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
                 self.pubsub().memory().keep(self.join_bytes(&topic, &join_ref));
+                story::joined(self.client, &topic);
                 self.slots.push(topic, SlotStage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));
             }
-            Ok(None) => {}
+            Ok(None) => story::refused_join(self.client, Some(&topic), "refused"),
             Err(RawChannelPanic) => self.refuse(&message.join_ref, message, CRASHED, cx),
         }
     }
@@ -84,7 +86,8 @@ impl OpenSocket<'_> {
             self.slots[index].stage = SlotStage::Raw(join, raw);
             return;
         }
-        self.unsubscribe(index, &join, cx);
+        let reason = if outcome.is_ok() { &Reason::Normal } else { &Reason::Crashed };
+        self.unsubscribe(index, &join, reason, cx);
         discard(raw);
         match outcome {
             Err(RawChannelPanic) => self.remove_with_error(index, &join.join_ref, Reason::Crashed.error(), cx),
@@ -101,7 +104,7 @@ impl OpenSocket<'_> {
         raw: Box<dyn AnyRawChannel>,
         cx: &mut transport::Context<'_>,
     ) {
-        self.unsubscribe(index, join, cx);
+        self.unsubscribe(index, join, &Reason::Kicked, cx);
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &slot.topic }, cx);
         raw.handle_end(Reason::Kicked, &mut |outgoing| self.send(outgoing, cx));

@@ -10,6 +10,7 @@ use super::slots::{ActiveJoin, SlotStage, TaskActivity};
 use crate::callback::poll_once;
 use crate::channel::{Actor, CallbackEnd, Outcome};
 use crate::reason::Reason;
+use crate::telemetry::logged_id;
 
 impl OpenSocket<'_> {
     /// Handles a second join of the same topic while no callback waits: the old channel terminates first.
@@ -21,8 +22,8 @@ impl OpenSocket<'_> {
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
-        tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
-        self.unsubscribe(index, &join, cx);
+        self.log_rejoin(index);
+        self.unsubscribe(index, &join, &Reason::Duplicate, cx);
         let mut terminating = actor.terminate(Reason::Duplicate);
         if poll_once(&mut terminating).is_ready() {
             self.slots.remove(index);
@@ -37,11 +38,11 @@ impl OpenSocket<'_> {
     /// before it joined again.
     pub(super) fn rejoin_busy(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let SlotStage::Busy(mut busy) = self.slots.take(index) else { return };
-        tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
+        self.log_rejoin(index);
         // The leave has not been handled yet: it waits in the mailbox.
         let has_left = busy.has_end();
         if let TaskActivity::Handling(join, message_ref) = busy.activity {
-            self.unsubscribe(index, &join, cx);
+            self.unsubscribe(index, &join, &Reason::Duplicate, cx);
             busy.mailbox = Mailbox::default();
             let work = self.charge_for_task(busy.callback_bytes, cx);
             let reply_to = if has_left { message_ref } else { None };
@@ -55,6 +56,14 @@ impl OpenSocket<'_> {
             busy.activity = TaskActivity::Replacing { old: join.join_ref, join: message.to_buf(), reply_to };
         }
         self.slots[index].stage = SlotStage::Busy(busy);
+    }
+
+    fn log_rejoin(&self, index: usize) {
+        tracing::debug!(
+            topic = self.slots[index].topic.as_str(),
+            socket_id = self.client.id.as_deref().map(logged_id),
+            "a client joins anew; the join before ends"
+        );
     }
 
     /// Sends the reply of the last callback of a channel that a second join replaces, if the client must get it.

@@ -37,9 +37,9 @@ impl<T: Reporter> AnyReporter for T {
 pub(super) async fn call(reporter: &dyn AnyReporter, change: &Change) -> Result<(), Retry> {
     match timeout(CALL_TIMEOUT, catch(pin!(Some(reporter.call(change))))).await {
         Ok(Some(result)) => return result,
-        Ok(None) => tracing::error!(id = change.id(), "an online report panicked; trying again"),
+        Ok(None) => tracing::error!(socket_id = change.id(), "an online report panicked; trying again"),
         Err(_) => {
-            warn_throttled!(id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again");
+            warn_throttled!(socket_id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again");
         }
     }
     Err(Retry::new())

@@ -210,7 +210,8 @@ impl Destination for Arc<Histories> {
 
     fn remove(&self, removal: Removal) {
         // After an error, either the worker has ended, or the node closes all sockets with an id.
-        let _ = self.local.deliver(&self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None));
+        let payload = removal.payload_of_revocation();
+        let _ = self.local.deliver(&self.local.broadcast(removal.id.clone(), removal.event(), payload, None));
     }
 }
 

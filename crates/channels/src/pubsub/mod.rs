@@ -36,7 +36,7 @@ pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
     Inbound, InboundError, Leases, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
 };
-use crate::cluster::{Cluster, Extension, MemberCount, Subsystem, Surveys, background};
+use crate::cluster::{Cluster, Extension, MemberCount, Subsystem, Surveys, UserSurvey, background};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
 use crate::delivery::{BroadcastContext, Interest, MemberId, Metadata, TopicBroker};
 use crate::history::History;
@@ -244,6 +244,14 @@ impl PubSub {
         match self.surveys.get() {
             Some(surveys) => surveys.members(topic).await,
             None => Some(MemberCount::on_this_node(&self.local, self.node_name(), topic).await),
+        }
+    }
+
+    /// Lists the connections of the user `id` on all nodes; `None` while this node does not know the others.
+    pub(crate) async fn connections_everywhere(&self, id: &Topic) -> Option<UserSurvey> {
+        match self.surveys.get() {
+            Some(surveys) => surveys.connections(id).await,
+            None => Some(UserSurvey::on_this_node(&self.local, self.node_name(), id).await),
         }
     }
 

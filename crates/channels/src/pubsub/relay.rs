@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use wingbeat_transport::hooks::note_limit;
 use wingbeat_transport::{WorkerId, Workers};
 
 use super::PubSub;
@@ -76,7 +75,6 @@ impl PubSub {
             post::task(workers, worker, self.clone().flush_relayed(workers.clone(), is_logged));
         }
         if !is_admitted {
-            note_limit("relayed_pushes", Some(topic));
             return Err(Refusal::rate_limited(RETRY_AFTER));
         }
         Ok(())

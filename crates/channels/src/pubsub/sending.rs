@@ -89,6 +89,11 @@ impl PubSub {
         self.send(id, removal.event(), removal.payload(), None)
     }
 
+    /// Sends the logout or the kick that follows a revocation.
+    pub(crate) fn remove_revoked(&self, removal: &Removal) -> Result<(), BroadcastError> {
+        self.send(&removal.id, removal.event(), removal.payload_of_revocation(), None)
+    }
+
     /// Like [`broadcast`](Self::broadcast), but only on this node.
     pub(crate) fn local_broadcast(
         &self,

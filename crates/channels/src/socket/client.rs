@@ -3,11 +3,12 @@
 
 use std::any::Any;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::Span;
 use tracing::span::EnteredSpan;
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Requirement, Serializer, shorten};
@@ -20,7 +21,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::MountLimits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
-use crate::sse::OneLineJson;
+use crate::sse::{self, OneLineJson};
 use crate::telemetry::{Histogram, PeerIp, Tally, Telemetry, client_span};
 use crate::worker::{CheckedUpTo, Removals};
 
@@ -55,6 +56,26 @@ impl<S> Deref for TypedClient<S> {
     }
 }
 
+/// Names a client in log lines for as long as it exists, without a copy of its id.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakClient(Weak<dyn Deref<Target = Client> + Send + Sync>);
+
+impl WeakClient {
+    pub(crate) fn new<S: Socket>(client: &Arc<TypedClient<S>>) -> Self {
+        Self(Arc::<TypedClient<S>>::downgrade(client))
+    }
+
+    #[cold]
+    pub(crate) fn span(&self) -> Span {
+        self.visit(Client::span).unwrap_or_else(Span::none)
+    }
+
+    /// Calls `visit` if the client still exists.
+    pub(crate) fn visit<T>(&self, visit: impl FnOnce(&Client) -> T) -> Option<T> {
+        self.0.upgrade().map(|client| visit(&client))
+    }
+}
+
 /// The part of a connected client that is the same for all types of sockets.
 pub(crate) struct Client {
     pub(crate) id: Option<Box<str>>,
@@ -76,7 +97,17 @@ impl Client {
     /// Adds the client's address and socket id to all log lines, until the result is dropped.
     #[cold]
     pub(crate) fn name_in_log(&self) -> EnteredSpan {
-        client_span(self.peer, self.id.as_deref()).entered()
+        self.span().entered()
+    }
+
+    /// The span with the client's address and socket id.
+    pub(crate) fn span(&self) -> Span {
+        client_span(self.peer, self.id.as_deref())
+    }
+
+    /// `websocket`, `longpoll` or `sse`.
+    pub(crate) fn transport_name(&self) -> &'static str {
+        if self.is_sse() { sse::NAME } else { self.transport.name() }
     }
 
     /// Counts that the client has reached `limit`, and logs it at most once a second.

@@ -13,7 +13,7 @@ mod session;
 
 use std::time::SystemTime;
 
-pub(crate) use client::{Client, MountState, TypedClient};
+pub(crate) use client::{Client, MountState, TypedClient, WeakClient};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
 pub use login_time::LoginTime;

@@ -13,6 +13,7 @@ use http::Uri;
 use http::uri::Scheme;
 use serde::Deserialize;
 use serde_json::json;
+use tracing::Instrument as _;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{PathParams, timeout};
 
@@ -125,7 +126,7 @@ impl<S: Socket> Renewal<S> {
             client.socket.reauth(renewed)?;
             Ok::<_, Refusal>(expires_at)
         }));
-        match timeout(TIME_LIMIT, catch(checked)).await {
+        match timeout(TIME_LIMIT, catch(checked)).instrument(client.span()).await {
             Ok(Some(Ok(expires_at))) => Ok(expires_at),
             Ok(Some(Err(refusal))) => {
                 let _client = client.name_in_log();

@@ -80,7 +80,9 @@ impl SseStream {
     /// A join is refused, or the connection has ended.
     pub(super) async fn wait_for_joins(&mut self) -> Result<(), StreamRefusal> {
         let mut progress = JoinsProgress::default();
-        poll_fn(|cx| self.poll_joins(&mut progress, cx)).await
+        let joined = poll_fn(|cx| self.poll_joins(&mut progress, cx)).await;
+        // Without a Close, the connection would count as lost.
+        joined.inspect_err(|_| self.client.close(CloseCode::GOING_AWAY, ""))
     }
 
     pub(super) fn into_body(mut self) -> ResponseBody {

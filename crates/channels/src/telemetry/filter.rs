@@ -58,7 +58,7 @@ pub(crate) fn join_reason(result: Verdict<'_>, payload: &Payload, redaction: &Re
 
 /// Returns the reason of a refusal as the log shows it. An application's reason may quote a secret that the client has
 /// `sent`. It may also quote a token from elsewhere, such as a cookie, which can be recognized only by its form.
-fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
+pub(super) fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
     if text.len() > MAX_SHOWN_BYTES || has_secret(text, redaction) || quotes_secret(text, sent, false, redaction) {
         return FILTERED.into();
     }

@@ -13,6 +13,7 @@ mod level;
 mod metrics;
 mod observer;
 mod peer;
+pub(crate) mod story;
 mod tally;
 mod watch;
 

@@ -31,7 +31,7 @@ impl PeerIp {
     }
 }
 
-/// The value of the field `socket_id` in log lines: the id, cut to `MAX_ID_CHARS`.
+/// The value of the field `socket_id` in log lines: the id, cut to `MAX_ID_CHARS`. A user's story cuts topics alike.
 pub(crate) fn logged_id(id: &str) -> &str {
     id.char_indices().nth(MAX_ID_CHARS).map_or(id, |(end, _)| &id[..end])
 }

@@ -16,7 +16,7 @@ use crate::reason::Reason;
 use crate::telemetry::level::{enabled, log_at, span_at};
 use crate::telemetry::observer::{ObservedConnect, ObservedJoin, ObservedPush, ObservedTerminate, Verdict};
 use crate::telemetry::tally::Tally;
-use crate::telemetry::{PeerIp, Telemetry, filter, logged_id};
+use crate::telemetry::{PeerIp, Telemetry, filter, logged_id, story};
 
 /// The prefix of Phoenix's own topics, which are not logged.
 const OWN_TOPICS: &str = "phoenix";
@@ -54,6 +54,7 @@ impl<'a> ConnectWatch<'a> {
     pub(crate) fn end(
         self,
         transport: &'static str,
+        peer: PeerIp,
         params: &Params,
         serializer: &dyn Serializer,
         socket_id: Option<&str>,
@@ -65,6 +66,13 @@ impl<'a> ConnectWatch<'a> {
             Verdict::Ok => tally.connects.increment(),
             Verdict::Crashed => tally.connects_crashed.increment(),
             _ => tally.connects_refused.increment(),
+        }
+        if !matches!(result, Verdict::Ok) && story::is_enabled() {
+            let reason = match result {
+                Verdict::Refused(_) => filter::connect_reason(result, params, &telemetry.redaction),
+                _ => Some("connect crashed".into()),
+            };
+            story::refused_connection(socket_id, reason.as_deref(), transport, peer);
         }
         let Some(begun) = begun else { return };
         let duration = begun.elapsed();

@@ -57,7 +57,7 @@ impl Deliveries {
                 }
             }
             WorkerEvent::Removal(removal) => match &removal.topic {
-                Some(topic) => fastlane::kick(removal.broadcast.topic(), topic, removal.time, registry, turn),
+                Some(topic) => fastlane::kick(&removal.broadcast, topic, removal.time, registry, turn),
                 None => fastlane::deliver(&removal.broadcast, registry, turn),
             },
             WorkerEvent::History(feed, last) => {
@@ -142,6 +142,11 @@ impl Deliveries {
         let count =
             self.registry.visit(topic, |members| members.iter().filter(|member| member.id.instance != SOCKET).count());
         count.unwrap_or(0)
+    }
+
+    /// The connections whose socket has this id.
+    pub(super) fn sockets(&self, id: &Topic) -> Vec<ConnectionId> {
+        fastlane::sockets(id, &self.registry)
     }
 
     pub(crate) fn remove_member(&self, topic: &Topic, member: MemberId, index: MemberIndex) -> Option<Member> {

@@ -20,6 +20,7 @@ pub(crate) mod post;
 mod recipient;
 mod removals;
 mod topic_count;
+mod user_connections;
 
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
@@ -27,6 +28,7 @@ pub(crate) use deliveries::Deliveries;
 pub(crate) use local::LocalDelivery;
 pub use recipient::Recipient;
 pub(crate) use recipient::deliver_change;
-pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removal, Removals, StaleLogin};
+pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removal, RemovalCause, Removals, StaleLogin};
 pub use topic_count::TopicCount;
 pub(crate) use topic_count::{add_up, count_members, count_topics};
+pub(crate) use user_connections::{ConnectionQuestion, UserConnection, UserConnections, list_connections};

@@ -20,6 +20,7 @@ use super::event::WorkerEvent;
 use super::local::LocalDelivery;
 use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
+use crate::socket::WeakClient;
 
 /// The most broadcasts that may wait for the reply to one join, and their size in bytes. Beyond either limit, the
 /// channel ends with `phx_error` right after its reply.
@@ -35,6 +36,7 @@ struct RecipientState {
     local: Arc<LocalDelivery>,
     topic: Topic,
     id: MemberId,
+    client: WeakClient,
     stage: Mutex<RecipientStage>,
     /// The last request to end the channel that was posted to its worker. Even a full inbox accepts these requests, so
     /// their number needs a limit: each kind of ending is posted only once.
@@ -67,10 +69,15 @@ pub(super) enum RecipientEnding {
 
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
-    pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId) -> Self {
+    pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId, client: WeakClient) -> Self {
         let stage = Mutex::new(RecipientStage::Joining { backlog: Vec::new(), bytes: 0 });
         let ending = Mutex::new(None);
-        Self(Arc::new(RecipientState { local, topic, id, stage, ending }))
+        Self(Arc::new(RecipientState { local, topic, id, client, stage, ending }))
+    }
+
+    /// Adds the address and the socket id of the client to all log lines, until the result is dropped.
+    pub fn name_in_log(&self) -> tracing::span::EnteredSpan {
+        self.0.client.span().entered()
     }
 
     /// Call this when the room makes the snapshot: the channel then gets all later broadcasts. Returns `false` if the
@@ -88,6 +95,7 @@ impl Recipient {
         let broadcast = self.0.local.broadcast(self.0.topic.clone(), event, payload, None);
         if self.0.post(WorkerEvent::Push(self.clone(), broadcast)) == Err(SendError::Busy) {
             let topic = self.0.topic.as_str();
+            let _client = self.name_in_log();
             warn_throttled!(topic, "a worker's inbox has no space for a push of a room; its member joins again");
             self.fail();
         }
@@ -130,7 +138,7 @@ impl Recipient {
         let RecipientState { topic, id, stage, .. } = &*self.0;
         let index = match &mut *stage.lock() {
             RecipientStage::Joined(index) => *index,
-            stage => return stage.keep(broadcast),
+            stage => return stage.keep(broadcast, &self.0.client),
         };
         if let Some(member) = registry.member(topic, index).filter(|member| member.id == *id)
             && registry.hears(member.lane, broadcast.event())
@@ -197,12 +205,13 @@ impl Drop for RecipientState {
 
 impl RecipientStage {
     /// Adds `broadcast` to the backlog if the join has no reply yet. A full backlog ends the channel with a failure.
-    fn keep(&mut self, broadcast: &Broadcast) {
+    fn keep(&mut self, broadcast: &Broadcast, client: &WeakClient) {
         let Self::Joining { backlog, bytes } = self else { return };
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG_MESSAGES || *bytes > MAX_BACKLOG_BYTES {
             let topic = broadcast.topic().as_str();
+            let _client = client.span().entered();
             warn_throttled!(topic, "too many messages of a room wait for the reply to a join; its member joins again");
             *self = Self::Ended(RecipientEnding::Failure, Vec::new());
         }
@@ -230,7 +239,7 @@ impl Joiners {
         if let Some(joiners) = self.0.borrow().get(change.topic()) {
             for joiner in joiners.values().filter_map(Weak::upgrade) {
                 if change.except() != Some(joiner.id) {
-                    joiner.stage.lock().keep(change);
+                    joiner.stage.lock().keep(change, &joiner.client);
                 }
             }
         }

@@ -34,6 +34,25 @@ pub(crate) struct Removal {
     pub(crate) topic: Option<Topic>,
 }
 
+/// Why a removal was sent. Only the log tells the causes apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RemovalCause {
+    /// The application has asked for a logout or a kick.
+    Request,
+    /// The payload of the removal has `"revoked": true`. Nodes of earlier releases neither send nor read this field.
+    Revocation,
+}
+
+impl RemovalCause {
+    pub(crate) fn of(payload: &Payload) -> Self {
+        #[derive(serde::Deserialize)]
+        struct WithCause {
+            revoked: bool,
+        }
+        if matches!(payload.parse(), Ok(WithCause { revoked: true })) { Self::Revocation } else { Self::Request }
+    }
+}
+
 #[derive(serde::Deserialize)]
 struct KickPayload {
     topic: String,
@@ -66,6 +85,15 @@ impl Removal {
     pub(crate) fn payload(&self) -> Payload {
         let Some(topic) = &self.topic else { return Payload::empty() };
         Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string")
+    }
+
+    /// As [`payload`](Self::payload), for the removal that follows a revocation.
+    pub(crate) fn payload_of_revocation(&self) -> Payload {
+        let mut payload = serde_json::json!({ "revoked": true });
+        if let Some(topic) = &self.topic {
+            payload["topic"] = topic.as_str().into();
+        }
+        Payload::json(&payload).expect("a string and a boolean")
     }
 }
 

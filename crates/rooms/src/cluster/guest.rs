@@ -224,6 +224,7 @@ impl Guest {
             && self.wire.cancel_call(waiting.session, SendLane::of(topic), id)
             && let Some(recipient) = member.and_then(|member| state.member(topic, member))
         {
+            let _client = recipient.name_in_log();
             warn_of_dropped_request(topic, "it was not sent to the room's node in time");
             recipient.fail();
         }

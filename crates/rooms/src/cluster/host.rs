@@ -221,7 +221,9 @@ impl EnvelopeHandler<'_> {
                 return slot.is_queued(*ticket);
             }
             if let Some(request) = slot.withdraw(*ticket) {
-                warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
+                request
+                    .client_span()
+                    .in_scope(|| warn_of_dropped_request(&slot.topic, "it timed out in the room's queue"));
                 request.miss(None);
             }
             false

@@ -78,6 +78,7 @@ impl RemoteMember {
         let topic = self.topic.as_str().into();
         let message = WireMessage::Call { id, topic, member: Some(self.id), if_loaded: false, in_line };
         let answer = if wire.is_silent(self.session) {
+            let _client = self.recipient.name_in_log();
             warn_of_dropped_request(&self.topic, "the room's node does not answer");
             None
         } else {

@@ -83,7 +83,9 @@ impl Runner {
         };
         self.note_change();
         if let Err(refusal) = admitted {
+            let client = member.span().entered();
             hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, self.slot.topic.as_str());
+            client.exit();
             self.reply(caller, RoomReply::Outcome(refusal.into()));
             return Ok(());
         }
@@ -116,6 +118,7 @@ impl Runner {
                 let bytes = snapshot.borrow().len();
                 if let Some(suppressed) = self.slot.kind.limit_log.admit() {
                     let text = "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes";
+                    let _client = member.span().entered();
                     tracing::error!(room, topic, bytes, max_bytes, suppressed, "{text}");
                 }
                 return Err(ServerRefusal::SnapshotTooLarge.into());
@@ -124,6 +127,7 @@ impl Runner {
             Err(_) => "the callback panicked".to_owned(),
         };
         let text = "a snapshot cannot be made; the join is refused";
+        let _client = member.span().entered();
         report!(self.node.summary, NoSnapshot, error, room, topic, error, "{text}");
         Err(Refusal::reason("internal error"))
     }

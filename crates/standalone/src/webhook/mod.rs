@@ -205,7 +205,7 @@ impl Reporter for Webhook {
             }
             Ok(response) if response.status() == StatusCode::GONE => {
                 counter!(CALLS, "result" => "dropped").increment(1);
-                tracing::warn!(id = change.id(), "dropping an event: the webhook has answered 410");
+                tracing::warn!(socket_id = change.id(), "dropping an event: the webhook has answered 410");
                 return Ok(());
             }
             Ok(response) => (refusal::explain(&response), retry(&response)),
@@ -214,7 +214,7 @@ impl Reporter for Webhook {
         };
         counter!(CALLS, "result" => "failed").increment(1);
         let why = why + &unused_proxy_remark(&self.dial, &self.origin);
-        tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
+        tracing::warn!(socket_id = change.id(), why, "the webhook has failed; the server will try again");
         Err(retry)
     }
 

@@ -11,6 +11,7 @@ use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{Connection, ConnectionMut};
 use crate::output::Output;
 use crate::send_error::SendError;
+use crate::worker::client_log::ClientEvent;
 
 /// The number of messages that a Close adds to the output: a control frame does not count as a message.
 const NO_MESSAGES: u32 = 0;
@@ -60,7 +61,9 @@ impl ConnectionMut<'_> {
     /// the handler's `handle_close`.
     #[cold]
     pub(crate) fn fail(&mut self, error: &ProtocolError) -> Closed {
-        tracing::debug!(connection = %self.id(), %error, "the peer broke the protocol");
+        if tracing::enabled!(tracing::Level::DEBUG) {
+            self.log(ClientEvent::Violation(error.to_string()));
+        }
         self.turn.watcher.note_violation(self.index, error);
         self.write_corked(NO_MESSAGES, |connection, cork| connection.protocol.fail(error, cork));
         self.change_life(|life| life.handle_violation(error))

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::connection::ConnectionMut;
 use crate::connection::turn_state::DeferredEvent;
 use crate::output::policy::DroppedMessages;
+use crate::worker::client_log::ClientEvent;
 
 /// While a connection stays congested, the worker notifies its handler of dropped messages at most once in this time.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -77,7 +78,9 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn note_drop(&mut self, messages: u64) {
         let id = self.id();
-        tracing::trace!(connection = %id, messages, "the output is full");
+        if tracing::enabled!(tracing::Level::TRACE) {
+            self.log(ClientEvent::FullOutput { messages });
+        }
         self.turn.watcher.tell(|observer| observer.handle_drop(id, messages));
     }
 

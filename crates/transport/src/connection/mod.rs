@@ -39,11 +39,12 @@ use crate::connection::quota::ConnectionPermit;
 use crate::connection::rare::RareConnectionState;
 use crate::connection::turn_state::TurnState;
 use crate::id::ConnectionId;
-use crate::observer::limits::{ReachedLimit, count_limit};
+use crate::observer::limits::count_limit;
 use crate::options::SocketOptions;
 use crate::output::{Output, PAUSE_OUTPUT_BYTES};
 use crate::send_error::SendError;
 use crate::stream::Stream;
+use crate::worker::client_log::{ClientEvent, PendingLine};
 
 /// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,10 +161,15 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn note_limit(&mut self, limit: &'static str) {
         if let Some(suppressed) = count_limit(limit) {
-            let id = self.id();
-            let peer = self.peer_addr();
-            self.turn.reached_limits.push(ReachedLimit { id, peer, limit, suppressed });
+            self.log(ClientEvent::Limit { limit, suppressed });
         }
+    }
+
+    /// Logs `event` as soon as the handler can be asked for the client's socket id.
+    pub(crate) fn log(&mut self, event: ClientEvent) {
+        let id = self.id();
+        let peer = self.peer_addr();
+        self.turn.pending_lines.push(PendingLine { id, peer, event });
     }
 
     /// As [`note_limit`](Self::note_limit), for a limit that ends the connection. The handler learns of it, too.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::life::{EndAction, PeerProgress, Queues, StalledOutput, Timer};
 use crate::connection::{Connection, ConnectionMut};
+use crate::worker::client_log::ClientEvent;
 
 /// How often the server tries to write to a full socket, because no event reports a small progress.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(30);
@@ -74,7 +75,9 @@ impl ConnectionMut<'_> {
             let peer = self.peer_progress(timer);
             let queues = self.queues();
             if let Some(end) = self.change_life(|life| life.handle_timer(timer, &queues, &peer)) {
-                tracing::debug!(connection = %self.id(), ?timer, "the server stops waiting for the peer");
+                if tracing::enabled!(tracing::Level::DEBUG) {
+                    self.log(ClientEvent::Timeout(timer));
+                }
                 return Some(end);
             }
         }

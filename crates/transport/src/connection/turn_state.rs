@@ -5,7 +5,7 @@
 //! A *turn* is one round of the worker's event loop: it handles the input and commands that are ready, and then writes
 //! the output that they have caused.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use crate::budget::{InputBudget, OutputBudget};
@@ -14,12 +14,12 @@ use crate::connection::deflate_pools::DeflatePools;
 use crate::connection::large_buffers::LargeBuffers;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::Observer;
-use crate::observer::limits::ReachedLimit;
 use crate::observer::redaction::Redaction;
 use crate::observer::stats::Stats;
 use crate::observer::watch::FrameReporter;
 use crate::output::answers::AnswerBuffer;
 use crate::output::store::OutputStore;
+use crate::worker::client_log::PendingLine;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,
@@ -50,7 +50,9 @@ pub(crate) struct TurnState {
     /// Connections whose socket has refused data. The list may contain duplicates, and connections whose socket accepts
     /// data again.
     pub(crate) stalled: Vec<u32>,
-    pub(crate) reached_limits: Vec<ReachedLimit>,
+    pub(crate) pending_lines: Vec<PendingLine>,
+    /// The socket ids of the connections that outlast their handlers. Empty unless the log shows the level `debug`.
+    pub(crate) lingering_ids: HashMap<ConnectionId, Box<str>>,
     pub(crate) watcher: FrameReporter,
     /// Masks secrets for the log and the observer.
     pub(crate) redaction: Redaction,
@@ -101,7 +103,8 @@ impl TurnState {
             large_buffers: LargeBuffers::default(),
             stats: Stats::default(),
             stalled: Vec::new(),
-            reached_limits: Vec::new(),
+            pending_lines: Vec::new(),
+            lingering_ids: HashMap::new(),
             watcher: FrameReporter::new(observer),
             redaction,
             drop_listener: None,

@@ -324,7 +324,7 @@ impl EventLoop {
         self.turn.flush(WRITES_PER_TURN);
         self.turn.write_postponed();
         self.turn.carry_out();
-        self.turn.log_limits();
+        self.turn.log_pending();
         self.holds.release_later(&self.turn);
 
         let ended = clock::now();

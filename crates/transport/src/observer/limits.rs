@@ -1,23 +1,11 @@
 //! Logs and counts the limits that peers reach.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat_base::LogThrottles;
 
-use crate::id::ConnectionId;
-
 /// Each limit has its own log throttle, so that a limit that is reached often does not hide the other limits.
 static THROTTLES: LogThrottles<&str> = LogThrottles::new(Duration::from_secs(1));
-
-/// A log line about a reached limit. It is written later, when the handler can be asked for the client's socket id. The
-/// throttle allows one line a second for each limit.
-pub(crate) struct ReachedLimit {
-    pub(crate) id: ConnectionId,
-    pub(crate) peer: Option<SocketAddr>,
-    pub(crate) limit: &'static str,
-    pub(crate) suppressed: u64,
-}
 
 /// For the crates of Wingbeat: counts that a peer has reached `limit`, and logs it at most once a second.
 /// `metrics.rs` and `docs/guide/metrics.md` list the names.

@@ -204,6 +204,8 @@ impl Context<'_> {
                 let closed = connection.life.unanswered();
                 connection.lose();
                 self.tell_closed(closed);
+                let id = self.id();
+                self.turn.state.lingering_ids.remove(&id);
                 self.turn.state.watcher.end(self.index);
                 self.turn.slots.remove(self.index as usize);
             }
@@ -227,14 +229,15 @@ impl Context<'_> {
     /// contain anything.
     fn tell_closed(&mut self, closed: Closed) {
         let id = self.id();
+        self.turn.log_pending();
+        let socket_id = self.turn.socket_id(id).map(Box::<str>::from);
         if self.turn.slots[self.index as usize].handler.is_some() {
-            self.turn.log_limits();
             tracing::debug!(
                 connection = %id,
                 code = closed.code.value(),
                 cause = ?closed.cause,
                 peer = self.peer_addr().map(tracing::field::display),
-                socket_id = self.turn.socket_id(id),
+                socket_id = socket_id.as_deref(),
                 "a connection closed"
             );
             let state = &mut self.turn.state;
@@ -244,7 +247,12 @@ impl Context<'_> {
         self.call(WorkerActivity::Close, |handler, cx| handler.handle_close(closed, cx));
         let handler = self.turn.slots[self.index as usize].handler.take();
         if catch_unwind(AssertUnwindSafe(|| drop(handler))).is_err() {
-            tracing::error!("a handler panicked while it was dropped");
+            tracing::error!(socket_id = socket_id.as_deref(), "a handler panicked while it was dropped");
+        }
+        if tracing::enabled!(tracing::Level::DEBUG)
+            && let Some(socket_id) = socket_id
+        {
+            self.turn.state.lingering_ids.insert(id, socket_id);
         }
     }
 }

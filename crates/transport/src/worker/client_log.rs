@@ -1,14 +1,35 @@
 //! Names the client in the log lines about a connection. Only the handler has the socket id, and the handler is
-//! borrowed during its callbacks. So a line about a reached limit waits until the turn or the connection ends.
+//! borrowed during its callbacks. So such a line waits until the turn or the connection ends.
 
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tracing::{Level, Span};
 
+use crate::connection::life::Timer;
 use crate::id::ConnectionId;
-use crate::observer::limits::{ReachedLimit, log_limit};
+use crate::observer::limits::log_limit;
 use crate::worker::turn::Turn;
+
+/// A log line that waits until the handler can be asked for the client's socket id.
+pub(crate) struct PendingLine {
+    pub(crate) id: ConnectionId,
+    pub(crate) peer: Option<SocketAddr>,
+    pub(crate) event: ClientEvent,
+}
+
+pub(crate) enum ClientEvent {
+    /// The throttle allows one line a second for each limit.
+    Limit {
+        limit: &'static str,
+        suppressed: u64,
+    },
+    FullOutput {
+        messages: u64,
+    },
+    Timeout(Timer),
+    Violation(String),
+}
 
 /// The span for the log lines about a client. Its level is INFO if the subscriber shows that, else WARN. It is never
 /// ERROR, because some subscribers write a line for each span, which must not look like an error.
@@ -24,18 +45,34 @@ pub(crate) fn client_span(peer: Option<IpAddr>, socket_id: Option<&str>) -> Span
 }
 
 impl Turn {
-    /// Writes the pending log lines about limits that clients have reached. Call this between callbacks.
+    /// Writes the pending log lines. Call this between callbacks.
     #[inline]
-    pub(crate) fn log_limits(&mut self) {
-        if !self.state.reached_limits.is_empty() {
-            self.log_waiting_limits();
+    pub(crate) fn log_pending(&mut self) {
+        if !self.state.pending_lines.is_empty() {
+            self.write_pending_lines();
         }
     }
 
     #[cold]
-    fn log_waiting_limits(&mut self) {
-        for ReachedLimit { id, peer, limit, suppressed } in std::mem::take(&mut self.state.reached_limits) {
-            self.client_span(id, peer).in_scope(|| log_limit(limit, None, suppressed));
+    fn write_pending_lines(&mut self) {
+        // The lines are about connections, and `RUST_LOG` selects them under that name.
+        const TARGET: &str = "wingbeat_transport::connection";
+        for PendingLine { id, peer, event } in std::mem::take(&mut self.state.pending_lines) {
+            let socket_id = self.socket_id(id);
+            match event {
+                ClientEvent::Limit { limit, suppressed } => {
+                    self.client_span(id, peer).in_scope(|| log_limit(limit, None, suppressed));
+                }
+                ClientEvent::FullOutput { messages } => {
+                    tracing::trace!(target: TARGET, connection = %id, messages, socket_id, "the output is full");
+                }
+                ClientEvent::Timeout(timer) => {
+                    tracing::debug!(target: TARGET, connection = %id, ?timer, socket_id, "the server stops waiting for the peer");
+                }
+                ClientEvent::Violation(error) => {
+                    tracing::debug!(target: TARGET, connection = %id, %error, socket_id, "the peer broke the protocol");
+                }
+            }
         }
     }
 
@@ -44,8 +81,11 @@ impl Turn {
         client_span(peer.map(|peer| peer.ip()), self.socket_id(id))
     }
 
-    /// The socket id of a connection; `None` if its handler has none, is gone, or is in a callback.
+    /// The socket id of a connection; `None` if its handler has none, or is in a callback.
     pub(crate) fn socket_id(&self, id: ConnectionId) -> Option<&str> {
+        if let Some(socket_id) = self.state.lingering_ids.get(&id) {
+            return Some(socket_id);
+        }
         let slot = self.slots.get(id.index as usize).filter(|slot| slot.connection.generation == id.generation);
         // `socket_id` may panic, because an earlier panic may have left the handler's state inconsistent.
         catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten()

@@ -69,7 +69,7 @@ pub(crate) trait Destination: Send + 'static {
     /// The node has [fallen behind](crate::history::Loss::Behind) the log.
     fn handle_fallen_behind(&self);
 
-    /// Carries out a logout or a kick, on this node only.
+    /// Carries out the logout or the kick for a revocation, on this node only.
     fn remove(&self, removal: Removal);
 }
 

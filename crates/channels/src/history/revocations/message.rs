@@ -106,7 +106,7 @@ impl Revocation {
         for key in keys {
             broadcasts.push(RevocationBroadcast { topic: key.stored_topic(), event: EVENT, payload: self.payload() });
             if key.topic.is_none() {
-                let payload = RawValue::from_string("{}".into()).expect("an empty object is valid JSON");
+                let payload = RawValue::from_string(r#"{"revoked":true}"#.into()).expect("valid JSON");
                 broadcasts.push(RevocationBroadcast { topic: key.user.clone(), event: events::DISCONNECT, payload });
             }
         }

@@ -32,6 +32,11 @@ impl MemoryStream {
         self.0.lock().charges.is_some()
     }
 
+    /// The size of the messages that the client has not taken yet.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.0.lock().waiting_bytes
+    }
+
     /// Whether this is a stream of server-sent events.
     pub(crate) fn takes_lines(&self) -> bool {
         self.0.lock().takes_lines
