@@ -157,7 +157,7 @@ def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
     # The chat lacks these routes, and each revocation takes a second.
     if "WINGBEAT_ALL" in os.environ:
         with serve("--history", "chat:*", WINGBEAT_JWT_SECRET=KEY) as url:
-            seen += fuzz(url, ["revoke", "topic"], 3)
+            seen += fuzz(url, ["revoke", "topic", "user"], 3)
         routes += ["revoke", "topic"]
     # A fuzzer that gets only 401 or 429 would pass all checks.
     for route in routes:

@@ -36,6 +36,7 @@ const WRONG_CALLS = [
   ["batch", [{ topic: "room:1", event: "news", payload: { value: special.number("NaN") } }]],
   ["presence", null],
   ["topicInfo", null],
+  ["userInfo", null],
 ];
 
 /** @type {[unknown, unknown, object?][]} */

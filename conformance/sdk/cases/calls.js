@@ -176,6 +176,13 @@ export const CALLS = {
     assert.deepEqual([members, history.messages, history.last_event], [1, 1, "news"]);
   },
 
+  async "userInfo lists the connections of a user, and takes any id"({ api, member, user, topic }) {
+    await member([topic]);
+    const { connections } = await api.call("userInfo", user);
+    assert.deepEqual([connections.length, connections[0].transport, connections[0].topics], [1, "websocket", [topic]]);
+    for (const other of [`${user}&x=1`, `${user}#ë`, 0]) assert.deepEqual(await api.call("userInfo", other), { connections: [] });
+  },
+
   async "presence returns all pages, and repeats only the one that failed"(scene) {
     const topic = `${scene.topic} +&#%41ë`;
     assert.deepEqual(await scene.api.call("presence", topic), {});

@@ -131,6 +131,10 @@ class Api:
         """Return the number of a topic's `members`, and the state of its `history`. Each call asks all nodes."""
         return self._get("topic", {"topic": text("topic", topic)}, self._start_call())
 
+    def user_info(self, user: User) -> dict[str, Any]:
+        """Return a user's `connections`, each with its node and its topics. Each call asks all nodes."""
+        return self._get("user", {"id": user_id(user)}, self._start_call())
+
     def stream(self, topic: str, chunks: Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced, for pages that read it with `resumableFetch`.
 

@@ -67,6 +67,10 @@ class AsyncApi:
         """Return the number of a topic's members, and the state of its history. See `Api.topic_info`."""
         return await self._run(self._api.topic_info, topic)
 
+    async def user_info(self, user: User) -> dict[str, Any]:
+        """Return a user's connections, each with its node and its topics. See `Api.user_info`."""
+        return await self._run(self._api.user_info, user)
+
     async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced. See `Api.stream`.
 

@@ -31,6 +31,21 @@ const MAX_CONCURRENT_REVOCATIONS = 250;
  *   max_age_ms: number } | null} history
  * @property {string[]} [unanswered] the nodes whose members are not counted
  */
+/**
+ * @typedef {object} UserConnection
+ * @property {string} node
+ * @property {"websocket" | "longpoll" | "sse"} transport
+ * @property {number} connected_at in seconds since 1970
+ * @property {number | null} expires_at when the token expires, in seconds since 1970
+ * @property {number} waiting_bytes the bytes that the server has not yet been able to send
+ * @property {string[]} topics the joined topics
+ */
+/**
+ * @typedef {object} UserInfo
+ * @property {UserConnection[]} connections
+ * @property {true} [truncated] set if connections or topics were left out, because the answer would be too large
+ * @property {string[]} [unanswered] the nodes whose connections are missing
+ */
 
 /**
  * A client of the HTTP API. Create one, and share it.
@@ -170,6 +185,15 @@ export class Api {
    */
   async topicInfo(topic) {
     return this.#send({ route: `topic?${new URLSearchParams({ topic: topicName(topic) })}` });
+  }
+
+  /**
+   * Lists the connections of a user on all nodes, with their topics.
+   * @param {User} user
+   * @returns {Promise<UserInfo>}
+   */
+  async userInfo(user) {
+    return this.#send({ route: `user?${new URLSearchParams({ id: userId(user) })}` });
   }
 
   /**

@@ -480,6 +480,9 @@ var Api = class {
 	async topicInfo(topic) {
 		return this.#send({ route: `topic?${new URLSearchParams({ topic: topicName(topic) })}` });
 	}
+	async userInfo(user) {
+		return this.#send({ route: `user?${new URLSearchParams({ id: userId(user) })}` });
+	}
 	async stream(topic, chunks) {
 		const relay = new Relay(topicName(topic), this.#server, this.#timeoutMs);
 		try {

@@ -28,6 +28,37 @@ export type TopicInfo = {
      */
     unanswered?: string[];
 };
+export type UserConnection = {
+    node: string;
+    transport: "websocket" | "longpoll" | "sse";
+    /**
+     * in seconds since 1970
+     */
+    connected_at: number;
+    /**
+     * when the token expires, in seconds since 1970
+     */
+    expires_at: number | null;
+    /**
+     * the bytes that the server has not yet been able to send
+     */
+    waiting_bytes: number;
+    /**
+     * the joined topics
+     */
+    topics: string[];
+};
+export type UserInfo = {
+    connections: UserConnection[];
+    /**
+     * set if connections or topics were left out, because the answer would be too large
+     */
+    truncated?: true;
+    /**
+     * the nodes whose connections are missing
+     */
+    unanswered?: string[];
+};
 /** @typedef {string | number | bigint} User the `sub` of the user's token */
 /** @typedef {User | readonly User[] | ReadonlySet<User>} Users */
 /** @typedef {string | readonly string[] | ReadonlySet<string>} Topics */
@@ -39,6 +70,21 @@ export type TopicInfo = {
  * @property {{ messages: number, last_event: string | null, last_at_ms: number | null, max_messages: number,
  *   max_age_ms: number } | null} history
  * @property {string[]} [unanswered] the nodes whose members are not counted
+ */
+/**
+ * @typedef {object} UserConnection
+ * @property {string} node
+ * @property {"websocket" | "longpoll" | "sse"} transport
+ * @property {number} connected_at in seconds since 1970
+ * @property {number | null} expires_at when the token expires, in seconds since 1970
+ * @property {number} waiting_bytes the bytes that the server has not yet been able to send
+ * @property {string[]} topics the joined topics
+ */
+/**
+ * @typedef {object} UserInfo
+ * @property {UserConnection[]} connections
+ * @property {true} [truncated] set if connections or topics were left out, because the answer would be too large
+ * @property {string[]} [unanswered] the nodes whose connections are missing
  */
 /**
  * A client of the HTTP API. Create one, and share it.
@@ -116,6 +162,12 @@ export declare class Api {
      * @returns {Promise<TopicInfo>}
      */
     topicInfo(topic: string): Promise<TopicInfo>;
+    /**
+     * Lists the connections of a user on all nodes, with their topics.
+     * @param {User} user
+     * @returns {Promise<UserInfo>}
+     */
+    userInfo(user: User): Promise<UserInfo>;
     /**
      * Sends text to a new topic with a history, as the numbered pieces that `resumableFetch` reads.
      *
