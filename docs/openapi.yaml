@@ -182,6 +182,28 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "429": { $ref: "#/components/responses/RateLimited" }
         "503": { $ref: "#/components/responses/Unavailable" }
+  /api/user:
+    get:
+      operationId: user
+      summary: Lists the connections of a user on all nodes
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_user_info.
+      parameters:
+        - name: id
+          in: query
+          required: true
+          description: The `sub` of the user's token, or in Rust the Socket::id.
+          schema: { $ref: "#/components/schemas/Name" }
+          example: "7"
+      responses:
+        "200":
+          description: The user. The list is empty for an id without connections.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/UserInfo" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
   /api/presence:
     get:
       operationId: presence
@@ -350,6 +372,31 @@ components:
             max_age_ms: { type: integer, minimum: 0 }
         unanswered:
           description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered. A node that has been silent for 35 s no longer counts as a node.
+          type: array
+          minItems: 1
+          items: { type: string }
+    UserInfo:
+      type: object
+      required: [connections]
+      properties:
+        connections:
+          description: The oldest connection comes first.
+          type: array
+          items:
+            type: object
+            required: [node, transport, connected_at, expires_at, waiting_bytes, topics]
+            properties:
+              node: { type: string }
+              transport: { enum: [websocket, longpoll, sse] }
+              connected_at: { type: integer, minimum: 0, description: Seconds since 1970. }
+              expires_at: { type: [integer, "null"], description: "When the newest token expires, in seconds since 1970; null if the socket never expires." }
+              waiting_bytes: { type: integer, minimum: 0, description: The bytes that wait in the server. Those in the kernel's buffer are not counted. }
+              topics: { type: array, items: { type: string }, description: The joined topics. }
+        truncated:
+          description: Connections or topics were left out, because the list has reached 256 KiB, or a node's part has reached the broker's limit for a message. Absent otherwise.
+          const: true
+        unanswered:
+          description: The nodes whose connections are missing, because they did not answer within 2 s, or run a release without this route. Absent if all have answered.
           type: array
           minItems: 1
           items: { type: string }
