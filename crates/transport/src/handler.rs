@@ -124,6 +124,11 @@ pub trait Handler: Any + Send {
     /// more.
     fn handle_close(&mut self, closed: Closed, cx: &mut Context<'_>) {}
 
+    /// For the log: the server has sent its Close, and `closed` has the cause. [`handle_close`](Self::handle_close) may
+    /// follow many seconds later, because a slow or silent peer does not answer.
+    #[doc(hidden)]
+    fn note_closing(&mut self, closed: &Closed) {}
+
     /// The handler's name in the log and in metrics, if one of its callbacks blocks the worker. Default: the name of
     /// the type.
     fn name(&self) -> &'static str {

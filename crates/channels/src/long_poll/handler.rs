@@ -154,6 +154,10 @@ impl Handler for SessionHandler {
         self.handler.handle_close(closed, cx);
     }
 
+    fn note_closing(&mut self, closed: &Closed) {
+        self.handler.note_closing(closed);
+    }
+
     fn name(&self) -> &'static str {
         self.handler.name()
     }

@@ -11,7 +11,7 @@ use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
 use crate::limits::{BucketKey, Limit, Rate, rate};
 use crate::refusal::Refusal;
-use crate::telemetry::{ObservedLimit, logged_id};
+use crate::telemetry::{ObservedLimit, logged_id, story};
 
 /// The number of tokens that one message takes from a token bucket.
 const ONE_TOKEN: usize = 1;
@@ -110,6 +110,8 @@ impl OpenSocket<'_> {
         if !message.message_ref.is_null() {
             let refusal = Refusal::rate_limited(retry_after);
             self.reply(&message.join_ref, message, "error", refusal.payload(), cx);
+        } else if story::is_enabled() {
+            self.log_refusal(message, Refusal::rate_limited(retry_after).payload());
         }
         Admission::Refused
     }

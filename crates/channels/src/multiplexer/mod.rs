@@ -63,7 +63,7 @@ use mailbox::Notification;
 use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
 use wingbeat_phoenix::hooks::{PayloadCheck, UncheckedMessage};
 use wingbeat_phoenix::{DecodeError, Serializer as _, V2Json};
-use wingbeat_transport::{self as transport, Closed, Handler};
+use wingbeat_transport::{self as transport, Cause, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
 use crate::callback::discard;
@@ -212,6 +212,16 @@ impl<S: Socket> Handler for Multiplexer<S> {
         }
     }
 
+    fn note_closing(&mut self, closed: &Closed) {
+        // After a Close of its own, the socket logs a more exact reason.
+        if story::is_enabled() && closed.cause != Cause::Local {
+            self.with_open(|open| {
+                open.log_end(|client| story::closed(client, closed));
+                open.rare().has_logged_end = true;
+            });
+        }
+    }
+
     fn socket_id(&self) -> Option<&str> {
         match &self.phase {
             SocketPhase::Opening(opening) => {
@@ -343,7 +353,9 @@ impl OpenSocket<'_> {
                 self.log_out(cause, cx);
             }
             SocketCommand::FallenBehind => self.handle_fallen_behind(cx),
-            SocketCommand::Describe(question) => question.answer(|| self.describe(cx)),
+            SocketCommand::Describe(question) if cx.is_open() => question.answer(|| self.describe(cx)),
+            // A closing connection gets no more messages.
+            SocketCommand::Describe(_) => {}
         }
     }
 
@@ -391,7 +403,7 @@ impl OpenSocket<'_> {
     #[cold]
     fn expire(&mut self, cx: &mut transport::Context<'_>) {
         self.client.logged_out.store(true, Ordering::Relaxed);
-        story::closing(self.client, story::EXPIRED, CloseCode::GOING_AWAY);
+        self.log_end(|client| story::closing(client, story::EXPIRED, CloseCode::GOING_AWAY));
         cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
         self.end_now(&Reason::Expired, cx);
     }
@@ -413,7 +425,7 @@ impl OpenSocket<'_> {
 
     /// Closes the connection. The log gets `cause`, and the client gets `reason`.
     fn disconnect_for(&mut self, cause: &str, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
-        story::closing(self.client, cause, code);
+        self.log_end(|client| story::closing(client, cause, code));
         cx.close(code, reason);
         self.end_now(&Reason::Closed, cx);
     }

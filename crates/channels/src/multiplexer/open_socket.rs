@@ -89,6 +89,8 @@ pub(super) struct OpenSocket<'a> {
 pub(super) struct RareSocketState {
     /// The number of malformed messages.
     pub(super) malformed: u32,
+    /// Whether the log already has the reason for which the connection is closing.
+    pub(super) has_logged_end: bool,
     /// Counts the channels that have left their topics and still run `terminate`: each of them holds a clone of this
     /// `Arc`.
     pub(super) ending: Option<Arc<()>>,
@@ -367,9 +369,16 @@ impl OpenSocket<'_> {
         }
     }
 
+    /// Calls `log` unless the log has an earlier reason for the connection's end. The first reason is the real one.
+    pub(super) fn log_end(&self, log: impl FnOnce(&Client)) {
+        if !self.rare.as_ref().is_some_and(|rare| rare.has_logged_end) {
+            log(self.client);
+        }
+    }
+
     /// Ends every channel after the connection has closed.
     pub(super) fn end_with(&mut self, closed: &Closed, cx: &mut transport::Context<'_>) {
-        story::closed(self.client, closed);
+        self.log_end(|client| story::closed(client, closed));
         let is_closed_by_server = matches!(closed.cause, Cause::Local | Cause::Shutdown);
         let is_draining = is_closed_by_server && closed.sent.unwrap_or(closed.code) == CloseCode::SERVICE_RESTART;
         let is_inactive = closed.cause == Cause::Idle && self.client.transport == Transport::LongPoll;
@@ -468,7 +477,7 @@ impl OpenSocket<'_> {
 
     /// Logs that the server itself has refused `message` with this `payload`, if it is a join or a renewal.
     #[cold]
-    fn log_refusal(&self, message: &Message<'_>, payload: Option<&Payload>) {
+    pub(super) fn log_refusal(&self, message: &Message<'_>, payload: Option<&Payload>) {
         let refusal = || payload.cloned().map_or_else(Refusal::plain, Refusal::with);
         let topic = message.topic.as_str();
         match message.event.as_str() {

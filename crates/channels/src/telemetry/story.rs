@@ -96,7 +96,7 @@ pub(crate) fn closing(client: &Client, reason: &str, code: CloseCode) {
     tell!(client, "disconnected", reason, code = code.value());
 }
 
-/// The connection has ended without a call of [`closing`].
+/// The transport or the client ends the connection.
 pub(crate) fn closed(client: &Client, closed: &Closed) {
     tell!(
         client,

@@ -1,4 +1,4 @@
-//! Tests the pages of `GET /api/online`.
+//! Tests the pages of `GET /api/online`, and the option for `GET /api/user`.
 
 use std::time::Duration;
 
@@ -60,4 +60,16 @@ fn the_route_names_what_it_needs_and_leaves_an_application_its_own() {
     let endpoint = endpoint(config()).with_online(Duration::ZERO, Down);
     let node = Node::start_in(endpoint, |api| api.route("/api/online", get(async || "[7]")));
     assert_eq!(node.get("/api/online").body, json!([7]));
+}
+
+#[test]
+fn the_route_for_one_user_exists_only_with_its_option() {
+    let node = Node::start_in(endpoint(config()), |api| api.route("/api/user", get(async || "[7]")));
+    assert_eq!(node.get("/api/user?id=users:7").body, json!([7]));
+
+    let node = Node::start(without_api(config()).with_api(ApiOptions::new().with_key(KEY).with_user_info()));
+    let _client = connect(&node, 7);
+    let connections = || node.get("/api/user?id=users:7").body["connections"].clone();
+    eventually("the user is listed", || connections()[0]["transport"] == "websocket");
+    assert_eq!(connections()[0]["expires_at"], json!(null));
 }

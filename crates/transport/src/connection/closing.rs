@@ -131,6 +131,7 @@ impl ConnectionMut<'_> {
 
     pub(super) fn send_close(&mut self, frame: CloseFrame) {
         self.write_corked(NO_MESSAGES, |connection, cork| connection.protocol.close(Some(frame), cork));
+        self.log(ClientEvent::Closing);
         self.abort_message();
         // Waiting senders get `Ok`: their messages are queued, and a task that loops over `recv` must return to it, to
         // get the input before the peer's Close.

@@ -81,7 +81,7 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     connection.options = options;
     connection.volume = InputVolume::Unknown;
     connection.change_life(|life| life.open());
-    connection.note_open(&upgrade.response, upgrade.request_head);
+    connection.note_open(&upgrade.response, upgrade.request_head, &*upgrade.handler);
     connection.read_again();
     cx.turn.slots[cx.index as usize].handler = Some(upgrade.handler);
     cx.call(WorkerActivity::Open, |handler, cx| {

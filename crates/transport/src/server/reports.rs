@@ -7,11 +7,13 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
 
 use crate::connection::ConnectionMut;
+use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::mount::Request;
 use crate::observer::redaction::Redaction;
 use crate::observer::{Exchange, RequestHead};
 use crate::server::state::ServerState;
+use crate::worker::client_log::socket_id_of;
 
 /// The request with its secrets masked; `None` if neither the log nor an observer needs it.
 fn report(request: &Request, redaction: &Redaction, is_watched: bool) -> Option<Box<RequestHead>> {
@@ -75,7 +77,12 @@ impl ConnectionMut<'_> {
 
     /// Reports that the connection opens. Call this before anything else is added to the output: the observer skips the
     /// bytes that are there now, because they are the handshake response.
-    pub(crate) fn note_open(&mut self, response: &http::Response<()>, request: Option<Box<RequestHead>>) {
+    pub(crate) fn note_open(
+        &mut self,
+        response: &http::Response<()>,
+        request: Option<Box<RequestHead>>,
+        handler: &dyn Handler,
+    ) {
         let stats = &mut self.turn.stats;
         stats.count_handshake(response.status());
         stats.connections += 1;
@@ -88,6 +95,7 @@ impl ConnectionMut<'_> {
         tracing::debug!(
             connection = %id,
             peer = request.peer_addr.map(tracing::field::display),
+            socket_id = socket_id_of(handler),
             target = request.target,
             subprotocol = exchange.subprotocol(),
             extensions = exchange.extensions(),

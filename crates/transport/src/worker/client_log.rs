@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tracing::{Level, Span};
 
 use crate::connection::life::Timer;
+use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::observer::limits::log_limit;
 use crate::worker::turn::Turn;
@@ -29,6 +30,8 @@ pub(crate) enum ClientEvent {
     },
     Timeout(Timer),
     Violation(String),
+    /// The server has sent its Close. The handler writes this line, if it wants one.
+    Closing,
 }
 
 /// The span for the log lines about a client. Its level is INFO if the subscriber shows that, else WARN. It is never
@@ -69,10 +72,20 @@ impl Turn {
                 ClientEvent::Timeout(timer) => {
                     tracing::debug!(target: TARGET, connection = %id, ?timer, socket_id, "the server stops waiting for the peer");
                 }
+                ClientEvent::Closing => self.tell_closing(id),
                 ClientEvent::Violation(error) => {
                     tracing::debug!(target: TARGET, connection = %id, %error, socket_id, "the peer broke the protocol");
                 }
             }
+        }
+    }
+
+    fn tell_closing(&mut self, id: ConnectionId) {
+        if let Some(slot) = self.slots.get_mut(id.index as usize)
+            && slot.connection.generation == id.generation
+            && let Some(handler) = &mut slot.handler
+        {
+            handler.note_closing(&slot.connection.life.unanswered());
         }
     }
 
@@ -87,7 +100,11 @@ impl Turn {
             return Some(socket_id);
         }
         let slot = self.slots.get(id.index as usize).filter(|slot| slot.connection.generation == id.generation);
-        // `socket_id` may panic, because an earlier panic may have left the handler's state inconsistent.
-        catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten()
+        socket_id_of(slot?.handler.as_deref()?)
     }
+}
+
+/// `Handler::socket_id` may panic, for example because an earlier panic has left the handler's state inconsistent.
+pub(crate) fn socket_id_of(handler: &dyn Handler) -> Option<&str> {
+    catch_unwind(AssertUnwindSafe(|| handler.socket_id())).ok().flatten()
 }

@@ -165,7 +165,7 @@ mod tests {
             Vec::from_iter(broadcasts.iter().map(|it| [it.topic.as_str(), it.event, it.payload.get()])),
             [
                 ["phx_revoked:7", "revoked", r#"{"at_ms":2000}"#],
-                ["7", "disconnect", "{}"],
+                ["7", "disconnect", r#"{"revoked":true}"#],
                 [&in_topic, "revoked", r#"{"at_ms":2000}"#],
             ]
         );
