@@ -57,6 +57,23 @@ if (!hasServer) test("an earlier standalone server is replaced", { skip: "needs 
 for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
   const release = `${basename(folder).slice(0, 8)} on ${name}`;
 
+  test(`a node of ${release} lists a user's connections or counts as unanswered, and never warns`, { ...limit, skip }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const [old, node] = [await startOld(), await startNew()];
+    for (const server of [old, node]) await User.connect(server, sign({ sub: "ann" }));
+    const hasRoute = (await call(old, "user?id=ann")).status !== 404;
+    await eventually("the new node knows the old one", async () => {
+      const { connections, unanswered = [] } = await api(node, "user?id=ann");
+      return connections.length === (hasRoute ? 2 : 1) && unanswered.length === (hasRoute ? 0 : 1);
+    });
+    // The old node has handled the earlier messages of the new one once it has carried out this revocation.
+    const user = await User.connect(old, sign({ sub: "bob" }));
+    await api(node, "revoke", { id: "bob" });
+    await user.closed;
+    await old.stop("SIGTERM");
+    assert.doesNotMatch(old.output, /malformed/);
+  });
+
   // The log holds 144 MiB, and on NATS a quarter more.
   for (const [log, megabytes] of Object.entries({ short: 0, full: 200 })) {
     test(`a ${log} log of ${release} opens whole, also after the new release has used it`, { ...limit, skip }, async (t) => {
