@@ -51,7 +51,8 @@ thread_local! {
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         // The tests of the standalone server read the lines that follow one user.
-        let is_ours = metadata.target().starts_with("wingbeat_channels") && metadata.target() != "wingbeat_channels::users"
+        let is_ours = metadata.target().starts_with("wingbeat_channels")
+            && metadata.target() != "wingbeat_channels::users"
             || metadata.target().starts_with("wingbeat_transport::mount::origin");
         is_ours && *metadata.level() <= self.most || metadata.target() == "application"
     }

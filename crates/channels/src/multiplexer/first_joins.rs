@@ -17,6 +17,7 @@ use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::refusal::to_millis;
 use crate::socket::Client;
+use crate::telemetry::story;
 
 /// A pause of this length ends the first joins. It allows for a client that awaits each reply before its next join.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -86,6 +87,7 @@ impl OpenSocket<'_> {
     #[cold]
     pub(super) fn send_away(&mut self, cx: &mut transport::Context<'_>) {
         let reason = format!("retry_after_ms={}; unavailable", to_millis(ServerMemory::RETRY_AFTER));
+        self.log_end(|client| story::closing(client, "node full", CloseCode::TRY_AGAIN_LATER));
         cx.close(CloseCode::TRY_AGAIN_LATER, &reason);
         self.count_dropped(cx);
         self.end(&Reason::Closed, QueuedWorkPolicy::Handle, cx);

@@ -47,7 +47,7 @@ impl OpenSocket<'_> {
         UserConnection {
             node: self.pubsub().node_name().to_owned(),
             transport: self.client.transport_name().to_owned(),
-            connected_at: (*self.connected_at).into(),
+            connected_at: self.client.connected_at,
             expires_at: self.expiry().map(|expiry| rounded(expiry.deadline.remaining())),
             waiting_bytes: cx.waiting_bytes(),
             topics: joined.map(|slot| slot.topic.to_string()).collect(),

@@ -50,8 +50,6 @@ pub(super) struct SocketState {
     member_index: Option<MemberIndex>,
     /// The number of channels in which the client gets positions. With it, a heartbeat visits no channel.
     history_count: Cell<u32>,
-    /// When the connection has opened, in seconds since 1970.
-    connected_at: u32,
     /// The token bucket for the rate limit of this client's joins.
     joins: Bucket,
     first_joins: FirstJoins,
@@ -69,7 +67,6 @@ pub(super) struct OpenSocket<'a> {
     pub(super) instances: &'a mut u32,
     pub(super) member_index: &'a mut Option<MemberIndex>,
     pub(super) history_count: &'a Cell<u32>,
-    pub(super) connected_at: &'a u32,
     pub(super) joins: &'a mut Bucket,
     pub(super) first_joins: &'a mut FirstJoins,
     pub(super) rare: &'a mut Option<Box<RareSocketState>>,
@@ -155,6 +152,7 @@ impl SocketState {
             logged_out: false.into(),
             checked: mounted.removals.up_to_now(),
             heartbeat_ms: 0.into(),
+            connected_at: unix_seconds(SystemTime::now()),
             connection,
             mounted,
         };
@@ -172,7 +170,6 @@ impl SocketState {
             instances: SOCKET,
             member_index,
             history_count: Cell::new(0),
-            connected_at: unix_seconds(SystemTime::now()).try_into().unwrap_or(u32::MAX),
             joins: Bucket::default(),
             first_joins: FirstJoins::now(&client),
             rare,
@@ -182,7 +179,7 @@ impl SocketState {
 
     #[inline]
     pub(super) fn view<'a>(&'a mut self, client: &'a Client, socket: &'a dyn AnySocket) -> OpenSocket<'a> {
-        let Self { slots, instances, member_index, history_count, connected_at, joins, first_joins, rare } = self;
+        let Self { slots, instances, member_index, history_count, joins, first_joins, rare } = self;
         OpenSocket {
             client,
             socket,
@@ -190,7 +187,6 @@ impl SocketState {
             instances,
             member_index,
             history_count,
-            connected_at,
             joins,
             first_joins,
             rare,

@@ -89,6 +89,8 @@ pub(crate) struct Client {
     /// When the client last sent a heartbeat, or when it connected if it has sent none, as a value of
     /// [`MountState::now_ms`].
     pub(crate) heartbeat_ms: AtomicU32,
+    /// When the connection has opened, in seconds since 1970.
+    pub(crate) connected_at: u64,
     pub(crate) connection: ConnectionHandle,
     pub(crate) mounted: Arc<MountState>,
 }
