@@ -10,7 +10,6 @@ use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::{Redaction, SendError};
 
-pub use crate::api::request::is_pattern;
 use crate::channel::{Channel, ChannelCommand, Context, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
@@ -58,6 +57,12 @@ pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
 /// Adds the address and the socket id of the channel's client to all log lines, until the result is dropped.
 pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
     cx.client.name_in_log()
+}
+
+/// Whether a topic looks like a pattern.
+#[must_use]
+pub fn is_pattern(topic: &str) -> bool {
+    crate::api::request::is_pattern(topic)
 }
 
 /// The span that adds a socket id to log lines, for code that has no channel at hand.

@@ -149,7 +149,7 @@ impl Probe {
                         return;
                     }
                 }
-                std::future::pending().await
+                std::future::pending::<()>().await;
             };
             if timeout(self.connect_time + REPEAT_AFTER, answered).await.is_ok() {
                 return responder;

@@ -264,7 +264,7 @@ impl BrokerEngine {
         let feed = OrderedSubscription::new(subscriber, Arc::new(handle));
         spawn(&session, async move {
             let _feed = feed;
-            std::future::pending().await
+            std::future::pending::<()>().await;
         });
         // This test message makes a missing permission for the subjects of topics show now, and not at the first
         // broadcast.

@@ -23,7 +23,7 @@ struct Mismatch(String);
 
 /// Whether [`explain`] has found that the two sides disagree on TLS or on the protocol.
 pub(crate) fn is_mismatch(error: &RedisError) -> bool {
-    io_error(error).and_then(io::Error::get_ref).is_some_and(|cause| cause.is::<Mismatch>())
+    io_error(error).and_then(io::Error::get_ref).is_some_and(<dyn Error + Send + Sync>::is::<Mismatch>)
 }
 
 /// Adds the probable cause to the error of an attempt that has ended at `step`.

@@ -209,8 +209,7 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
 }
 
 /// Whether a topic looks like a pattern. Real topics can have a star within a name, or a UUID in braces.
-#[must_use]
-pub fn is_pattern(topic: &str) -> bool {
+pub(crate) fn is_pattern(topic: &str) -> bool {
     let mut in_braces = topic.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
     let is_placeholder = |name: &str| name.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-');
     topic.ends_with('*') || topic.contains("*:") || in_braces.any(|(name, _)| is_placeholder(name))
