@@ -8,6 +8,7 @@ import { describe, test } from "node:test";
 
 import { Broker } from "../kit/brokers.js";
 import { isListening } from "../kit/port.js";
+import { RawClient } from "../kit/raw.js";
 import { eventually, limit } from "../kit/wait.js";
 import { API_KEY, api, inFlight, notes, serve, sign, startBackend } from "./server.js";
 import { User } from "./user.js";
@@ -187,6 +188,21 @@ describe("a node with a drain time", { concurrency: 2 }, () => {
     const begun = performance.now();
     assert.equal(await node.stop("SIGTERM"), 0);
     assert.ok(performance.now() - begun < 10_000, "the node has waited until the session was idle for too long");
+  });
+
+  test("ends in time although a client, the broker and the webhook do not answer", limit, async (t) => {
+    const [broker, backend] = await Promise.all([Broker.start(t, "redis"), startBackend(t, () => {})]);
+    const node = await serve(t, `${RULES} --redis ${broker.url} --drain-time 1s`, backend.variables);
+    const client = await RawClient.open(node.address, `/socket/websocket?vsn=2.0.0&token=${sign({ sub: "7" })}`);
+    client.socket.on("error", () => {}).pause();
+    await eventually("the webhook is called", () => backend.events().includes("user.online 7"));
+    broker.signal("SIGSTOP");
+
+    const begun = performance.now();
+    assert.equal(await node.stop("SIGTERM"), 0);
+    const ms = performance.now() - begun;
+    // A busy machine gets half a second. A whole drain of the default length would end after 5 s.
+    assert.ok(ms < 4_500, `the node has ended after ${ms} ms`);
   });
 
   test("stops at once if it is idle", limit, async (t) => {
