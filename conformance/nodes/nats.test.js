@@ -11,7 +11,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { brokersFor } from "../kit/brokers.js";
 import { holdPort } from "../kit/port.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, call, serve, sign } from "../standalone/server.js";
+import { api, call, launch, serve, sign } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 import { startNats } from "./campaign/nats.js";
 import { prepareServers } from "./campaign/server.js";
@@ -31,6 +31,28 @@ async function startServer(t, config = [], { hasJetStream = true } = {}) {
   const store = hasJetStream ? [`jetstream { store_dir: "${server.folder}" }`] : [];
   await server.run([`listen: "127.0.0.1:${server.port}"`, ...store, ...config], (file) => ["nats-server", "-c", file]);
   return server;
+}
+
+/** Starts a cluster without JetStream. Its servers do not list each other, and stay long in lame duck mode. */
+async function startServers(t, count) {
+  const servers = await prepareServers(t, "nats", count);
+  const routes = JSON.stringify(servers.map(({ peerPort }) => `nats://127.0.0.1:${peerPort}`));
+  for (const { run, port, peerPort } of servers) {
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${peerPort}", routes: ${routes}, no_advertise: true }`;
+    const times = ['lame_duck_grace_period: "5m"', 'lame_duck_duration: "10m"'];
+    await run([`listen: "127.0.0.1:${port}"`, cluster, ...times], (file) => ["nats-server", "-c", file]);
+  }
+  return servers;
+}
+
+/** Waits until the broadcasts of each node reach all users. */
+async function untilRouted(nodes, users) {
+  for (const [index, node] of nodes.entries()) {
+    await eventually("the servers know each other's subscriptions", async () => {
+      await api(node, "broadcast", { topic: "plain:1", event: `hello${index}`, payload: {} });
+      return users.every((user) => user.all("plain:1", `hello${index}`).length > 0);
+    });
+  }
 }
 
 async function member(node, topics = ["plain:1"]) {
@@ -131,25 +153,13 @@ describe("lame duck mode", () => {
 
   // The other node stays on the third server. It is of the earlier release, if there is one.
   test("a node moves on if its next server announces its end during the move", options, async (t) => {
-    const servers = await prepareServers(t, "nats", 3);
-    const routes = JSON.stringify(servers.map(({ peerPort }) => `nats://127.0.0.1:${peerPort}`));
-    for (const { run, port, peerPort } of servers) {
-      const cluster = `cluster { name: c, listen: "127.0.0.1:${peerPort}", routes: ${routes}, no_advertise: true }`;
-      const times = ['lame_duck_grace_period: "5m"', 'lame_duck_duration: "10m"'];
-      await run([`listen: "127.0.0.1:${port}"`, cluster, ...times], (file) => ["nats-server", "-c", file]);
-    }
-    const [first, second, third] = servers;
+    const [first, second, third] = await startServers(t, 3);
     const balancer = first.relay;
     const flags = `${FLAGS} --revoke-for off --routing by-topic --nats`;
     const earlier = process.env.WINGBEAT_EARLIER_RELEASE && join(process.env.WINGBEAT_EARLIER_RELEASE, "wingbeat");
     const nodes = [await serve(t, `${flags} nats://${balancer.address}`), await serve(t, `${flags} ${third.url}`, {}, earlier)];
     const users = await Promise.all(nodes.map((node) => member(node)));
-    for (const [index, node] of nodes.entries()) {
-      await eventually("the servers know each other's subscriptions", async () => {
-        await api(node, "broadcast", { topic: "plain:1", event: `hello${index}`, payload: {} });
-        return users.every((user) => user.all("plain:1", `hello${index}`).length > 0);
-      });
-    }
+    await untilRouted(nodes, users);
     const senders = nodes.map((node, index) => keepSending(t, node, "plain:1", `from${index}`, 1));
     const tool = await listen(t, second, `wingbeat.${CLUSTER}.topic.nobody`);
     balancer.target = () => second.port;
@@ -234,6 +244,44 @@ describe("wide subjects", () => {
     await member(joined);
     await untilMeasures(metrics);
     for (const node of [idle, joined]) assert.doesNotMatch(node.output, OUTAGE);
+  });
+
+  // With all-nodes, only the move makes a round trip. With by-topic, a join does, too.
+  for (const [routing, state] of [
+    ["all-nodes", "is in lame duck mode"],
+    ["by-topic", "is in lame duck mode"],
+    ["by-topic", "is full"],
+  ]) {
+    test(`a tool subscribes to > while a node's server ${state}, with ${routing}`, options, async (t) => {
+      const [own, other] = await startServers(t, 2);
+      const flags = `${FLAGS} --revoke-for off --routing ${routing} --nats`;
+      // The node knows both servers, and reaches only the first at its start.
+      other.relay.target = () => undefined;
+      const node = await serve(t, `${flags} nats://${own.relay.address},nats://${other.relay.address}`);
+      const nodes = [node, await serve(t, `${flags} ${other.url}`)];
+      const users = await Promise.all(nodes.map((node) => member(node)));
+      await untilRouted(nodes, users);
+      own.relay.target = () => undefined;
+      other.relay.target = other.port;
+      const tool = await listen(t, own, ">");
+      if (state === "is in lame duck mode") own.signal("SIGUSR2");
+      const senders = nodes.map((node, index) => keepSending(t, node, "plain:1", `from${index}`, 5));
+      await tool.heard;
+      await member(node, ["plain:2"]);
+      if (state === "is in lame duck mode") await node.untilPrints(/has moved|no other NATS server|cannot be reached/);
+      assert.doesNotMatch(node.output, /no other NATS server/);
+      await eventually("further calls are made", () => senders[0].result.count > 20);
+      await expectAll(t, senders, users);
+      assert.doesNotMatch(node.output, OUTAGE);
+    });
+  }
+
+  test("the log says why a node beside a subscriber of > needs one more connection", options, async (t) => {
+    const server = await startServer(t, ["max_connections: 2"], { hasJetStream: false });
+    await listen(t, server, ">");
+    const node = launch(t, `${FLAGS} --revoke-for off --nats ${server.url}`);
+    await node.untilPrints(/wide subject|cannot be reached/);
+    assert.match(node.output, /wide subject.*maximum connections/);
   });
 
   for (const [name, setUp] of Object.entries(setups)) {

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use async_nats::{ConnectOptions, ServerAddr};
-use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use wingbeat_base::{lookup, random_u64};
@@ -93,13 +93,13 @@ impl ServerDirectory {
 
     /// Tries the servers in random order, and returns the first that `connect` reaches. If all fail, the error lists
     /// the reason for each server. It is `ConnectError::Refused` if any server has refused the node.
-    pub(crate) async fn find<T>(
+    pub(crate) async fn find<T, F: Future<Output = Result<T, ConnectError>>>(
         &self,
-        connect: impl AsyncFn(&NatsServer) -> Result<T, ConnectError>,
+        connect: impl Fn(NatsServer) -> F,
     ) -> Result<(NatsServer, T), ConnectError> {
         let mut servers = [&self.given[..], &self.learnt.lock()].concat();
         servers.sort_by_cached_key(|_| random_u64());
-        let attempt = async |server: NatsServer| (connect(&server).await, server);
+        let attempt = |server: NatsServer| connect(server.clone()).map(|connected| (connected, server));
         let mut attempts = FuturesUnordered::new();
         let mut reasons = Vec::new();
         let mut is_refused = false;
@@ -161,7 +161,7 @@ mod tests {
         let directory = ServerDirectory::new(&["frozen", "down", "up"].map(|host| server(host).address));
         for _ in 0..50 {
             let began_at = Instant::now();
-            let found = directory.find(async |server: &NatsServer| match server.address.host() {
+            let found = directory.find(async |server: NatsServer| match server.address.host() {
                 "frozen" => std::future::pending().await,
                 "down" => Err(ConnectError::Unreachable("closed".into())),
                 _ => Ok(()),
@@ -176,7 +176,7 @@ mod tests {
         let directory = ServerDirectory::new(&[server("balancer").address]);
         for (frozen, expected) in [(1, Some(250)), (2, Some(500)), (3, None)] {
             let (began_at, attempts) = (Instant::now(), std::cell::Cell::new(0));
-            let found = directory.find(async |_: &NatsServer| {
+            let found = directory.find(async |_: NatsServer| {
                 let is_frozen = attempts.replace(attempts.get() + 1) < frozen;
                 if is_frozen { std::future::pending().await } else { Ok(began_at.elapsed().as_millis()) }
             });

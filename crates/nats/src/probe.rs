@@ -13,11 +13,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_nats::{Client, RequestErrorKind, Subject};
-use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
+use wingbeat_base::warn_throttled;
 use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_engine::Fault;
 use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
@@ -43,7 +44,7 @@ pub(crate) struct Probe {
     connect_time: Duration,
     /// Whether a request has had an answer without a responder.
     has_answered: AtomicBool,
-    /// Where the responder connects.
+    /// Where the responder connects first.
     target: ClientSettings,
     /// The responder that overdue requests share. It closes when they get their answers after all.
     trial: tokio::sync::Mutex<Weak<Responder>>,
@@ -136,7 +137,11 @@ impl Probe {
             sleep(patience).await;
             match self.trial_responder().await {
                 Ok(responder) => break responder,
-                Err(error) => tracing::debug!(%error, "NATS has not answered, and takes no further connection"),
+                Err(error) => warn_throttled!(
+                    %error,
+                    "NATS has not answered a check, and takes no further connection; a node needs one if something \
+                     subscribes to a wide subject such as `>`"
+                ),
             }
         };
         // A request is lost if it reaches the server before the responder's subscription does.
@@ -170,7 +175,12 @@ impl Probe {
 
 impl Responder {
     async fn open(target: ClientSettings) -> Result<Self, Fault> {
-        let client = Box::pin(NatsClient::connect(target)).await?;
+        let connect = |server| NatsClient::connect(ClientSettings { server, ..target.clone() }).boxed();
+        // A server that is full or in lame duck mode takes no connection, but passes requests on to the other servers.
+        let client = match connect(target.server.clone()).await {
+            Ok(client) => client,
+            Err(_) => target.directory.find(connect).await?.1,
+        };
         let subject = Subject::from(client.nats.new_inbox());
         let mut requests = client.nats.subscribe(subject.clone()).await?;
         let task = tokio::spawn(async move {

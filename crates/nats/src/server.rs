@@ -78,12 +78,12 @@ impl BrokerEngine {
             directory: self.directory.clone(),
             is_announced: is_announced.clone(),
         };
-        let connect = async |server: &NatsServer| {
+        let connect = async |server: NatsServer| {
             spawn(&session, server.clone().warn_of_slow_lookup());
             let for_leases = async {
-                if session.has_leases() { NatsClient::connect(target(server, " leases")).await.ok() } else { None }
+                if session.has_leases() { NatsClient::connect(target(&server, " leases")).await.ok() } else { None }
             };
-            match tokio::join!(NatsClient::connect(target(server, "")), for_leases) {
+            match tokio::join!(NatsClient::connect(target(&server, "")), for_leases) {
                 // With `max_connections`, NATS may have accepted only the connection for the leases. That connection
                 // then carries the broadcasts, too.
                 (Err(_), Some(only)) => Ok((only, None)),
