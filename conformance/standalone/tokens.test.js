@@ -150,12 +150,15 @@ test("too many revocations are refused, and push out no earlier one", limit, asy
   let [count, refusal] = [0, undefined];
   const flood = async () => {
     while (!refusal) {
-      const response = await call(server, "revoke", { id: `${count++}${"😀".repeat(1_000)}` });
+      const ids = Array.from({ length: 100 }, () => `${count++}${"😀".repeat(1_000)}`);
+      const response = await call(server, "revoke", { ids });
       const { message } = await response.json();
       if (!response.ok) refusal = `${response.status} ${message}`;
     }
   };
-  await Promise.all(Array.from({ length: 900 }, flood));
+  // Each call waits for the next second, so several run at once. With hundreds, this process could be too busy to send
+  // the request of a new connection within the server's handshake timeout.
+  await Promise.all(Array.from({ length: 16 }, flood));
   assert.match(refusal, /^503 .*limit of 24 MiB/);
   await assert.rejects(User.connect(server, token), /token is revoked/);
 });
