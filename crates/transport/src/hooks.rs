@@ -16,6 +16,7 @@ pub use crate::server::binding::with_ipv4_fallback;
 use crate::server::last_task::LastTask;
 pub use crate::stream::memory::SharedMessage;
 pub use crate::system::at_exit;
+pub use crate::worker::client_log::ResponseSocketId;
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::Command;
 pub use crate::worker::own_task::OwnTask;

@@ -21,6 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use tracing::Instrument as _;
+use wingbeat_transport::hooks::ResponseSocketId;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, SocketOptions};
 
 use self::answer::StreamRefusal;
@@ -31,9 +32,9 @@ pub(crate) use self::serializer::OneLineJson;
 use self::stream::{HEARTBEAT_INTERVAL, SseStream};
 use self::translator::{Translator, Unscope};
 use crate::over_http::cors::{Response, preflight};
-use crate::over_http::{Opener, WorkerRotation, accept, not_opened};
+use crate::over_http::{AcceptedHandler, Opener, WorkerRotation, accept, not_opened};
 use crate::params::Params;
-use crate::telemetry::{PeerIp, client_span};
+use crate::telemetry::{PeerIp, client_span, logged_id};
 
 /// The name of the transport in logs and for observers.
 pub(crate) const NAME: &str = "sse";
@@ -90,7 +91,16 @@ impl SseMountState {
             Err(response) => return *response,
         };
         let id = query.id.clone();
-        self.open(request, params, query).await.unwrap_or_else(|refused| refused.respond(&id))
+        let opened = match accept(&*self.opener, request, params, CONNECT_TIMEOUT).await {
+            Ok(opened) => opened,
+            Err(refused) => return StreamRefusal::from(refused).respond(&id),
+        };
+        let socket_id = opened.handler.socket_id().map(|id| ResponseSocketId(Arc::new(logged_id(id).into())));
+        let mut response = self.open(request, opened, query).await.unwrap_or_else(|refused| refused.respond(&id));
+        if let Some(socket_id) = socket_id {
+            response.extensions_mut().insert(socket_id);
+        }
+        response
     }
 
     /// Checks the origin and the method of a request, and reads its query. If the request opens no stream, the error is
@@ -118,8 +128,12 @@ impl SseMountState {
         SseQuery::of(request).map_err(|error| answer::failed(StatusCode::BAD_REQUEST, &error.to_string()).into())
     }
 
-    async fn open(&self, request: &Request, params: Params, query: SseQuery) -> Result<Response, StreamRefusal> {
-        let opened = accept(&*self.opener, request, params, CONNECT_TIMEOUT).await?;
+    async fn open(
+        &self,
+        request: &Request,
+        opened: AcceptedHandler,
+        query: SseQuery,
+    ) -> Result<Response, StreamRefusal> {
         // Prefer the worker that writes the HTTP response, so that a message for the client need not wake another
         // thread.
         let worker = request.worker().unwrap_or_else(|| self.workers.next(request));

@@ -22,6 +22,7 @@ use crate::http::rewound::RewoundStream;
 use crate::http::upgrade::MountResponse;
 use crate::mount::http_mount::BodyFeed;
 use crate::stream::AsyncStream;
+use crate::worker::client_log::ResponseSocketId;
 
 /// How long a client may read nothing after the in-memory connection that feeds its response has ended.
 const MAX_STALL: Duration = Duration::from_secs(5);
@@ -40,6 +41,8 @@ pub(super) struct FedResponse {
     feed: Box<BodyFeed>,
     /// HTTP/1.0 has no chunks: the body ends with the connection (RFC 9112 §6.1, §6.3).
     is_chunked: bool,
+    /// Kept only if the log needs it.
+    socket_id: Option<ResponseSocketId>,
 }
 
 /// Writes a streamed response to the client's connection.
@@ -66,7 +69,9 @@ impl FedResponse {
         }
         let mut head = Vec::new();
         write_response_head(response, &mut head);
-        Some(Self { head, feed, is_chunked })
+        let is_logged = tracing::enabled!(tracing::Level::DEBUG);
+        let socket_id = if is_logged { response.extensions_mut().remove() } else { None };
+        Some(Self { head, feed, is_chunked, socket_id })
     }
 
     /// Writes the response in a new task, which takes much less memory than hyper's task for the connection.
@@ -78,11 +83,12 @@ impl FedResponse {
         }
         let Ok(stream) = with_limits(io.stream) else { return };
         permit.uncount();
-        let Self { head, feed, is_chunked } = self;
+        let Self { head, feed, is_chunked, socket_id } = self;
         let mut writer = FeedWriter { stream, feed, is_closed: false, half_close };
         tokio::spawn(async move {
             if let Err(error) = writer.respond(head, is_chunked).await {
-                tracing::debug!(%error, "an HTTP connection ended");
+                let socket_id = socket_id.as_ref().map(|ResponseSocketId(id)| id.as_str());
+                tracing::debug!(%error, socket_id, "an HTTP connection ended");
             }
             drop(permit);
         });

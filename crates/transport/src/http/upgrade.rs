@@ -262,6 +262,7 @@ fn answer_http(
             let mut refusal = http::Response::new(response.body().bytes.clone());
             *refusal.status_mut() = status;
             *refusal.headers_mut() = response.headers().clone();
+            *refusal.extensions_mut() = response.extensions().clone();
             server.note_refusal(request_head.as_deref(), &refusal);
         }
         response

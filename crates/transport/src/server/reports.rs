@@ -13,7 +13,7 @@ use crate::mount::Request;
 use crate::observer::redaction::Redaction;
 use crate::observer::{Exchange, RequestHead};
 use crate::server::state::ServerState;
-use crate::worker::client_log::socket_id_of;
+use crate::worker::client_log::{ResponseSocketId, socket_id_of};
 
 /// The request with its secrets masked; `None` if neither the log nor an observer needs it.
 fn report(request: &Request, redaction: &Redaction, is_watched: bool) -> Option<Box<RequestHead>> {
@@ -32,12 +32,18 @@ fn report(request: &Request, redaction: &Redaction, is_watched: bool) -> Option<
     }))
 }
 
-fn log_refusal(connection: Option<ConnectionId>, request: Option<&RequestHead>, status: StatusCode) {
+fn log_refusal(
+    connection: Option<ConnectionId>,
+    request: Option<&RequestHead>,
+    status: StatusCode,
+    socket_id: Option<&str>,
+) {
     tracing::debug!(
         connection = connection.map(tracing::field::display),
         peer = request.and_then(|request| request.peer_addr).map(tracing::field::display),
         target = request.map(|request| request.target.as_str()),
         status = status.as_u16(),
+        socket_id,
         "a handshake was refused"
     );
 }
@@ -52,7 +58,8 @@ impl ServerState {
     /// first worker. Any worker would do, because the statistics are the sum over all workers.
     pub(crate) fn note_refusal(&self, request: Option<&RequestHead>, response: &http::Response<Bytes>) {
         let status = response.status();
-        log_refusal(None, request, status);
+        let socket_id = response.extensions().get().map(|ResponseSocketId(id)| id.as_str());
+        log_refusal(None, request, status, socket_id);
         if let Some(worker) = self.workers.ids().next() {
             self.workers.inbox(worker).count_refusal(status);
         }
@@ -111,7 +118,7 @@ impl ConnectionMut<'_> {
         self.turn.stats.count_handshake(status);
         let id = self.id();
         let request = self.take_request();
-        log_refusal(Some(id), request.as_deref(), status);
+        log_refusal(Some(id), request.as_deref(), status, None);
         if self.turn.watcher.is_on() {
             let headers = self.turn.redaction.headers(headers, None);
             let exchange = exchange(id, request.as_deref(), status, &headers, body);

@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use tracing::{Level, Span};
 
@@ -11,6 +12,10 @@ use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::observer::limits::log_limit;
 use crate::worker::turn::Turn;
+
+/// An extension of a mount's HTTP response: the socket id of its client, for the log lines about the response.
+#[derive(Clone, Debug)]
+pub struct ResponseSocketId(pub Arc<String>);
 
 /// A log line that waits until the handler can be asked for the client's socket id.
 pub(crate) struct PendingLine {
