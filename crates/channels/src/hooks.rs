@@ -70,6 +70,11 @@ pub fn user_span(socket_id: Option<&str>) -> tracing::Span {
     socket_id.map_or_else(tracing::Span::none, |id| client_span(PeerIp::new(None), Some(id)))
 }
 
+/// As [`Refusal::with_socket_id`]. The log shows `cause` in place of the reason that the client gets.
+pub fn with_logged_cause(refusal: Refusal, socket_id: &str, cause: String) -> Refusal {
+    refusal.with_user(socket_id, Some(cause))
+}
+
 /// Logs that the channel has refused a renewal which came to its `handle_in`, with the payload `sent`.
 pub fn log_refused_renewal<C: Channel>(cx: &Context<C>, refusal: &Refusal, sent: &Payload) {
     story::refused_renewal(&cx.client, Some(cx.topic()), refusal, sent);

@@ -42,9 +42,13 @@ pub struct Refusal {
     user: Option<Arc<RefusedUser>>,
 }
 
-/// The id of the user whom a refusal concerns. A thin pointer to it keeps the refusal small.
+/// What only the log learns about the user whom a refusal concerns. A thin pointer to it keeps the refusal small.
 #[derive(Debug)]
-struct RefusedUser(Box<str>);
+struct RefusedUser {
+    id: Box<str>,
+    /// The real reason, if the client gets a vaguer one.
+    cause: Option<String>,
+}
 
 /// The error from which a refusal was created.
 #[derive(Clone, Debug)]
@@ -183,11 +187,20 @@ impl Refusal {
     /// Otherwise anybody could write log lines in that user's name.
     #[must_use]
     pub fn with_socket_id(self, id: &str) -> Self {
-        Self { user: Some(Arc::new(RefusedUser(logged_id(id).into()))), ..self }
+        self.with_user(id, None)
+    }
+
+    pub(crate) fn with_user(self, id: &str, cause: Option<String>) -> Self {
+        Self { user: Some(Arc::new(RefusedUser { id: logged_id(id).into(), cause })), ..self }
+    }
+
+    /// The reason for the log, which has yet to be searched for secrets.
+    pub(crate) fn logged_reason(&self) -> Option<String> {
+        self.user.as_ref().and_then(|user| user.cause.clone()).or_else(|| self.as_reason())
     }
 
     pub(crate) fn socket_id(&self) -> Option<&str> {
-        self.user.as_deref().map(|RefusedUser(id)| &**id)
+        self.user.as_deref().map(|user| &*user.id)
     }
 
     /// The reason, if it is the fixed text of a [`TokenError`].

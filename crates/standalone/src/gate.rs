@@ -10,6 +10,7 @@ use std::sync::Once;
 use std::time::{Duration, SystemTime};
 
 use serde_json::value::RawValue;
+use wingbeat::channels::hooks::with_logged_cause;
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
@@ -46,7 +47,14 @@ impl AccessRules {
         let mut signed_user = None;
         let verified = verifier.verify_and_show::<Box<RawValue>>(token, |json| signed_user = self.names.user_in(json));
         let verified = verified.await;
-        let verified = verified.map_err(|error| name_user(error.into(), signed_user.as_deref()))?;
+        let verified = verified.map_err(|error| match &signed_user {
+            // The client learns only that its token is invalid.
+            Some(user) if !error.is_expired() => {
+                let cause = error.to_string();
+                with_logged_cause(error.into(), user, cause)
+            }
+            user => name_user(error.into(), user.as_deref()),
+        })?;
         let json = verified.claims.get();
         let claims = UserClaims::read(json, &self.names, verified.expires_at).map_err(|why| {
             let user = self.names.user_in(json);

@@ -1,6 +1,8 @@
 //! Removes secrets from parameters and payloads before they are logged. Parameters and payloads reach the log only
 //! through this filter.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 use wingbeat_phoenix::Payload;
 use wingbeat_transport::Redaction;
@@ -43,7 +45,7 @@ pub(crate) fn payload(payload: &Payload, redaction: &Redaction) -> String {
 pub(crate) fn connect_reason(result: Verdict<'_>, params: &Params, redaction: &Redaction) -> Option<String> {
     let Verdict::Refused(refusal) = result else { return None };
     let sent = params.iter().map(|(name, value)| (name, serde_json::json!(value))).collect();
-    Some(reason(&refusal.as_reason()?, &sent, redaction))
+    Some(reason(&refusal.logged_reason()?, &sent, redaction))
 }
 
 /// Why `join` has refused this `payload`. `None` also if the payload is too large to search for secrets.
@@ -53,7 +55,7 @@ pub(crate) fn join_reason(result: Verdict<'_>, payload: &Payload, redaction: &Re
         return None;
     }
     let sent: Value = payload.parse().unwrap_or_default();
-    Some(reason(&refusal.as_reason()?, &sent, redaction))
+    Some(reason(&refusal.logged_reason()?, &sent, redaction))
 }
 
 /// Returns the reason of a refusal as the log shows it. An application's reason may quote a secret that the client has
@@ -68,6 +70,17 @@ pub(super) fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String 
         [if may_be_token(word) { FILTERED } else { word }, end]
     });
     pieces.flat_map(str::chars).take(MAX_REASON_CHARACTERS).collect()
+}
+
+/// Returns a topic up to its first secret: a JWT, or the value in a query such as `?token=..`. The rule for the words of
+/// a reason would also hide the ids that most topics contain.
+pub(super) fn topic<'a>(topic: &'a str, redaction: &Redaction) -> Cow<'a, str> {
+    // The header and the claims of a JWT are JSON objects in base64, so both begin with `eyJ`.
+    let jwt_start = topic.find("eyJ").filter(|start| topic[*start..].contains(".eyJ"));
+    match jwt_start.into_iter().chain(secret_value_start(topic, redaction)).min() {
+        Some(start) => format!("{}{FILTERED}", &topic[..start]).into(),
+        None => topic.into(),
+    }
 }
 
 /// Whether `word` is long enough for a token, and is no name such as `oauth2_token_expired`.
@@ -124,14 +137,16 @@ fn filter(value: &mut Value, redaction: &Redaction) {
 
 /// Whether a text contains a secret in the form of a query, `password=..`, or as the credentials of a URL.
 fn has_secret(text: &str, redaction: &Redaction) -> bool {
-    if has_url_credentials(text) {
-        return true;
-    }
-    text.match_indices('=').any(|(at, _)| {
+    has_url_credentials(text) || secret_value_start(text, redaction).is_some()
+}
+
+/// Where the first value begins whose name suggests a secret, as in `password=..`.
+fn secret_value_start(text: &str, redaction: &Redaction) -> Option<usize> {
+    text.match_indices('=').find_map(|(at, _)| {
         let before = &text[..at];
         let is_of_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-' | '.' | '[' | ']');
         let name_start = before.trim_end_matches(is_of_name).len();
-        redaction.is_secret(&before[name_start..])
+        redaction.is_secret(&before[name_start..]).then_some(at + 1)
     })
 }
 

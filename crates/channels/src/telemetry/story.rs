@@ -6,6 +6,8 @@
 //! `tracing` evaluates the fields of a line only if the line is enabled. Callers that must prepare something ask
 //! [`is_enabled`] first.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 use tracing::Level;
 use wingbeat_phoenix::Payload;
@@ -64,12 +66,17 @@ pub(crate) fn refused_connection(socket_id: Option<&str>, reason: Option<&str>, 
 }
 
 pub(crate) fn joined(client: &Client, topic: &str) {
-    tell!(client, "joined a topic", topic = logged_id(topic));
+    tell!(client, "joined a topic", topic = &*shown_topic(client, topic));
 }
 
 /// The server itself has refused the join, so `reason` quotes no secret.
 pub(crate) fn refused_join(client: &Client, topic: Option<&str>, reason: &str) {
-    tell!(client, "refused a join", topic = topic.map(logged_id), reason = logged_id(reason));
+    tell!(
+        client,
+        "refused a join",
+        topic = topic.map(|topic| shown_topic(client, topic)).as_deref(),
+        reason = logged_id(reason)
+    );
 }
 
 /// The application has refused a join with the payload `sent`, which its reason may quote.
@@ -83,12 +90,17 @@ pub(crate) fn renewed(client: &Client) {
 
 /// `topic` is `None` for the renewal of the socket. `sent` is the payload of the renewal, which the reason may quote.
 pub(crate) fn refused_renewal(client: &Client, topic: Option<&str>, refusal: &Refusal, sent: &Payload) {
-    tell!(client, "refused a renewal", topic = topic.map(logged_id), reason = shown_refusal(client, refusal, sent));
+    tell!(
+        client,
+        "refused a renewal",
+        topic = topic.map(|topic| shown_topic(client, topic)).as_deref(),
+        reason = shown_refusal(client, refusal, sent)
+    );
 }
 
 /// A channel has ended, and its connection stays. `removal` is the cause of a kick.
 pub(crate) fn left(client: &Client, topic: &str, reason: &Reason, removal: RemovalCause) {
-    tell!(client, "left a topic", topic = logged_id(topic), reason = shown_reason(client, reason, removal));
+    tell!(client, "left a topic", topic = &*shown_topic(client, topic), reason = shown_reason(client, reason, removal));
 }
 
 /// The server closes the connection with `code`.
@@ -112,6 +124,10 @@ pub(crate) fn logout_reason(cause: RemovalCause) -> &'static str {
         RemovalCause::Request => "logout",
         RemovalCause::Revocation => REVOKED,
     }
+}
+
+fn shown_topic<'a>(client: &Client, topic: &'a str) -> Cow<'a, str> {
+    filter::topic(logged_id(topic), &client.telemetry().redaction)
 }
 
 fn shown_refusal(client: &Client, refusal: &Refusal, sent: &Payload) -> String {
