@@ -74,6 +74,8 @@ impl Cluster {
             share_bytes: None,
             lists_connections: true,
         });
+        // The HTTP API and the logs of the other nodes call this node by this name.
+        tracing::info!(node = self.adapter.node_name(), "this node joins its cluster");
         self.adapter.start(Inbound {
             local: self.local.clone(),
             handlers: self.handlers.clone(),
