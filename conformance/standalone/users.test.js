@@ -171,7 +171,7 @@ for (const [transport, visit] of Object.entries(TRANSPORTS)) {
         await node.stop("SIGTERM");
         await node.untilPrints(/a connection closed/);
         const { connection } = node.lines.find(({ target }) => target === TARGET);
-        const lines = node.lines.filter((line) => line.connection === connection || /exceeded a limit|JWT: the token('s| expired)/.test(line.message));
+        const lines = node.lines.filter((line) => line.connection === connection || line.target.endsWith("fed_response") || /exceeded a limit|JWT: the token('s| expired)/.test(line.message));
         for (const line of lines) assert.equal(line.socket_id, "7", JSON.stringify(line));
         const story = node.lines.filter(({ target }) => target === TARGET);
         for (const line of story) assert.equal(line.transport, transport);
@@ -189,6 +189,8 @@ for (const [transport, visit] of Object.entries(TRANSPORTS)) {
         sign({ sub: "forged", exp: now() - 600 }, OTHER_SECRET),
         sign({ sub: "expired", exp: now() - 600 }),
         sign({ sub: "odd", topics: 5 }),
+        sign({ sub: "early", nbf: now() + 600 }),
+        sign({ sub: "foreign", aud: "shop" }),
         revoked,
       ]) {
         await visit(node, token, "news:1").catch(String);
@@ -197,16 +199,36 @@ for (const [transport, visit] of Object.entries(TRANSPORTS)) {
       assert.deepEqual(node.story(undefined), Array(2).fill("refused a connection: token is invalid"));
       assert.deepEqual(node.story("expired"), ["refused a connection: token has expired"]);
       assert.match(node.story("odd").join(), /^refused a connection: .*topics/);
+      assert.match(node.story("early").join(), /^refused a connection: the token's nbf is \d+ s ahead/);
+      assert.match(node.story("foreign").join(), /^refused a connection: the token has the wrong audience/);
       assert.doesNotMatch(JSON.stringify(node.lines), /forged|eyJ/);
     });
 
     test("a refused join has its reason, and is no lost connection", limit, async (t) => {
-      const node = await start(t);
+      const node = await start(t, "", "debug");
       await visit(node, sign({ sub: "7" }), "inbox:8");
       await node.untilStory("7", transport === "sse" ? "disconnected" : "refused a join");
       const [, refusal, ...rest] = node.story("7");
       assert.match(refusal ?? "", /^refused a join: missing the permission join in inbox:8/);
       assert.deepEqual(rest, transport === "sse" ? ["disconnected: a topic was refused or has ended"] : []);
+      if (transport === "sse") assert.match(await node.untilPrints(/.*a handshake was refused.*/), /"socket_id":"7"/);
+    });
+
+    test("a token in a topic is masked, and an id is not", limit, async (t) => {
+      const node = await start(t);
+      const token = sign({ sub: "7" });
+      const id = crypto.randomUUID();
+      for (const [sub, topic, shown] of /** @type {const} */ ([
+        ["joins", `news:${token}`, "news:[FILTERED]"],
+        ["refused", `team:${token}`, "team:[FILTERED]"],
+        ["query", "news:1?token=opaque", "news:1?token=[FILTERED]"],
+        ["id", `news:${id}`, `news:${id}`],
+      ])) {
+        await visit(node, sign({ sub }), topic);
+        const line = await eventually("the join is logged", () => node.lines.find((it) => it.socket_id === sub && it.topic));
+        assert.equal(line.topic, shown);
+      }
+      assert.doesNotMatch(JSON.stringify(node.lines), /eyJ|opaque/);
     });
 
     test("the API describes a connection, and the bytes that wait for it", limit, async (t) => {
@@ -267,6 +289,8 @@ for (const { name, skip } of brokersFor(["nats"])) {
     await eventually("both nodes answer", async () => (await ask(first, "7")).connections.length === 2);
     const { connections, ...rest } = await ask(second, "7");
     assert.deepEqual([new Set(connections.map((/** @type {any} */ it) => it.node)).size, rest], [2, {}]);
+    const names = await Promise.all([first, second].map((node) => node.untilPrints(/this node joins its cluster.*"node":"([^"]+)"/)));
+    assert.deepEqual(connections.map((/** @type {any} */ it) => it.node).sort(), names.sort());
 
     for (const node of [second, second, second, second, first]) {
       const user = await User.connect(node, sign({ sub: "many" }));
