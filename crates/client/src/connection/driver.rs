@@ -288,8 +288,10 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> 
         let round_trip = dialed.tcp.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
         let session =
             Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), receipts, round_trip };
-        let report_end = |reason| {
-            let _ = reporter.send(reason);
+        let socket = socket.clone();
+        let report_end = move |reason| {
+            // A request that goes back into the queue does not report the alert that has ended its connection.
+            let _ = reporter.send(socket.alert().map_or(reason, Lost::Broken));
         };
         session.run().map(report_end).boxed()
     };

@@ -39,6 +39,8 @@ struct SharedStreamState {
     blocked_since: Option<Instant>,
     /// Whether a read or write has failed because the server has reset the connection.
     is_reset: bool,
+    /// The meaning of the TLS alert with which the server has ended the connection.
+    alert: Option<Box<str>>,
 }
 
 const READ: usize = 0;
@@ -57,6 +59,7 @@ impl SharedStream {
             last_write: now,
             blocked_since: None,
             is_reset: false,
+            alert: None,
         };
         (Self(Arc::new(Mutex::new(state))), sender)
     }
@@ -71,6 +74,11 @@ impl SharedStream {
 
     pub(super) fn last_read(&self) -> Instant {
         self.lock().last_read
+    }
+
+    /// The meaning of the TLS alert with which the server has ended the connection, if it has sent one.
+    pub(super) fn alert(&self) -> Option<String> {
+        self.lock().alert.as_deref().map(str::to_owned)
     }
 
     /// Whether the latest write or flush returned `Pending`.
@@ -165,14 +173,36 @@ impl SharedStreamState {
         }
         polled
     }
-}
 
-/// Puts the meaning of a TLS alert into the error's text, which is all that `h2` keeps of it. With TLS 1.3, the alert
-/// that refuses a client arrives after the handshake.
-fn explain_alert(error: io::Error) -> io::Error {
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(rustls::Error::AlertReceived(_)) => io::Error::new(error.kind(), wingbeat_tls::explain(&error)),
-        _ => error,
+    /// Puts the meaning of a TLS alert into the error's text, which is all that `h2` keeps of it. With TLS 1.3, the
+    /// alert that refuses a client arrives after the handshake.
+    fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        match ready!(self.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer))) {
+            Err(error) if matches!(wingbeat_tls::cause(&error), Some(rustls::Error::AlertReceived(_))) => {
+                let alert = wingbeat_tls::explain(&error);
+                self.alert = Some(alert.as_str().into());
+                Poll::Ready(Err(io::Error::new(error.kind(), alert)))
+            }
+            result => Poll::Ready(result),
+        }
+    }
+
+    /// Calls `poll` to write or flush. A server that refuses a client sends an alert and resets the connection, often
+    /// before the client's first write. The write then fails with that alert, instead of the reset.
+    fn poll_output<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll: impl FnOnce(Pin<&mut Box<dyn Io>>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let result = ready!(self.poll(WRITE, cx, poll));
+        if self.read_bytes == 0
+            && result.as_ref().is_err_and(is_reset)
+            && let Err(error) = ready!(self.poll_read(cx, &mut ReadBuf::new(&mut [0])))
+            && self.alert.is_some()
+        {
+            return Poll::Ready(Err(error));
+        }
+        Poll::Ready(result)
     }
 }
 
@@ -189,7 +219,7 @@ impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut state = self.lock();
         let before = buffer.filled().len();
-        ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer))).map_err(explain_alert)?;
+        ready!(state.poll_read(cx, buffer))?;
         let count = buffer.filled().len() - before;
         if count > 0 {
             state.read_bytes = state.read_bytes.wrapping_add(count);
@@ -210,7 +240,7 @@ impl AsyncWrite for SharedStream {
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut state = self.lock();
-        let count = ready!(state.poll(WRITE, cx, |stream, cx| match bytes {
+        let count = ready!(state.poll_output(cx, |stream, cx| match bytes {
             [bytes] => stream.poll_write(cx, bytes),
             _ => stream.poll_write_vectored(cx, bytes),
         }))?;
@@ -224,7 +254,7 @@ impl AsyncWrite for SharedStream {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.lock();
-        ready!(state.poll(WRITE, cx, AsyncWrite::poll_flush))?;
+        ready!(state.poll_output(cx, AsyncWrite::poll_flush))?;
         while let Ok(receipt) = state.receipts.try_recv() {
             let _ = receipt.send(());
         }
