@@ -165,16 +165,20 @@ test("the log explains a TLS alert, also one that follows the handshake", limit,
     [createHttpsServer({ ...TLS, minVersion: "TLSv1", maxVersion: "TLSv1.1" }), /no version of TLS/],
     [answering(200), /does not speak TLS/],
   ]) {
-    // The relay passes on no reset, which could fail a write of the client before it has read the alert.
-    const port = Number((await listen(t, server)).split(":")[1]);
-    const relay = createTcpServer((socket) => {
-      const far = connect(port, "127.0.0.1").on("error", () => {});
-      socket.on("error", () => {}).on("data", (data) => far.write(data));
-      far.pipe(socket, { end: false });
-    });
-    const url = `https://${await listen(t, relay)}/`;
-    assert.match(await warningOfKeys(t, url, `--jwks-ca ${CA}`), why);
-    assert.match(await warningOfWebhook(t, url, `--webhook-ca ${CA}`), why);
+    // The client's first write races with the end of the connection, which may be a close, a reset, or absent.
+    const address = await listen(t, server);
+    const relayWith = (end) => {
+      const relay = createTcpServer((socket) => {
+        const far = connect(Number(address.split(":")[1]), "127.0.0.1").on("error", () => {});
+        socket.on("error", () => {}).on("data", (data) => far.write(data));
+        far.on("close", () => end(socket)).pipe(socket.setNoDelay(), { end: false });
+      });
+      return listen(t, relay);
+    };
+    for (const way of [address, await relayWith((socket) => socket.resetAndDestroy()), await relayWith(() => {})]) {
+      assert.match(await warningOfKeys(t, `https://${way}/`, `--jwks-ca ${CA}`), why);
+      assert.match(await warningOfWebhook(t, `https://${way}/`, `--webhook-ca ${CA}`), why);
+    }
   }
 });
 
