@@ -122,6 +122,7 @@ test("the log says what a provider has answered instead of keys", limit, async (
   for (const [provider, why] of [
     [answering(301, "", { location: "https://ann:hidden@new.test/keys?k=hidden" }), /301.* to https:..\*+@new.test.keys.*final address/],
     [answering(302, "", { location: "/login" }), /302 Found to .login.*login page/],
+    [answering(400), /400.*tenant.*https:.*client certificate/],
     [answering(401), /401.*keys need no login/],
     [answering(403), /403.*firewall/],
     [answering(404), /404.*jwks_uri/],
@@ -143,7 +144,7 @@ test("the log says what the webhook has answered, without the secrets of its URL
   for (const [backend, why] of [
     [answering(308, "", { location: "https://app.test/v1/hook/hidden7/?k=hidden" }), /308.* to https:..app.test.v1.hook.\*+.\?k=\*+;.*final/],
     [answering(302, "", { location: "/login?next=/hook/hidden7" }), /302 Found to .login.*login page/],
-    [answering(400), /400.*--webhook-secret/],
+    [answering(400), /400.*--webhook-secret.*scheme.*client certificate/],
     [answering(401), /401.*--webhook-secret/],
     [answering(403), /403.*CSRF/],
     [answering(404, "no route /hook/hidden7"), /404.*check the path/],

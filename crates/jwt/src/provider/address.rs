@@ -151,7 +151,11 @@ fn explain_refusal(response: &Response<Bytes>) -> String {
             "; keys need no login, so the address is probably not the provider's jwks_uri, or a gateway or firewall \
              blocks this server"
         }
-        400 | 404 | 405 | 410 => {
+        // nginx reports these two faults of TLS with a status, and not with an alert.
+        400 => {
+            "; the tenant or realm may be wrong, or a gateway requires https:// on this port, or a client certificate"
+        }
+        404 | 405 | 410 => {
             "; the path, tenant or realm is probably wrong: use the jwks_uri in the provider's \
              /.well-known/openid-configuration"
         }

@@ -12,9 +12,10 @@ pub(super) fn explain(response: &Response<()>) -> String {
             "; the server follows no redirect: give --webhook the final address, or if that is a login page, exempt \
              the route from the login"
         }
+        // nginx reports plain HTTP on a TLS port, and a missing client certificate, with this status.
         400 => {
             "; the backend probably rejects the signature: check --webhook-secret and the clocks, and verify the raw \
-             body; or it does not accept the URL's host or scheme"
+             body; or it does not accept the URL's host or scheme, or requires a client certificate"
         }
         401 | 403 => {
             "; the route probably requires a login or a CSRF token, or rejects the signature: exempt it from both, and \
