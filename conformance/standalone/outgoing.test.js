@@ -109,6 +109,25 @@ test("--env-proxy refuses an invalid proxy, and keys that would leave this machi
   }
 });
 
+test("--env-proxy warns if a proxy on another machine would get the requests for this one", limit, async (t) => {
+  for (const [flags, variables, host] of [
+    ["--webhook http://localhost:3000/hidden?k=hidden", {}, "localhost"],
+    ["--webhook http://127.0.0.1:3000", { NO_PROXY: "localhost" }, "127.0.0.1"],
+    ["--webhook https://[::1]/", {}, "::1"],
+    [`${PROVIDER} https://localhost/keys`, {}, "localhost"],
+    ["--webhook http://localhost:3000", { NO_PROXY: "localhost" }],
+    ["--webhook http://localhost:3000", { ALL_PROXY: "127.0.0.1:3128" }],
+    ["--webhook http://far.test", {}],
+  ]) {
+    const secret = flags.includes("--webhook") ? SIGNED : {};
+    const server = launch(t, `--check --env-proxy ${flags}`, { ...secret, ALL_PROXY: "proxy.test:3128", ...variables });
+    await server.untilPrints(/origins: all/);
+    assert.equal((await server.exited)[0], 0, server.output);
+    assert.equal(server.output.match(/add (\S+) to NO_PROXY/)?.[1], host, server.output);
+    assert.doesNotMatch(server.output, /hidden/);
+  }
+});
+
 test("the log says what the refusal of a proxy means", limit, async (t) => {
   for (const [status, why] of [[407, /407.*user and password/], [403, /403.*forbid this host/], [502, /502.*cannot reach/]]) {
     const variables = { HTTPS_PROXY: (await startProxy(t, status)).address };

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use axum::http::Uri;
 use clap::Args;
 use wingbeat::client::{DialOptions, Proxy, TlsOptions};
 use wingbeat::jwt::Jwks;
@@ -52,10 +53,18 @@ impl ProxyArgs {
         Proxy::from_environment(url).map_err(invalid)
     }
 
-    /// Names the proxy for `url`, to append to a line of the settings.
+    /// Names the proxy for `url`, to append to a line of the settings. Warns if the proxy would reach another machine
+    /// than `url` means.
     pub(crate) fn describe(&self, url: &str) -> Result<String, String> {
-        let describe = |proxy: Proxy| format!(", through the proxy {}:{}", proxy.host(), proxy.port());
-        Ok(self.find(url)?.map(describe).unwrap_or_default())
+        let Some(proxy) = self.find(url)? else { return Ok(String::new()) };
+        if let Ok(url) = url.trim().parse::<Uri>()
+            && let Some(host) = url.host().map(|host| host.trim_matches(['[', ']']))
+            && is_this_machine(host)
+            && !is_this_machine(proxy.host())
+        {
+            tracing::warn!("requests for {host} go to the proxy's machine, not to this one: add {host} to NO_PROXY");
+        }
+        Ok(format!(", through the proxy {}:{}", proxy.host(), proxy.port()))
     }
 
     pub(crate) fn dial(&self, tls: TlsOptions) -> DialOptions {
@@ -63,8 +72,8 @@ impl ProxyArgs {
     }
 }
 
-fn is_on_this_machine(proxy: &Proxy) -> bool {
-    proxy.host().eq_ignore_ascii_case("localhost") || proxy.host().parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+fn is_this_machine(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 impl JwksTlsArgs {
@@ -74,7 +83,7 @@ impl JwksTlsArgs {
         let jwks = Jwks::danger_allow_http(url).map_err(|error| destination.error("", &error.to_string()))?;
         let exposure = if Jwks::new(url).is_err() {
             Some("with another host than this machine")
-        } else if !is_https(url) && proxy.find(url)?.is_some_and(|proxy| !is_on_this_machine(&proxy)) {
+        } else if !is_https(url) && proxy.find(url)?.is_some_and(|proxy| !is_this_machine(proxy.host())) {
             Some("through a proxy on another machine, because NO_PROXY lacks the host")
         } else {
             None
