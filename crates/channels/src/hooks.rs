@@ -28,11 +28,11 @@ pub use crate::history::read_control_messages;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
-use crate::socket::WeakClient;
+use crate::socket::{TypedClient, story};
 #[cfg(feature = "testing")]
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
-use crate::telemetry::{PeerIp, client_span, story};
+use crate::telemetry::{PeerIp, client_span};
 #[cfg(feature = "testing")]
 pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_message};
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
@@ -213,7 +213,7 @@ pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
         cx.endpoint().pubsub().local().clone(),
         cx.topic().clone(),
         cx.member(),
-        WeakClient::new(&cx.client),
+        Arc::<TypedClient<C::Socket>>::downgrade(&cx.client),
     ))
 }
 

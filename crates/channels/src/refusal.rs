@@ -13,7 +13,6 @@ use serde_json::json;
 use wingbeat_base::{Sentence, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, PayloadError};
 
-use crate::telemetry::logged_id;
 use crate::token::TokenError;
 
 /// Why a client may not connect or join. If a join is refused, the client gets the payload. If a connection is refused,
@@ -191,7 +190,7 @@ impl Refusal {
     }
 
     pub(crate) fn with_user(self, id: &str, cause: Option<String>) -> Self {
-        Self { user: Some(Arc::new(RefusedUser { id: logged_id(id).into(), cause })), ..self }
+        Self { user: Some(Arc::new(RefusedUser { id: id.into(), cause })), ..self }
     }
 
     /// The reason for the log, which has yet to be searched for secrets.

@@ -2,6 +2,7 @@
 
 pub use crate::adapter::{Broker, BrokerAdapter, Settings};
 pub use crate::handover::Handover;
+pub use crate::identity_files::IdentityFiles;
 pub use crate::overlap::MAX_SERVER_LAG;
 pub use crate::read_size::ReadSize;
 #[cfg(feature = "testing")]

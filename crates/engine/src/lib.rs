@@ -16,6 +16,7 @@ mod backoff;
 mod handover;
 #[doc(hidden)]
 pub mod hooks;
+mod identity_files;
 mod interest;
 mod link;
 mod names;

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use crate::identity_files::IdentityFiles;
 use rustls::ClientConfig;
 use rustls::pki_types::DnsName;
-use wingbeat_tls::{ClientTls, IdentityFiles, Policy};
+use wingbeat_tls::{ClientTls, Policy};
 
 use crate::Fault;
 

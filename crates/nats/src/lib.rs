@@ -44,9 +44,9 @@ use async_nats::ConnectOptions;
 use wingbeat_channels::hooks::AdapterWrapper;
 use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::hooks::{Broker, BrokerAdapter, Settings};
+use wingbeat_engine::hooks::{Broker, BrokerAdapter, IdentityFiles, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, QueueLimits};
-use wingbeat_tls::{IdentityFiles, Policy};
+use wingbeat_tls::Policy;
 
 use crate::dial::ServerDirectory;
 use crate::leases::BrokerLeases;

@@ -47,10 +47,10 @@ use redis::{ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion};
 use wingbeat_channels::hooks::{AdapterWrapper, Bridge, SharedPresences};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::hooks::{Broker, BrokerAdapter, BrokerTls, Settings};
+use wingbeat_engine::hooks::{Broker, BrokerAdapter, BrokerTls, IdentityFiles, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, Link, QueueLimits, parse_urls};
 use wingbeat_phoenix::PayloadRef;
-use wingbeat_tls::{IdentityFiles, Policy};
+use wingbeat_tls::Policy;
 
 use crate::address::ServerAddress;
 use crate::leases::BrokerLeases;

@@ -70,7 +70,11 @@ impl Identity {
         Ok(())
     }
 
-    pub(crate) fn certified(&self, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {
+    /// Pairs the certificates with their key.
+    ///
+    /// # Errors
+    /// The key is unusable, or does not belong to the first certificate.
+    pub fn certified(&self, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {
         let key = provider.key_provider.load_private_key(self.key.clone_key())?;
         // `keys_match` of rustls cannot parse X.509 version 1, which short `openssl` commands make. A certificate that
         // cannot be parsed here is no error, because the server may parse it.

@@ -6,7 +6,6 @@
 
 mod config;
 mod failure;
-mod identity_files;
 mod pem_file;
 mod policy;
 mod system;
@@ -14,7 +13,6 @@ mod verifier;
 
 pub use config::{ClientTls, Identity, Trust};
 pub use failure::{cause, explain};
-pub use identity_files::IdentityFiles;
 pub use pem_file::{PemFile, certificates, private_key};
 pub use policy::Policy;
 pub use system::has_unreadable_roots;

@@ -31,8 +31,8 @@ use crate::delivery::{Author, Intercepted};
 use crate::payload::payload_or_panic;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::TypedClient;
-use crate::telemetry::{Verdict, Watch, story};
+use crate::socket::{TypedClient, story};
+use crate::telemetry::{Verdict, Watch};
 
 /// A successful join: the channel, and the reply to the client.
 ///

@@ -17,10 +17,9 @@ use super::adapter::AdapterError;
 use super::background;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
+use crate::delivery::UserConnections;
 use crate::envelope::Envelope;
-use crate::worker::{
-    LocalDelivery, TopicCount, UserConnections, add_up, count_members, count_topics, list_connections,
-};
+use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topics, list_connections};
 
 /// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -17,9 +17,10 @@ use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
 use super::registry::{DeliveryPath, Registry};
 use super::topic_members::TopicMembers;
+use crate::delivery::ConnectionQuestion;
+use crate::delivery::RemovalCause;
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
-use crate::worker::{ConnectionQuestion, RemovalCause};
 
 /// A command for the handler of a connection: work that the worker cannot do by just sending a frame to the client.
 pub(crate) enum SocketCommand {

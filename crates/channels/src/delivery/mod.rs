@@ -18,9 +18,11 @@ mod interests;
 mod member;
 mod position;
 mod registry;
+mod removal_cause;
 mod shared_push;
 mod subscription;
 mod topic_members;
+mod user_connections;
 mod when_slow;
 
 pub use broadcast::{Broadcast, SubscriberId};
@@ -36,9 +38,11 @@ pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
 pub(crate) use registry::{DeliveryPath, Registry};
+pub(crate) use removal_cause::RemovalCause;
 pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};
 pub(crate) use topic_members::{MemberIndex, TopicMembers};
+pub(crate) use user_connections::{ConnectionQuestion, UserConnection, UserConnections};
 pub(crate) use when_slow::SlowPolicy;
 pub use when_slow::{BroadcastKey, DROPPED, KeyFn, WhenSlow};

@@ -200,7 +200,7 @@ impl MountState {
         let serializer = &**self.serializers.get(serializer);
         let socket_id = connected.as_ref().and_then(|connected| match connected {
             Ok(multiplexer) => multiplexer.socket_id(),
-            Err(refusal) => refusal.socket_id(),
+            Err(refusal) => refusal.socket_id().map(logged_id),
         });
         let name = if info.is_sse() { sse::NAME } else { transport.name() };
         connecting.end(

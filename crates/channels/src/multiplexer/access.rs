@@ -9,9 +9,10 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use crate::channel::AccessRight;
+use crate::delivery::RemovalCause;
 use crate::reason::Reason;
 use crate::socket::LoginTime;
-use crate::worker::{RemovalCause, StaleLogin};
+use crate::worker::StaleLogin;
 
 impl OpenSocket<'_> {
     /// Why the client may no longer use its socket, or its channel in `topic`: an expiry, a logout or a kick. `None`

@@ -11,7 +11,8 @@ use super::open_socket::OpenSocket;
 use super::slots::SlotStage;
 use crate::limits::{BucketKey, Limit, Rate, rate};
 use crate::refusal::Refusal;
-use crate::telemetry::{ObservedLimit, logged_id, story};
+use crate::socket::story;
+use crate::telemetry::{ObservedLimit, logged_id};
 
 /// The number of tokens that one message takes from a token bucket.
 const ONE_TOKEN: usize = 1;

@@ -21,8 +21,8 @@ use super::slots::TopicSlot;
 use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_reminder};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::{KeptRequest, MountState};
-use crate::telemetry::{enabled, log_at, story};
+use crate::socket::{KeptRequest, MountState, story};
+use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
 /// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an

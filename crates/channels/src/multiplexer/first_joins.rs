@@ -16,8 +16,7 @@ use super::open_socket::{OpenSocket, QueuedWorkPolicy};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::refusal::to_millis;
-use crate::socket::Client;
-use crate::telemetry::story;
+use crate::socket::{Client, story};
 
 /// A pause of this length ends the first joins. It allows for a client that awaits each reply before its next join.
 const MAX_PAUSE: Duration = Duration::from_secs(2);

@@ -25,8 +25,7 @@ use crate::delivery::BrokerSubscription;
 use crate::history::{HistoryRequest, Revocation};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{JoinChannel, JoinFunction};
-use crate::telemetry::story;
+use crate::socket::{JoinChannel, JoinFunction, story};
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.

@@ -9,10 +9,10 @@ use wingbeat_transport::{self as transport, ConnectionId, Turn};
 use super::open_socket::{OpenSocket, SocketState};
 use super::slots::{SlotStage, TaskActivity, TopicSlot};
 use super::{Multiplexer, SocketPhase};
+use crate::delivery::UserConnection;
 use crate::handle::{ChannelStatus, ListedChannel, ListedSocket};
 use crate::long_poll::SessionHandler;
 use crate::socket::Socket;
-use crate::worker::UserConnection;
 
 /// Lists the clients of one socket type on one worker. With `only`, lists only that client, and its channels.
 pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)> {

@@ -8,7 +8,7 @@ use super::recovery::HistoryChannel;
 use super::slots::{ActiveJoin, JoinRef, Joining};
 use crate::delivery::{Interest, Member, MemberId, TopicBroker as _};
 use crate::reason::Reason;
-use crate::telemetry::story;
+use crate::socket::story;
 use crate::worker::Deliveries;
 
 /// The memory of a joined channel besides its names and the application's state, roughly.

@@ -68,13 +68,12 @@ use wingbeat_websocket::CloseCode;
 
 use crate::callback::discard;
 use crate::channel::{ChannelCommand, Info};
-use crate::delivery::{SOCKET, SocketCommand};
+use crate::delivery::{RemovalCause, SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
-use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient};
-use crate::telemetry::{PeerIp, Telemetry, logged_id, story};
-use crate::worker::RemovalCause;
+use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient, story};
+use crate::telemetry::{PeerIp, Telemetry, logged_id};
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
 pub(crate) struct AcceptedClient {

@@ -29,15 +29,15 @@ use super::mailbox::{Mailbox, MailboxItem};
 use super::open_questions::OpenQuestions;
 use super::slots::{SlotStage, TaskActivity, TopicSlots};
 use crate::channel::QueuedWork;
-use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, SOCKET};
+use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, RemovalCause, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::online::OnlineSocket;
 use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{Client, Transport};
-use crate::telemetry::{client_span, story};
-use crate::worker::{Deliveries, RemovalCause};
+use crate::socket::{Client, Transport, story};
+use crate::telemetry::client_span;
+use crate::worker::Deliveries;
 
 /// The state of a client's open connection.
 pub(super) struct SocketState {

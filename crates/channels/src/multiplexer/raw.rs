@@ -13,8 +13,7 @@ use crate::callback::discard;
 use crate::channel::{AnyRawChannel, Info, RawChannelPanic, RawJoin};
 use crate::delivery::{BrokerSubscription, Member, MemberId};
 use crate::reason::Reason;
-use crate::socket::JoinRaw;
-use crate::telemetry::story;
+use crate::socket::{JoinRaw, story};
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {

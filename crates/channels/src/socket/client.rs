@@ -22,7 +22,7 @@ use crate::limits::MountLimits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
 use crate::sse::{self, OneLineJson};
-use crate::telemetry::{Histogram, PeerIp, Tally, Telemetry, client_span};
+use crate::telemetry::{Histogram, NamedClient, PeerIp, Tally, Telemetry, client_span};
 use crate::worker::{CheckedUpTo, Removals};
 
 const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
@@ -53,6 +53,12 @@ impl<S> Deref for TypedClient<S> {
 
     fn deref(&self) -> &Client {
         &self.client
+    }
+}
+
+impl<S: Socket> NamedClient for TypedClient<S> {
+    fn span(&self) -> Span {
+        self.client.span()
     }
 }
 

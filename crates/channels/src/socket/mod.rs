@@ -10,6 +10,7 @@ mod options;
 mod renewal;
 mod routes;
 mod session;
+pub(crate) mod story;
 
 use std::time::SystemTime;
 

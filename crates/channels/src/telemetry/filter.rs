@@ -60,7 +60,7 @@ pub(crate) fn join_reason(result: Verdict<'_>, payload: &Payload, redaction: &Re
 
 /// Returns the reason of a refusal as the log shows it. An application's reason may quote a secret that the client has
 /// `sent`. It may also quote a token from elsewhere, such as a cookie, which can be recognized only by its form.
-pub(super) fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
+pub(crate) fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
     if text.len() > MAX_SHOWN_BYTES || has_secret(text, redaction) || quotes_secret(text, sent, false, redaction) {
         return FILTERED.into();
     }
@@ -74,7 +74,7 @@ pub(super) fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String 
 
 /// Returns a topic up to its first secret: a JWT, or the value in a query such as `?token=..`. The rule for the words of
 /// a reason would also hide the ids that most topics contain.
-pub(super) fn topic<'a>(topic: &'a str, redaction: &Redaction) -> Cow<'a, str> {
+pub(crate) fn topic<'a>(topic: &'a str, redaction: &Redaction) -> Cow<'a, str> {
     // The header and the claims of a JWT are JSON objects in base64, so both begin with `eyJ`.
     let jwt_start = topic.find("eyJ").filter(|start| topic[*start..].contains(".eyJ"));
     match jwt_start.into_iter().chain(secret_value_start(topic, redaction)).min() {

@@ -7,7 +7,7 @@
 
 #[cfg_attr(not(feature = "metrics"), path = "no_durations.rs")]
 mod durations;
-mod filter;
+pub(crate) mod filter;
 mod level;
 #[cfg_attr(not(feature = "metrics"), path = "no_metrics.rs")]
 mod metrics;
@@ -27,7 +27,7 @@ use durations::RecorderDetector;
 pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
 pub use observer::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict};
-pub(crate) use peer::{PeerIp, client_span, logged_id};
+pub(crate) use peer::{NamedClient, PeerIp, client_span, logged_id};
 pub use tally::ChannelStats;
 pub(crate) use tally::Tally;
 pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel, note_request};

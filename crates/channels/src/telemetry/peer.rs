@@ -31,6 +31,12 @@ impl PeerIp {
     }
 }
 
+/// A client as the layers below its socket see it.
+pub(crate) trait NamedClient: Send + Sync {
+    /// The span with the client's address and socket id.
+    fn span(&self) -> Span;
+}
+
 /// The value of the field `socket_id` in log lines: the id, cut to `MAX_ID_CHARS`. A user's story cuts topics alike.
 pub(crate) fn logged_id(id: &str) -> &str {
     id.char_indices().nth(MAX_ID_CHARS).map_or(id, |(end, _)| &id[..end])

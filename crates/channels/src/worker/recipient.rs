@@ -20,7 +20,7 @@ use super::event::WorkerEvent;
 use super::local::LocalDelivery;
 use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
-use crate::socket::WeakClient;
+use crate::telemetry::NamedClient;
 
 /// The most broadcasts that may wait for the reply to one join, and their size in bytes. Beyond either limit, the
 /// channel ends with `phx_error` right after its reply.
@@ -36,7 +36,7 @@ struct RecipientState {
     local: Arc<LocalDelivery>,
     topic: Topic,
     id: MemberId,
-    client: WeakClient,
+    client: Weak<dyn NamedClient>,
     stage: Mutex<RecipientStage>,
     /// The last request to end the channel that was posted to its worker. Even a full inbox accepts these requests, so
     /// their number needs a limit: each kind of ending is posted only once.
@@ -69,7 +69,7 @@ pub(super) enum RecipientEnding {
 
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
-    pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId, client: WeakClient) -> Self {
+    pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId, client: Weak<dyn NamedClient>) -> Self {
         let stage = Mutex::new(RecipientStage::Joining { backlog: Vec::new(), bytes: 0 });
         let ending = Mutex::new(None);
         Self(Arc::new(RecipientState { local, topic, id, client, stage, ending }))
@@ -77,7 +77,7 @@ impl Recipient {
 
     /// Adds the address and the socket id of the client to all log lines, until the result is dropped.
     pub fn name_in_log(&self) -> tracing::span::EnteredSpan {
-        self.0.client.span().entered()
+        name_in_log(&self.0.client)
     }
 
     /// Call this when the room makes the snapshot: the channel then gets all later broadcasts. Returns `false` if the
@@ -205,13 +205,13 @@ impl Drop for RecipientState {
 
 impl RecipientStage {
     /// Adds `broadcast` to the backlog if the join has no reply yet. A full backlog ends the channel with a failure.
-    fn keep(&mut self, broadcast: &Broadcast, client: &WeakClient) {
+    fn keep(&mut self, broadcast: &Broadcast, client: &Weak<dyn NamedClient>) {
         let Self::Joining { backlog, bytes } = self else { return };
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG_MESSAGES || *bytes > MAX_BACKLOG_BYTES {
             let topic = broadcast.topic().as_str();
-            let _client = client.span().entered();
+            let _client = name_in_log(client);
             warn_throttled!(topic, "too many messages of a room wait for the reply to a join; its member joins again");
             *self = Self::Ended(RecipientEnding::Failure, Vec::new());
         }
@@ -286,4 +286,10 @@ pub(crate) fn deliver_change(
     let broadcast = local.broadcast(topic.clone(), event, payload, except);
     local.subscribers.deliver(&broadcast);
     local.post_broadcast(&broadcast, WorkerEvent::Change)
+}
+
+/// Names the client in log lines, if it still exists.
+#[cold]
+fn name_in_log(client: &Weak<dyn NamedClient>) -> tracing::span::EnteredSpan {
+    client.upgrade().map_or_else(tracing::Span::none, |client| client.span()).entered()
 }

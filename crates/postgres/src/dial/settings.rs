@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation, TargetSessionAttrs};
 use wingbeat_base::link::outgoing::BROKER_KEEPALIVE;
+use wingbeat_engine::hooks::IdentityFiles;
 use wingbeat_engine::hooks::silence::TIMEOUT;
-use wingbeat_tls::IdentityFiles;
 
 use super::parameters::{ConnectionParameters, expected};
 

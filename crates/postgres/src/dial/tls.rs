@@ -3,8 +3,9 @@
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use tokio_postgres_rustls::MakeRustlsConnect;
+use wingbeat_engine::hooks::IdentityFiles;
 use wingbeat_engine::{Fault, prepare_tls};
-use wingbeat_tls::{ClientTls, IdentityFiles, PemFile, Policy, Trust};
+use wingbeat_tls::{ClientTls, PemFile, Policy, Trust};
 
 use super::settings::{ConnectionSettings, DatabaseHost, Roots, TlsMode, TlsSettings};
 use super::system::user_file;

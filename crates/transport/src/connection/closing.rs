@@ -7,11 +7,11 @@ use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, ProtocolError
 
 use crate::closed::{Cause, Closed};
 use crate::connection::life::{CloseStyle, EarlierInput, EndAction};
+use crate::connection::pending_line::ClientEvent;
 use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{Connection, ConnectionMut};
 use crate::output::Output;
 use crate::send_error::SendError;
-use crate::worker::client_log::ClientEvent;
 
 /// The number of messages that a Close adds to the output: a control frame does not count as a message.
 const NO_MESSAGES: u32 = 0;

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use crate::connection::ConnectionMut;
+use crate::connection::pending_line::ClientEvent;
 use crate::connection::turn_state::DeferredEvent;
 use crate::output::policy::DroppedMessages;
-use crate::worker::client_log::ClientEvent;
 
 /// While a connection stays congested, the worker notifies its handler of dropped messages at most once in this time.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);

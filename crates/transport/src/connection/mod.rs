@@ -14,6 +14,7 @@ pub(crate) mod deflate_pools;
 pub(crate) mod fragments;
 pub(crate) mod large_buffers;
 pub(crate) mod life;
+pub(crate) mod pending_line;
 pub(crate) mod quota;
 pub(crate) mod rare;
 pub(crate) mod reading;
@@ -35,6 +36,8 @@ use crate::closed::EndLimit;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::deflate_pools::PoolId;
 use crate::connection::life::{Life, OpeningStep, Phase};
+use crate::connection::pending_line::ClientEvent;
+use crate::connection::pending_line::PendingLine;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::rare::RareConnectionState;
 use crate::connection::turn_state::TurnState;
@@ -44,7 +47,6 @@ use crate::options::SocketOptions;
 use crate::output::{Output, PAUSE_OUTPUT_BYTES};
 use crate::send_error::SendError;
 use crate::stream::Stream;
-use crate::worker::client_log::{ClientEvent, PendingLine};
 
 /// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

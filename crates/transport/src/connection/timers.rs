@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::life::{EndAction, PeerProgress, Queues, StalledOutput, Timer};
+use crate::connection::pending_line::ClientEvent;
 use crate::connection::{Connection, ConnectionMut};
-use crate::worker::client_log::ClientEvent;
 
 /// How often the server tries to write to a full socket, because no event reports a small progress.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(30);

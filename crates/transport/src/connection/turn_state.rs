@@ -12,6 +12,7 @@ use crate::budget::{InputBudget, OutputBudget};
 use crate::connection::deadlines::DeadlineQueue;
 use crate::connection::deflate_pools::DeflatePools;
 use crate::connection::large_buffers::LargeBuffers;
+use crate::connection::pending_line::PendingLine;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::Observer;
 use crate::observer::redaction::Redaction;
@@ -19,7 +20,6 @@ use crate::observer::stats::Stats;
 use crate::observer::watch::FrameReporter;
 use crate::output::answers::AnswerBuffer;
 use crate::output::store::OutputStore;
-use crate::worker::client_log::PendingLine;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tracing::{Level, Span};
 
-use crate::connection::life::Timer;
+use crate::connection::pending_line::{ClientEvent, PendingLine};
 use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::observer::limits::log_limit;
@@ -16,28 +16,6 @@ use crate::worker::turn::Turn;
 /// An extension of a mount's HTTP response: the socket id of its client, for the log lines about the response.
 #[derive(Clone, Debug)]
 pub struct ResponseSocketId(pub Arc<String>);
-
-/// A log line that waits until the handler can be asked for the client's socket id.
-pub(crate) struct PendingLine {
-    pub(crate) id: ConnectionId,
-    pub(crate) peer: Option<SocketAddr>,
-    pub(crate) event: ClientEvent,
-}
-
-pub(crate) enum ClientEvent {
-    /// The throttle allows one line a second for each limit.
-    Limit {
-        limit: &'static str,
-        suppressed: u64,
-    },
-    FullOutput {
-        messages: u64,
-    },
-    Timeout(Timer),
-    Violation(String),
-    /// The server has sent its Close. The handler writes this line, if it wants one.
-    Closing,
-}
 
 /// The span for the log lines about a client. Its level is INFO if the subscriber shows that, else WARN. It is never
 /// ERROR, because some subscribers write a line for each span, which must not look like an error.

@@ -8,9 +8,7 @@ use rustls::ClientConfig;
 use rustls::crypto::CryptoProvider;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use wingbeat_base::pem;
-
-use crate::config::Identity;
-use crate::failure::explain;
+use wingbeat_tls::{Identity, explain};
 
 /// The PEM files of a client certificate and its key, and the last pair in them that was usable. Clones share that
 /// pair.
