@@ -7,6 +7,9 @@ use super::{Fault, Project, fault};
 /// Paths that begin with these names are not ours. A page writes other names of the standard library with `std::`.
 const FOREIGN: [&str; 8] = ["my_app", "futures", "std", "process", "Self", "Arc", "Duration", "usize"];
 
+/// The log targets that are not named after a module.
+const OWN_LOG_TARGETS: [&str; 1] = ["wingbeat_channels::users"];
+
 impl Project<'_> {
     pub(super) fn rust_paths(&self, file: &str, document: &Document, code: &str) -> Fault {
         // The changelog must name what is deprecated, which the API docs hide.
@@ -28,13 +31,13 @@ impl Project<'_> {
             || blocks.any(|code| code.split(|char| !is_in_name(char)).any(|name| name == first))
     }
 
-    /// A line of the log names the module that wrote it, which may be private.
+    /// A line of the log usually names the module that wrote it, which may be private.
     fn is_log_target(&self, path: &str) -> bool {
         let Some((name, module)) = path.strip_prefix("wingbeat_").and_then(|path| path.split_once("::")) else {
             return false;
         };
         let module = format!("crates/{}/src/{}", name.replace('_', "-"), module.replace("::", "/"));
-        self.exists(&module) || self.exists(&format!("{module}.rs"))
+        OWN_LOG_TARGETS.contains(&path) || self.exists(&module) || self.exists(&format!("{module}.rs"))
     }
 }
 
