@@ -82,7 +82,7 @@ def next_of(heard, *events):
 def test_the_examples_of_the_guide_reach_a_client():
     guide = (DOCS / "guide/publishing.md").read_text()
     commands = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
-    [error] = re.findall(r"```json\n(.*?)\n```", guide, re.DOTALL)
+    [error] = re.findall(r'```json\n(\{"error".*?)\n```', guide, re.DOTALL)
     with serve() as url:
         heard = join_lobby(url)
         next_of(heard, "presence_state")
