@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio::task::JoinSet;
-use wingbeat_channels::hooks::{self, Extension, Inbox, Lease, LeaseKeeper};
+use wingbeat_channels::hooks::{self, Extension, Inbox, LeaseKeeper};
 use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::Workers;
@@ -97,11 +97,7 @@ impl Extension for NodeRooms {
         }
         if let Some(keeper) = self.cluster.get().map(|cluster| cluster.ownership.keeper.clone()) {
             // When the lease is in doubt or has ended, each room checks whether it must save or end.
-            let wake_rooms = move |lease: &Lease| {
-                if !(planted!(NoSaveInDoubt) && lease.serves()) {
-                    self.for_each(RoomSlot::wake);
-                }
-            };
+            let wake_rooms = move || self.for_each(RoomSlot::wake);
             keeper.start(workers, has_threads, Box::new(wake_rooms));
         }
     }

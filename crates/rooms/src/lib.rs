@@ -72,18 +72,6 @@
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
 #![deny(clippy::disallowed_methods)]
 
-/// Whether the simulation has switched on this deliberate bug, to test that it detects the bug. Always `false` outside
-/// of the simulation's tests.
-macro_rules! planted {
-    ($fault:ident) => {{
-        #[cfg(test)]
-        let is_planted = crate::simulation::PlantedBug::$fault.is_planted();
-        #[cfg(not(test))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-
 mod access;
 mod agenda;
 mod audience;

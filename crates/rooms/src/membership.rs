@@ -310,7 +310,6 @@ fn outcome(answer: Option<RoomAnswer>) -> Outcome {
     match answer {
         Some(RoomAnswer::Outcome(outcome)) => outcome,
         Some(RoomAnswer::Miss { .. }) => ServerRefusal::Unavailable.into(),
-        None if planted!(DeniesUnansweredCall) => ServerRefusal::Unavailable.into(),
         None | Some(RoomAnswer::Entered(..)) => ServerRefusal::NoAnswer.into(),
     }
 }

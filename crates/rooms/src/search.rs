@@ -185,9 +185,6 @@ impl Search {
                     Some(RoomAnswer::Miss { .. }) => {
                         Some(RoomAnswer::Miss { owner: None, call: Some(Call::Serialized(sent)) })
                     }
-                    None if planted!(RepeatsCall) => {
-                        Some(RoomAnswer::Miss { owner: None, call: Some(Call::Serialized(sent)) })
-                    }
                     answer => answer,
                 }
             } else {

@@ -205,7 +205,7 @@ impl LedgerReplica {
                 peer.version = version;
                 peer.is_reporting = is_reporting;
             }
-            LedgerMessage::Update { from, to, entries } if from == self.version || planted!(IgnoresLostUpdate) => {
+            LedgerMessage::Update { from, to, entries } if from == self.version => {
                 let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
                 for entry in entries {
                     self.apply(entry);
@@ -226,10 +226,8 @@ impl LedgerReplica {
                 if !is_next_part || version <= self.version {
                     return LedgerEffect::None;
                 }
-                if !planted!(CopiesNoTime) {
-                    let of_copy = newest_micros.or_else(|| entries.iter().filter_map(LedgerEntry::micros).max());
-                    self.newest_micros = self.newest_micros.max(of_copy);
-                }
+                let of_copy = newest_micros.or_else(|| entries.iter().filter_map(LedgerEntry::micros).max());
+                self.newest_micros = self.newest_micros.max(of_copy);
                 for entry in entries {
                     copy.ledger.apply(entry);
                 }

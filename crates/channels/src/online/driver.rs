@@ -72,7 +72,7 @@ impl OnlineDriver {
             let Some(OnlineLink { election, .. }) = service.link.get() else { return pending().await };
             // `keep` calls its argument when the lease is in doubt. That is not needed here, because each tick checks
             // the lease.
-            tokio::join!(election.keeper.keep(|_| {}), election.run())
+            tokio::join!(election.keeper.keep(|| {}), election.run())
         };
         tokio::select! {
             biased;

@@ -30,17 +30,6 @@
 //
 // `node` joins the parts that do no IO. The `driver` runs its `steps` in a server, and the `simulation` in tests.
 
-/// Whether the simulation has switched on this deliberate bug. Always `false` outside of tests.
-macro_rules! planted {
-    ($bug:ident) => {{
-        #[cfg(test)]
-        let is_planted = crate::online::simulation::OnlineBug::$bug.is_planted();
-        #[cfg(not(test))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-
 mod calls;
 mod change;
 mod clock;

@@ -185,8 +185,6 @@ impl OnlineNode {
 
         self.watch_broker(standing.lease);
         let complete_until = self.lease.and(self.connected.complete_until(self.now));
-        // `planted!` switches on a deliberate bug, to check that the simulation finds it. It is `false` outside tests.
-        let complete_until = if planted!(IgnoresLateNodes) { Some(self.now) } else { complete_until };
         self.update_role(standing.generation, complete_until);
 
         if let ReportingRole::Reporting(reporting) = &mut self.role
@@ -278,7 +276,7 @@ impl OnlineNode {
         // Another lease than at the last tick means that there was an outage in between.
         self.lease = lease.filter(|lease| self.lease.is_none_or(|last| last == *lease));
         if self.lease.is_none() {
-            let is_starting = (self.now < START_WITHIN && !self.is_ready) || planted!(HurriesAfterOutage);
+            let is_starting = self.now < START_WITHIN && !self.is_ready;
             self.settled_from = self.now + if is_starting { LISTEN_FOR } else { LEASE_DURATION };
         } else if (self.copies.has_begun() || self.now >= self.settled_from) && !self.copies.is_behind() {
             self.is_ready = true;

@@ -6,8 +6,8 @@
 //! topics. Within a topic, a client must get exactly the messages between the start and the end of its join.
 //!
 //! A seed determines the whole schedule: `DELIVERY_SEED=n` runs only the schedule with this seed, and
-//! `DELIVERY_SCHEDULES=n` runs n schedules. Each [`OrderFault`] breaks the order on purpose, and the simulation must
-//! notice it.
+//! `DELIVERY_SCHEDULES=n` runs n schedules. The patches `xtask/planted/delivery-*` break the order on purpose, to prove
+//! that the simulation notices.
 
 mod application;
 mod client;
@@ -25,7 +25,6 @@ use crate::config::Config;
 use crate::endpoint::Endpoint;
 use crate::history::History;
 use crate::testing::TestEndpoint;
-use crate::worker::post::planted::{OrderFault, PLANTED};
 use application::IndexedSocket;
 use client::OrderClient;
 use world::{CLIENTS, OrderWorld, SimulatedTopic};
@@ -93,24 +92,4 @@ fn each_client_gets_its_messages_in_the_order_in_which_they_were_made() {
     }
     let reached: BTreeSet<_> = (0..env("DELIVERY_SCHEDULES").unwrap_or(SCHEDULES)).flat_map(run).collect();
     assert_eq!(reached, BTreeSet::from(CASES));
-}
-
-#[test]
-fn each_mistake_in_the_order_is_noticed() {
-    for fault in [
-        OrderFault::BroadcastOvertakesInbox,
-        OrderFault::HistoryOvertakesInbox,
-        OrderFault::SnapshotOvertakesInbox,
-        OrderFault::ChangeOvertakesInbox,
-        OrderFault::PushOvertakesInbox,
-        OrderFault::EndOvertakesInbox,
-        OrderFault::HistoryMergesPastOthers,
-    ] {
-        PLANTED.set(Some(fault));
-        let found = (0..SCHEDULES).find_map(|seed| Some((seed, run_on_own_runtime(seed).err()?)));
-        PLANTED.set(None);
-        let (seed, broken) = found.unwrap_or_else(|| panic!("no schedule notices {fault:?}"));
-        println!("{fault:?}, DELIVERY_SEED={seed}: {broken}");
-        run_on_own_runtime(seed).expect("the schedule breaks no rule without the fault");
-    }
 }

@@ -12,7 +12,6 @@ use wingbeat_phoenix::{Payload, Topic};
 use crate::handle::EndpointHandle;
 use crate::hooks::{self, Recipient};
 use crate::reason::Reason;
-use crate::worker::post::planted::PLANTED;
 
 pub(super) const CLIENTS: usize = 3;
 
@@ -85,12 +84,7 @@ impl OrderWorld {
                 self.act(endpoint);
                 continue;
             }
-            let planted = PLANTED.get();
-            let act = || {
-                PLANTED.set(planted);
-                self.act(endpoint);
-            };
-            thread::scope(|scope| drop(scope.spawn(act)));
+            thread::scope(|scope| drop(scope.spawn(|| self.act(endpoint))));
         }
     }
 

@@ -96,8 +96,7 @@ pub(super) fn event(workers: &Workers, worker: WorkerId, event: WorkerEvent) -> 
 #[inline]
 fn shared_event(workers: &Workers, worker: WorkerId, event: WorkerEvent, receivers: usize) -> Result<(), SendError> {
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
-    // `planted` lets tests break the rule on purpose. Outside tests it returns `None`.
-    match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
+    match rule(&event) {
         (order @ (EventOrder::BehindInbox | EventOrder::BeforeInput), when_full) => {
             let is_refusable = matches!(when_full, WhenInboxFull::Refuse);
             workers.deliver_in_order(worker, event.memory_bytes() / receivers, is_refusable, job(event))?;
@@ -198,7 +197,7 @@ impl Poster {
         let mut newest = histories.newest.lock();
         let others = histories.others.load(Ordering::Acquire);
         let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
-        let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.others == others);
+        let may_merge = is_other_thread && newest.others == others;
         // If the newest event still waits in the inbox and has space, extend it instead of posting another.
         if may_merge
             && waiting.newest <= newest.limit
@@ -315,61 +314,4 @@ pub(crate) fn info(connection: &ConnectionHandle, command: impl Any + Send) -> R
 /// once. A worker that has ended drops the command.
 pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
     let _ = connection.info_always(command);
-}
-
-/// The simulation uses this module to break the order of events on purpose. Outside tests, it changes nothing.
-#[cfg(not(test))]
-mod planted {
-    use super::{EventOrder, WhenInboxFull, WorkerEvent};
-
-    pub(super) fn rule(_: &WorkerEvent) -> Option<(EventOrder, WhenInboxFull)> {
-        None
-    }
-
-    pub(super) fn may_merge() -> Option<bool> {
-        None
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod planted {
-    //! Deliberate mistakes in the order of events, which the simulation must notice.
-
-    use std::cell::Cell;
-
-    use super::{EventOrder, WhenInboxFull, WorkerEvent};
-
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) enum OrderFault {
-        BroadcastOvertakesInbox,
-        HistoryOvertakesInbox,
-        SnapshotOvertakesInbox,
-        ChangeOvertakesInbox,
-        PushOvertakesInbox,
-        EndOvertakesInbox,
-        /// One `WorkerEvent::History` delivers several messages, although other events were posted between these
-        /// messages.
-        HistoryMergesPastOthers,
-    }
-
-    thread_local! {
-        pub(crate) static PLANTED: Cell<Option<OrderFault>> = const { Cell::new(None) };
-    }
-
-    pub(super) fn rule(event: &WorkerEvent) -> Option<(EventOrder, WhenInboxFull)> {
-        let overtakes = matches!(
-            (PLANTED.get()?, event),
-            (OrderFault::BroadcastOvertakesInbox, WorkerEvent::Broadcast(..) | WorkerEvent::Removal(..))
-                | (OrderFault::HistoryOvertakesInbox, WorkerEvent::History(..))
-                | (OrderFault::SnapshotOvertakesInbox, WorkerEvent::Snapshot(..))
-                | (OrderFault::ChangeOvertakesInbox, WorkerEvent::Change(..))
-                | (OrderFault::PushOvertakesInbox, WorkerEvent::Push(..))
-                | (OrderFault::EndOvertakesInbox, WorkerEvent::End(..))
-        );
-        overtakes.then_some((EventOrder::Next, WhenInboxFull::Accept))
-    }
-
-    pub(super) fn may_merge() -> Option<bool> {
-        (PLANTED.get()? == OrderFault::HistoryMergesPastOthers).then_some(true)
-    }
 }

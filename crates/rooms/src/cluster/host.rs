@@ -246,9 +246,6 @@ impl EnvelopeHandler<'_> {
         self.cluster.guest.end_session(session);
         self.running_calls.end_session(session);
         let Some(members) = self.members.remove(&session) else { return };
-        if planted!(KeepsGhosts) {
-            return;
-        }
         for (member, hosted) in members {
             self.leave(&hosted.topic, member);
         }

@@ -80,8 +80,7 @@ impl OwnershipRequests {
             LeaseState::BrokerAway => return Err(NotGranted::BrokerAway),
         };
         let counted = lease.count_room();
-        let may_acquire = if planted!(IgnoresEpoch) { lease.serves() } else { lease.may_claim() };
-        if !may_acquire || !is_wanted() {
+        if !lease.may_claim() || !is_wanted() {
             return Err(NotGranted::NotYet);
         }
         let (result, acquired) = match self.keeper.claim(&lease, topic).await {
@@ -109,9 +108,6 @@ impl OwnershipRequests {
                 return;
             }
             let Err(error) = self.keeper.release(&topic, generation).await else { return };
-            if planted!(GivesUpRelease) {
-                return;
-            }
             drop(permit);
             self.log_failure("release", &topic, &error);
             sleep(RETRY_DELAY).await;

@@ -131,7 +131,6 @@ impl EnvelopeHandler<'_> {
             held.begin_call(id, deadline);
             match slot.post(request) {
                 OfferResult::Queued(ticket) => self.queued.push(QueuedRequest { deadline, slot, ticket }),
-                OfferResult::Refused if planted!(RunsCallsAfterRefusal) => {}
                 // No later call may run after a skipped one, unless the application has set its own limit for calls.
                 OfferResult::Refused if !slot.kind.options.has_own_call_limit => held.stop(),
                 OfferResult::Started | OfferResult::Refused => {}

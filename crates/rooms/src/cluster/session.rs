@@ -88,10 +88,9 @@ impl WireSession {
         match head.message {
             WireMessage::Reset => return SequenceCheck::MustEnd,
             _ if number <= self.received => return SequenceCheck::Seen,
-            WireMessage::Heartbeat if planted!(IgnoresHeartbeatNumber) => return SequenceCheck::Seen,
             // The heartbeat repeats the number of a message that has not arrived.
             WireMessage::Heartbeat => return SequenceCheck::MustEnd,
-            _ if number > self.received + 1 && !planted!(IgnoresLostMessage) => return SequenceCheck::MustEnd,
+            _ if number > self.received + 1 => return SequenceCheck::MustEnd,
             _ => self.received = number,
         }
 

@@ -42,7 +42,6 @@ pub(super) async fn run<T>(
     guard(callback, move |waited| {
         let limit = if node.is_draining() { options.timeout } else { options.timeout.max(TIME_LIMIT) };
         match tenure {
-            _ if planted!(WaitsForCallback) => None,
             Some(tenure) if !tenure.lease.serves() => Some(Interruption::LeaseLost),
             _ => (waited >= limit).then_some(Interruption::Hung),
         }

@@ -2,7 +2,7 @@
 //!
 //! In a cluster, a node first *acquires* the room at the broker, and then owns it for as long as the node's *lease*
 //! lasts. Each load has a greater *generation* number than the one before. To *miss* a request is to tell its caller
-//! that it has not run, and may be tried again. `planted!` marks a deliberate bug that only tests can switch on.
+//! that it has not run, and may be tried again.
 
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -163,7 +163,7 @@ impl Runner {
 
     /// Saves the room, and sends the replies that wait for the save.
     pub(super) async fn save(&mut self) -> Result<SaveOutcome, RoomEnd> {
-        if self.slot.is_superseded() || (planted!(NoSaveInDrain) && self.node.is_draining()) {
+        if self.slot.is_superseded() {
             return Err(RoomEnd::Lost);
         }
         let saved = callback::run_store(self.instance.save()).await;
@@ -229,9 +229,7 @@ impl Runner {
     /// The first step of `finish`: cancels the room's tasks, and misses `next` and all waiting requests.
     fn stop_serving(&mut self, end: RoomEnd, next: Option<Work>) {
         // A callback that was cancelled may have changed the room.
-        if !planted!(ForgetsCancelledCallback) {
-            self.note_change();
-        }
+        self.note_change();
 
         // Dropping the agenda cancels the room's tasks.
         let audience = self.instance.audience();

@@ -147,7 +147,6 @@ impl Runner {
             // Check the timer before each request: its alarm may not have fired yet, and no call may run before a timer
             // that is due.
             if self.has_due_agenda()
-                && !(planted!(WaitsForAlarm) && is_request)
                 && let Err(end) = Box::pin(self.run_timer(is_request)).await
             {
                 return Box::pin(self.finish(end, Some(work))).await;

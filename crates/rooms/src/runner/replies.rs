@@ -30,7 +30,7 @@ impl Runner {
 
     /// Whether a reply would report a state that has to be saved first.
     pub(super) fn must_save_first(&self) -> bool {
-        self.slot.kind.options.saves_before_reply && self.schedule.is_changed() && !planted!(RepliesBeforeSave)
+        self.slot.kind.options.saves_before_reply && self.schedule.is_changed()
     }
 
     /// Returns `NotSaved` if a reply needs a save, and the last save has failed. Another save for each caller would

@@ -24,10 +24,10 @@ impl Runner {
             RoomRequest::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
             // A member's call was dropped from the queue, so the member must join again. Its later calls may depend on
             // the dropped call, and its client must learn that the call has not run.
-            RoomRequest::Withdrawn(Some(id)) if !planted!(IgnoresWithdrawnCall) => {
+            RoomRequest::Withdrawn(Some(id)) => {
                 self.instance.audience().kick(id, None);
             }
-            RoomRequest::Withdrawn(_) => {}
+            RoomRequest::Withdrawn(None) => {}
             RoomRequest::Update(update) => {
                 self.run_callback(|room| room.update(update)).await?;
                 self.note_change();
@@ -60,10 +60,6 @@ impl Runner {
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
         let reply = RoomReply::OfCall { outcome, sent_bytes: self.instance.audience().sent_bytes };
-        if planted!(ConfirmsRetryAtOnce) && !self.instance.audience().is_changing {
-            caller.reply(reply, self.refusal_without_lease());
-            return Ok(());
-        }
         self.note_change();
         self.reply(caller, reply);
         Ok(())
@@ -93,7 +89,7 @@ impl Runner {
             // The node has lost the room meanwhile, so the client must join at the next owner.
             _ if !self.serves() => RoomRequest::Join(attendee, caller).miss(None),
             Ok(snapshot) => {
-                let is_unsaved = self.must_save_first() && !planted!(SendsUnsavedSnapshot);
+                let is_unsaved = self.must_save_first();
                 if let Some(reply) = self.instance.audience().add(attendee, snapshot, is_unsaved) {
                     self.reply(caller, reply);
                 }

@@ -1,7 +1,7 @@
 //! Runs whole endpoints with rooms in one thread, each with its own runtime and clock. Only their surroundings are
 //! simulated: the network, the broker, the store and the clients. All of these fail, and nodes are paused, killed,
-//! drained and started. No [`RoomRule`] may be broken. Each [`PlantedBug`] breaks a rule on purpose, and the simulation
-//! must detect that.
+//! drained and started. No [`RoomRule`](truth::RoomRule) may be broken. The patches `xtask/planted/rooms-*` break these
+//! rules on purpose, to prove that the simulation notices.
 //!
 //! A schedule is one random sequence of events, which its seed determines completely. `ROOMS_SCHEDULES=n` runs n
 //! schedules. `ROOMS_SEED=n` runs only the schedule with this seed, and prints its log.
@@ -16,10 +16,9 @@ mod store;
 mod truth;
 mod world;
 
-use std::cell::Cell;
 use std::hash::Hasher as _;
 
-use truth::{BrokenRule, CaseCounts, RoomRule};
+use truth::{BrokenRule, CaseCounts};
 pub(crate) use world::seeded_u64;
 
 const SCHEDULES: u64 = 200;
@@ -84,59 +83,6 @@ const CASES_WITH_CALLS_AHEAD: &[&str] = &[
     "calls ahead: a filter refuses a call",
 ];
 
-/// A mistake that `planted!` switches on in the server's code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PlantedBug {
-    /// A node relies on its lease for longer than the broker keeps it.
-    ServesPastLease,
-    /// A node acquires rooms right after the broker has lost its data.
-    IgnoresEpoch,
-    /// A session goes on after a lost message.
-    IgnoresLostMessage,
-    /// A session goes on although a heartbeat shows that its last message was lost.
-    IgnoresHeartbeatNumber,
-    /// A reply does not wait for the save, although the options say so.
-    RepliesBeforeSave,
-    /// A call that changes nothing, such as a retry, is answered although earlier changes are not saved.
-    ConfirmsRetryAtOnce,
-    /// The snapshot for a member on another node does not wait for the save.
-    SendsUnsavedSnapshot,
-    /// The changes that a cancelled callback has made are not saved.
-    ForgetsCancelledCallback,
-    /// A timer that is due runs only when its alarm has rung.
-    WaitsForAlarm,
-    /// A drain ends rooms without a save.
-    NoSaveInDrain,
-    /// The call of a route is sent again when its session has ended.
-    RepeatsCall,
-    /// A call without an answer is refused as if it had not run.
-    DeniesUnansweredCall,
-    /// The members of a session stay in their rooms when it ends.
-    KeepsGhosts,
-    /// Rooms delay their saves for the usual time, although renewals of the lease fail.
-    NoSaveInDoubt,
-    /// If the broker fails to release a room, the node does not try again.
-    GivesUpRelease,
-    /// A callback may wait for ever.
-    WaitsForCallback,
-    /// A member's later calls run after one was withdrawn.
-    IgnoresWithdrawnCall,
-    /// A broadcast overtakes the earlier messages of its room that are still in the session's send queue.
-    BroadcastOvertakes,
-    /// The owner runs the calls that a member has sent ahead, although the room's queue has refused the one before.
-    RunsCallsAfterRefusal,
-}
-
-thread_local! {
-    static PLANTED: Cell<Option<PlantedBug>> = const { Cell::new(None) };
-}
-
-impl PlantedBug {
-    pub(crate) fn is_planted(self) -> bool {
-        PLANTED.get() == Some(self)
-    }
-}
-
 fn env(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("expected a number in {name}, got {text:?}")))
@@ -196,77 +142,6 @@ fn faults_hit_members_that_have_several_calls_under_way() {
         }
     }
     panic!("no schedule reaches {missed:?}");
-}
-
-/// Switches on `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand
-/// schedules, so only `cargo xtask test --all` searches for them.
-fn assert_noticed(fault: PlantedBug, rule: RoomRule) {
-    PLANTED.set(Some(fault));
-    let found = (0..10_000).find(|seed| matches!(script::run(*seed), Err(BrokenRule(broken, _)) if broken == rule));
-    PLANTED.set(None);
-    let seed = found.unwrap_or_else(|| panic!("{fault:?} does not break {rule:?} in any schedule"));
-    script::run(seed).expect("the schedule breaks no rule without the fault");
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_second_owner_is_noticed() {
-    assert_noticed(PlantedBug::ServesPastLease, RoomRule::OneOwner);
-    assert_noticed(PlantedBug::IgnoresEpoch, RoomRule::OneOwner);
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_wrong_view_is_noticed() {
-    assert_noticed(PlantedBug::IgnoresLostMessage, RoomRule::View);
-    assert_noticed(PlantedBug::IgnoresHeartbeatNumber, RoomRule::View);
-    assert_noticed(PlantedBug::BroadcastOvertakes, RoomRule::View);
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_lost_change_is_noticed() {
-    assert_noticed(PlantedBug::RepliesBeforeSave, RoomRule::Saved);
-    assert_noticed(PlantedBug::NoSaveInDrain, RoomRule::Saved);
-    assert_noticed(PlantedBug::NoSaveInDoubt, RoomRule::Saved);
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_reply_that_reports_an_unsaved_change_is_noticed() {
-    assert_noticed(PlantedBug::ConfirmsRetryAtOnce, RoomRule::Saved);
-    assert_noticed(PlantedBug::SendsUnsavedSnapshot, RoomRule::Saved);
-}
-
-#[test]
-fn a_hung_callback_without_a_save_is_noticed() {
-    assert_noticed(PlantedBug::ForgetsCancelledCallback, RoomRule::Saved);
-}
-
-#[test]
-fn a_call_that_gets_past_the_timer_is_noticed() {
-    assert_noticed(PlantedBug::WaitsForAlarm, RoomRule::Timer);
-}
-
-#[test]
-fn a_call_that_runs_too_often_is_noticed() {
-    assert_noticed(PlantedBug::RepeatsCall, RoomRule::AtMostOnce);
-    assert_noticed(PlantedBug::DeniesUnansweredCall, RoomRule::AtMostOnce);
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_hole_in_the_calls_of_a_member_is_noticed() {
-    assert_noticed(PlantedBug::IgnoresWithdrawnCall, RoomRule::NoSkippedCall);
-    assert_noticed(PlantedBug::RunsCallsAfterRefusal, RoomRule::NoSkippedCall);
-}
-
-#[test]
-#[ignore = "searches for a rare schedule"]
-fn a_member_or_room_that_stays_for_ever_is_noticed() {
-    assert_noticed(PlantedBug::KeepsGhosts, RoomRule::Recovery);
-    assert_noticed(PlantedBug::GivesUpRelease, RoomRule::Recovery);
-    assert_noticed(PlantedBug::WaitsForCallback, RoomRule::Recovery);
 }
 
 #[test]

@@ -63,7 +63,6 @@ impl Adapter for FaultyAdapter {
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        let duration = if planted!(ServesPastLease) { duration / 2 } else { duration };
         Some(Arc::new(BrokerClient { node: self.node, duration: duration.as_millis() as u64 }))
     }
 }

@@ -65,7 +65,7 @@ impl LeaseKeeper {
     }
 
     /// Keeps a lease until the workers end. Calls `wake` whenever the lease is in doubt, or has ended.
-    pub fn start(self: Arc<Self>, workers: &Workers, has_threads: bool, wake: Box<dyn Fn(&Lease) + Send + Sync>) {
+    pub fn start(self: Arc<Self>, workers: &Workers, has_threads: bool, wake: Box<dyn Fn() + Send + Sync>) {
         let work = Box::pin(async move { match self.keep(wake).await {} });
         background::start_with_workers(workers, has_threads.then_some("wingbeat-lease"), work);
     }
@@ -102,7 +102,7 @@ impl LeaseKeeper {
     }
 
     /// As [`start`](Self::start), for as long as the caller polls it.
-    pub(crate) async fn keep(&self, wake: impl Fn(&Lease)) -> Infallible {
+    pub(crate) async fn keep(&self, wake: impl Fn()) -> Infallible {
         let purpose = self.purpose;
         let mut known_epoch = None;
         let mut acquires_from = Instant::now();
@@ -145,7 +145,7 @@ impl LeaseKeeper {
                 never = wake_in_doubt(&lease, &wake) => match never {},
             };
             lease.give_up();
-            wake(&lease);
+            wake();
             self.end(&lease).await;
         }
     }
@@ -244,12 +244,12 @@ async fn request<T>(call: impl Future<Output = Result<T, AdapterError>>) -> Resu
 }
 
 /// Calls `wake` whenever a renewal is overdue, so that rooms save their changes before the lease expires.
-async fn wake_in_doubt(lease: &Lease, wake: impl Fn(&Lease)) -> Infallible {
+async fn wake_in_doubt(lease: &Lease, wake: impl Fn()) -> Infallible {
     loop {
         let from = lease.in_doubt_from();
         sleep_until(from).await;
         if lease.is_in_doubt() {
-            wake(lease);
+            wake();
         }
         // Waits for the next successful renewal. Polling `is_in_doubt` could miss it: after a slow renewal, that
         // function is `false` for only a moment.
@@ -329,7 +329,7 @@ mod tests {
         let broker = Arc::new(SlowStart { outage: at(outage.start)..at(outage.end) });
         let keeper = LeaseKeeper::new("rooms", broker.clone(), broker);
         let wakes = Mutex::new(0);
-        let _ = timeout(2 * LEASE_DURATION, keeper.keep(|_| *wakes.lock() += 1)).await;
+        let _ = timeout(2 * LEASE_DURATION, keeper.keep(|| *wakes.lock() += 1)).await;
         wakes.into_inner()
     }
 

@@ -32,4 +32,4 @@ pub(super) mod strays;
 pub(super) mod unkept;
 mod unread;
 pub(super) mod upkeep;
-pub(super) mod write_plan;
+mod write_plan;

@@ -97,7 +97,7 @@ pub(crate) struct Outbox<C> {
     control_call: PendingCall<C>,
     /// The id of a [loss report](LogMessage::loss_report) that the broker has not confirmed yet. The node retries
     /// it without a time limit.
-    pub(in crate::history) loss_report: Option<u64>,
+    loss_report: Option<u64>,
     /// The next control message, until it becomes an entry in `control_call`.
     control: Option<Vec<LogMessage>>,
     /// Whether the last call held a message for other nodes, so that broadcasts go next.

@@ -28,6 +28,8 @@ pub(super) struct HistoryBroker {
     pub(super) free_bytes: Option<usize>,
     /// Whether a full broker refuses even the entries that free space, as NATS does.
     pub(super) refuses_control: bool,
+    /// Whether each call with a control message fails, so that the log looks like that of an older release.
+    pub(super) loses_control: bool,
 }
 
 /// The broker's counts of cut connections and emptied logs at a node's last read. A read fails if they have changed.
@@ -45,7 +47,7 @@ impl HistoryBroker {
         limits: Option<LogLimits>,
         world: &mut HistoryWorld,
     ) -> Option<Vec<bool>> {
-        if self.is_away {
+        if self.is_away || (self.loses_control && entries[0].frees_space) {
             return None;
         }
         let taken = &entries[..=world.random.index(entries.len())];

@@ -134,16 +134,10 @@ fn the_log_always_has_every_revocation_and_each_wait_ends() {
 }
 
 #[test]
-fn each_rule_is_needed() {
+fn a_size_limit_that_spares_no_entries_is_noticed() {
     let connection = connection();
-    // To save time, each search begins at a schedule that has noticed the fault before.
-    for (fault, first) in [
-        (HistoryFault::NeverRenews, 0),
-        (HistoryFault::OvertakesRenewal, 70),
-        (HistoryFault::WritesBlindly, 21),
-        (HistoryFault::SparesNothing, 37),
-    ] {
-        let is_noticed = |seed| run(seed, Some(fault), connection).is_err_and(|broken| broken.contains("lacks"));
-        assert!((first..first + 300).any(is_noticed), "nobody notices {fault:?}");
-    }
+    let is_noticed =
+        |seed| run(seed, Some(HistoryFault::SparesNothing), connection).is_err_and(|it| it.contains("lacks"));
+    // To save time, the search begins at a schedule that has noticed the fault before.
+    assert!((37..337).any(is_noticed));
 }

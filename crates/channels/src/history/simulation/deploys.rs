@@ -139,9 +139,11 @@ fn run(seed: u64, fault: Option<HistoryFault>) -> Result<(), String> {
 fn a_new_node_answers_as_one_that_has_run_all_the_time() {
     let seeds = env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 20, |it| it..it + 1);
     seeds.for_each(|seed| run(seed, None).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
-    for fault in [HistoryFault::NoControlMessages, HistoryFault::TrimsTooFar] {
-        assert!((0..SCHEDULES).any(|seed| run(seed, Some(fault)).is_err()), "nobody notices {fault:?}");
-    }
+}
+
+#[test]
+fn a_trim_beyond_the_checkpoint_is_noticed() {
+    assert!((0..SCHEDULES).any(|seed| run(seed, Some(HistoryFault::TrimsTooFar)).is_err()));
 }
 
 #[test]
@@ -263,14 +265,15 @@ fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_bid_that_has_l
 
 #[test]
 fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
-    let world = &mut HistoryWorld::new(0, Some(HistoryFault::NoControlMessages), connection());
+    let world = &mut HistoryWorld::new(0, None, connection());
     world.has_faults = false;
     let mut cluster = DeployCluster::new(world);
+    cluster.broker.loses_control = true;
     cluster.rest(world);
     (0..STEPS).for_each(|_| cluster.step(world));
     cluster.rest(world);
     cluster.broker.keep_bytes(cluster.history.max_bytes * 2);
-    world.fault = None;
+    cluster.broker.loses_control = false;
     cluster.nodes = vec![new_node(cluster.history, world)];
     cluster.rest(world);
     assert!(cluster.nodes[0].is_ready() && world.reach.checkpoint_bytes == 0);

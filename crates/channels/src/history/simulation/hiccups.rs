@@ -135,7 +135,6 @@ fn each_rule_is_needed() {
     for (fault, expected) in [
         (HistoryFault::ForgetsRevocations, "accepts a token that it has refused"),
         (HistoryFault::ExpectsDuplicates, "have caused a gap"),
-        (HistoryFault::NoControlMessages, "the log lacks a revocation"),
         (HistoryFault::NoLateLogout, "stays open"),
     ] {
         let is_noticed = |seed| run(seed, Some(fault), connection).is_err_and(|broken| broken.contains(expected));

@@ -1,13 +1,11 @@
 //! Carries out the steps of a [`LogNode`] on the simulated broker, as `cluster/driver` does on a real one. It decides
-//! nothing, except where the schedule has a planted [`HistoryFault`].
+//! nothing, except where the schedule has a [`HistoryFault`].
 
 use wingbeat_phoenix::events;
 
 use super::node::{REVOKE_FOR, SentMessage};
 use super::*;
 use crate::history::revocations::Revocations;
-use crate::history::shared_log::checkpoints::WritePermit;
-use crate::history::shared_log::write_plan::{WritePlan, WriterView};
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,8 +21,6 @@ pub(super) struct BrokerLink {
     pub(super) waiting: Option<(ReadStep, Instant)>,
     /// Whether the current or the next read fails.
     is_interrupted: bool,
-    /// The offset of the first entry that the node has read.
-    first_read: Option<u64>,
 }
 
 /// The cluster as one node sees it at one moment.
@@ -152,11 +148,7 @@ impl HistoryNode {
 
     fn poll_append(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> AppendStep<SentMessage> {
         let mut random = SeededRandom::new(world.random.next_u64());
-        let cluster = self.cluster(broker, world);
-        let now = world.moment();
-        let Some(fault) = world.fault else { return self.log.poll_append(&cluster, now, || random.next_u64()) };
-        let view = self.log.poll_writer_view(&cluster, now.instant);
-        self.log.follow_plan(spoilt_plan(&self.feed, view, fault, now), now, || random.next_u64())
+        self.log.poll_append(&self.cluster(broker, world), world.moment(), || random.next_u64())
     }
 
     fn confirm(&mut self, mut are_new: Vec<bool>, world: &mut HistoryWorld) {
@@ -209,7 +201,6 @@ impl HistoryNode {
                     return false;
                 }
                 Some(entries) => {
-                    self.link.first_read = self.link.first_read.or(entries.first().map(|entry| entry.offset));
                     let read = |entry| if self.is_old { of_newer_release(entry) } else { entry };
                     ReadAnswer::Entries(entries.into_iter().map(read).collect())
                 }
@@ -223,10 +214,6 @@ impl HistoryNode {
     fn poll_read(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> ReadStep {
         let random = world.random.next_u64();
         let step = self.log.poll_read(&self.cluster(broker, world), world.moment(), || random);
-        let lacks_overlap = || broker.bounds().map(|bounds| bounds.last) < self.link.first_read;
-        if world.has(HistoryFault::NoLossReport) || (world.has(HistoryFault::ReportNeedsOverlap) && lacks_overlap()) {
-            self.log.outbox().lock().loss_report = None;
-        }
         for _ in self.log.take_losses() {
             self.losses += 1;
             if world.has(HistoryFault::ForgetsRevocations) {
@@ -247,33 +234,6 @@ impl HistoryNode {
             self.logouts.get_mut().extend(outcome.removals.into_iter().map(|key| key.user));
         }
         self.post_events();
-    }
-}
-
-/// The plan of the server, with the planted `fault`.
-fn spoilt_plan(feed: &Feed, view: WriterView, fault: HistoryFault, now: Moment) -> WritePlan {
-    let unheld = || WritePlan {
-        view,
-        permit: WritePermit::Broadcasts,
-        limits: Some(LogLimits { keep_from: None, ..feed.log_limits(0, now) }),
-        batch_bytes: view.max_entry_bytes,
-    };
-    let of_histories = || match feed.state().checkpoints.is_overdue(now.instant) {
-        true => WritePermit::Checkpoints,
-        false => WritePermit::Broadcasts,
-    };
-    let view = match fault {
-        HistoryFault::NeverRenews if view.knows_log => return WritePlan { permit: of_histories(), ..unheld() },
-        HistoryFault::WritesBlindly => WriterView { unread_bytes: 0, ..view },
-        HistoryFault::NoControlMessages => WriterView { writes_control: false, ..view },
-        _ => view,
-    };
-    let plan = WritePlan::new(feed, view, now);
-    match (fault, plan.permit) {
-        _ if !view.knows_log => plan,
-        (HistoryFault::NeverHolds, _) => unheld(),
-        (HistoryFault::OvertakesRenewal, WritePermit::Revocations) => WritePlan { permit: of_histories(), ..plan },
-        _ => plan,
     }
 }
 

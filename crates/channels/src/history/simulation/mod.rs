@@ -6,7 +6,7 @@
 //! Each client must get each message of its topic once and in order, or be told of a gap, at the latest [`QUIET`] after
 //! the last fault. A seed determines the whole schedule: `HISTORY_SEED=n` runs only the schedule with this seed,
 //! `HISTORY_SCHEDULES=n` runs n schedules. Each [`HistoryFault`] breaks one rule on purpose, and the simulation must
-//! notice it.
+//! notice it. The patches `xtask/planted/history-*` do the same within the state machines.
 
 mod broker;
 mod client;
@@ -71,12 +71,8 @@ enum HistoryFault {
     NoGapShares,
     /// A replay is not resumed when its client has read.
     NeverDrains,
-    /// A node does not tell the others of entries that the log has lost.
-    NoLossReport,
     /// A worker does not move past the messages that it has skipped before it answers a client.
     NoCatchUp,
-    /// No node appends checkpoints or lost revocations. Only [`deploys`] and [`hiccups`] forbid what follows.
-    NoControlMessages,
     /// A node trims the log beyond its checkpoint. Only [`deploys`] forbids the resulting gaps.
     TrimsTooFar,
     /// A node forgets its revocations together with its histories. [`hiccups`] tries this fault and the next two.
@@ -85,25 +81,15 @@ enum HistoryFault {
     ExpectsDuplicates,
     /// A node closes no sockets when it learns of a revocation late.
     NoLateLogout,
-    /// Broadcasts do not wait for an overdue checkpoint. [`space`] tries this fault.
-    NeverHolds,
-    /// Only checkpoints carry revocations forward. [`crashes`] tries this fault and the next three.
-    NeverRenews,
-    /// The size limit of an append spares no entries.
+    /// The size limit of an append spares no entries. [`crashes`] tries this fault.
     SparesNothing,
-    /// Other entries do not wait for the new copies of revocations.
-    OvertakesRenewal,
-    /// A node appends however far its reader is behind.
-    WritesBlindly,
-    /// A node reports a loss only if the log still has an entry that it has read. [`space`] tries this and the next.
-    ReportNeedsOverlap,
-    /// The histories of stopped nodes count in a full broker, too.
+    /// The histories of stopped nodes count in a full broker, too. [`space`] tries this fault.
     CountsStoppedNodes,
     /// A node that stops only asks for the log's bounds. [`stops`] tries this fault.
     TrustsBounds,
 }
 
-const FAULTS: [HistoryFault; 11] = [
+const FAULTS: [HistoryFault; 10] = [
     HistoryFault::ForgetsAuthor,
     HistoryFault::EagerHeartbeat,
     HistoryFault::HidesGap,
@@ -113,7 +99,6 @@ const FAULTS: [HistoryFault; 11] = [
     HistoryFault::NoTimer,
     HistoryFault::NoGapShares,
     HistoryFault::NeverDrains,
-    HistoryFault::NoLossReport,
     HistoryFault::NoCatchUp,
 ];
 

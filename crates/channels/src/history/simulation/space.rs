@@ -153,10 +153,10 @@ fn a_log_that_exceeds_a_new_share_is_compacted_before_it_is_cut() {
     let mut cluster = SmallCluster::new(1, History::new().with_max_messages(2), None);
     cluster.send(400);
     cluster.broker.capacity.broker_bytes = Some(BROKER_BYTES);
-    cluster.world.fault = Some(HistoryFault::NoControlMessages);
+    cluster.broker.loses_control = true;
     cluster.check_restart();
     cluster.send(1);
-    cluster.world.fault = None;
+    cluster.broker.loses_control = false;
     cluster.check_restart();
     cluster.rest(10);
     assert!(cluster.broker.bytes() < BROKER_BYTES / 2);
@@ -180,13 +180,13 @@ fn checkpoints_that_the_log_drops_back_off_and_a_node_that_ends_writes_one_more(
     cluster.check_restart();
 }
 
-/// Lets five nodes send as fast as they can. Returns whether a new node would always get the quiet topic's messages.
-fn survives_burst(fault: Option<HistoryFault>) -> bool {
+/// Five nodes send as fast as they can. A new node must always get the quiet topic's messages.
+#[test]
+fn broadcasts_wait_rather_than_push_out_the_last_whole_checkpoint() {
     let mut cluster = SmallCluster::new(5, History::new().with_max_messages(60), Some(BROKER_BYTES));
     (0..60).for_each(|_| cluster.nodes[0].broadcast(1, None, &mut cluster.world));
     cluster.rest(1);
-    cluster.world.fault = fault;
-    (0..20).all(|_| {
+    for _ in 0..20 {
         let SmallCluster { world, broker, nodes, history } = &mut cluster;
         world.now += Duration::from_millis(1);
         for node in &mut *nodes {
@@ -196,13 +196,8 @@ fn survives_burst(fault: Option<HistoryFault>) -> bool {
         }
         let mut late = HistoryNode::with_revocations(*history, world);
         while late.read(broker, world) {}
-        late.feed.recent(&world.topics[1], world.now).len() == 60
-    })
-}
-
-#[test]
-fn broadcasts_wait_rather_than_push_out_the_last_whole_checkpoint() {
-    assert_eq!([None, Some(HistoryFault::NeverHolds)].map(survives_burst), [true, false]);
+        assert_eq!(late.feed.recent(&world.topics[1], world.now).len(), 60, "a new node lacks messages");
+    }
 }
 
 #[test]
@@ -224,8 +219,9 @@ fn revocations_that_would_not_fit_are_refused() {
     assert!(count > 40 && !(0..count).any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now)));
 }
 
-/// Restores a snapshot that ends before all that the running node has read. Returns what a client then recovers.
-fn missed_after_restore(fault: Option<HistoryFault>) -> Option<Vec<u64>> {
+/// The snapshot ends before all that the running node has read.
+#[test]
+fn a_snapshot_from_before_a_trim_gives_a_gap() {
     let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
     let position = cluster.nodes[0].feed.state().last();
     let snapshot = cluster.broker.clone();
@@ -234,16 +230,11 @@ fn missed_after_restore(fault: Option<HistoryFault>) -> Option<Vec<u64>> {
     cluster.nodes[0].broadcast(1, None, &mut cluster.world);
     cluster.nodes[0].revoke("later", &cluster.world);
     cluster.rest(1);
-    cluster.world.fault = fault;
     cluster.broker.restore(snapshot, &mut cluster.world);
     cluster.rest(5);
     assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
-    deploys::missed(&cluster.nodes[0], &cluster.world.topics[1], position)
-}
-
-#[test]
-fn a_snapshot_from_before_a_trim_gives_a_gap() {
-    assert_eq!([None, Some(HistoryFault::ReportNeedsOverlap)].map(missed_after_restore), [None, Some(Vec::new())]);
+    let missed = deploys::missed(&cluster.nodes[0], &cluster.world.topics[1], position);
+    assert_eq!(missed, None, "the client is told of no gap");
 }
 
 #[test]
@@ -284,19 +275,16 @@ fn only_running_nodes_with_higher_limits_keep_a_full_broker_from_being_trimmed()
 
 #[test]
 fn a_revocation_keeps_no_expired_entries_in_a_broker_that_refuses_every_entry() {
-    for fault in [None, Some(HistoryFault::NeverRenews)] {
-        let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
-        cluster.world.fault = fault;
-        cluster.send(200);
-        cluster.broker.refuses_control = true;
-        cluster.broker.free_bytes = Some(cluster.broker.bytes() * 3 / 4);
-        for _ in 0..100 {
-            cluster.send(1);
-            cluster.rest(1);
-            assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
-        }
-        assert_eq!(cluster.nodes[0].unconfirmed() == 0, fault.is_none());
+    let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
+    cluster.send(200);
+    cluster.broker.refuses_control = true;
+    cluster.broker.free_bytes = Some(cluster.broker.bytes() * 3 / 4);
+    for _ in 0..100 {
+        cluster.send(1);
+        cluster.rest(1);
+        assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
     }
+    assert_eq!(cluster.nodes[0].unconfirmed(), 0, "broadcasts still wait");
 }
 
 #[test]

@@ -2,14 +2,12 @@
 //! messages. Users come, go and move meanwhile, and the backend is slow or fails. The `world` stands in for
 //! everything that does IO; the tests in `tests/online` cover the driver, the election and the lease.
 //!
-//! `ONLINE_SEED=n` runs only the schedule with this seed, and `ONLINE_SCHEDULES=n` runs n schedules. Each [`OnlineBug`]
-//! breaks a rule on purpose, and the simulation must notice it.
+//! `ONLINE_SEED=n` runs only the schedule with this seed, and `ONLINE_SCHEDULES=n` runs n schedules. The patches
+//! `xtask/planted/online-*` break the rules on purpose, to prove that the simulation notices.
 
 mod backend;
 mod script;
 mod world;
-
-use std::cell::Cell;
 
 const SCHEDULES: u64 = 200;
 
@@ -31,29 +29,6 @@ enum OnlineRule {
 /// A rule, and how it was broken.
 type Broken = (OnlineRule, String);
 
-/// A mistake that `planted!` switches on in the server's code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OnlineBug {
-    /// A node reports a user offline without waiting for the messages of the other nodes.
-    IgnoresLateNodes,
-    /// After an outage, a node does not give the other nodes time to return.
-    HurriesAfterOutage,
-    /// A node applies an update of the ledger although it has missed the one before.
-    IgnoresLostUpdate,
-    /// A node does not learn the time of the newest change from a copy of the ledger.
-    CopiesNoTime,
-}
-
-thread_local! {
-    static PLANTED: Cell<Option<OnlineBug>> = const { Cell::new(None) };
-}
-
-impl OnlineBug {
-    pub(super) fn is_planted(self) -> bool {
-        PLANTED.get() == Some(self)
-    }
-}
-
 fn number(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().expect("a number"))
 }
@@ -64,22 +39,6 @@ fn no_schedule_breaks_a_rule() {
     let failure = |seed| script::run(seed).err().map(|(rule, how)| format!("ONLINE_SEED={seed}: {rule:?}: {how}"));
     let failures: Vec<_> = seeds.filter_map(failure).collect();
     assert!(failures.is_empty(), "{} schedules fail:\n{}", failures.len(), failures.join("\n"));
-}
-
-#[test]
-fn each_planted_bug_is_noticed() {
-    for (bug, rule) in [
-        (OnlineBug::IgnoresLateNodes, OnlineRule::Absence),
-        (OnlineBug::HurriesAfterOutage, OnlineRule::Absence),
-        (OnlineBug::IgnoresLostUpdate, OnlineRule::Truth),
-        (OnlineBug::CopiesNoTime, OnlineRule::Order),
-    ] {
-        PLANTED.set(Some(bug));
-        let found = (0..2_000).find(|seed| script::run(*seed).is_err_and(|(broken, _)| broken == rule));
-        PLANTED.set(None);
-        let seed = found.unwrap_or_else(|| panic!("{bug:?} does not break {rule:?} in any schedule"));
-        script::run(seed).expect("the schedule breaks no rule without the bug");
-    }
 }
 
 #[test]

@@ -87,7 +87,7 @@ impl Wire {
                 None => false,
                 Some(_) if is_routed || is_large => true,
                 // The shared envelope would overtake the room's messages in the send queue.
-                Some(Pacing { queue, .. }) => !queue.is_empty() && queue.has(*lane) && !planted!(BroadcastOvertakes),
+                Some(Pacing { queue, .. }) => !queue.is_empty() && queue.has(*lane),
             };
             if needs_own_message {
                 apart.push(id);

@@ -44,8 +44,31 @@ impl<C> LogNode<C> {
         now: Moment,
         random: impl FnMut() -> u64,
     ) -> AppendStep<C> {
-        let view = self.poll_writer_view(cluster, now.instant);
-        self.follow_plan(WritePlan::new(&self.feed, view, now), now, random)
+        self.update_readiness(cluster, now.instant);
+        let plan = WritePlan::new(&self.feed, self.writer_view(cluster), now);
+        self.limits = plan.limits;
+        let writes_control = plan.view.writes_control;
+        let takes_control = writes_control && plan.permit > WritePermit::Nothing && self.outbox.lock().takes_control();
+        // Do not hold the outbox's lock meanwhile, because workers would wait for it.
+        let control = if takes_control { self.poll_control(&plan, now, random) } else { None };
+
+        let mut outbox = self.outbox.lock();
+        outbox.set_permit(plan.permit, plan.batch_bytes);
+        if let Some(control) = control {
+            outbox.push_control(control);
+        }
+        if let Some(check) = self.shutdown.check_mut()
+            && check.take_entry_request()
+        {
+            outbox.request_empty_entry();
+        }
+        let step = outbox.poll_step(now.instant, || self.entry_ids.next_u64());
+        drop(outbox);
+
+        match step {
+            AppendStep::Wait(until) if writes_control => AppendStep::Wait(until.min(self.control_due_at(now.instant))),
+            step => step,
+        }
     }
 
     /// Returns the handles of the senders whose messages the broker has confirmed, or has refused as too large. After
@@ -77,9 +100,7 @@ impl<C> LogNode<C> {
         self.knows_log().then(|| self.feed.share_bytes())
     }
 
-    /// The first half of [`poll_append`](Self::poll_append). Between the halves, the simulation can plant a mistake.
-    pub(in crate::history) fn poll_writer_view(&mut self, cluster: &impl ClusterView, now: Instant) -> WriterView {
-        self.update_readiness(cluster, now);
+    fn writer_view(&self, cluster: &impl ClusterView) -> WriterView {
         // A node that stops may never hear the other nodes, and must still write back what the log has lost.
         let stops_with_revocations = self.shutdown.check().is_some_and(LastCheck::is_for_revocations);
         WriterView {
@@ -91,38 +112,6 @@ impl<C> LogNode<C> {
             max_entry_bytes: cluster.max_entry_bytes(&self.feed),
             unread_bytes: self.reader.unread_bytes(),
             former_limits: self.limits,
-        }
-    }
-
-    /// The second half of [`poll_append`](Self::poll_append).
-    pub(in crate::history) fn follow_plan(
-        &mut self,
-        plan: WritePlan,
-        now: Moment,
-        random: impl FnMut() -> u64,
-    ) -> AppendStep<C> {
-        self.limits = plan.limits;
-        let writes_control = plan.view.writes_control;
-        let takes_control = writes_control && plan.permit > WritePermit::Nothing && self.outbox.lock().takes_control();
-        // Do not hold the outbox's lock meanwhile, because workers would wait for it.
-        let control = if takes_control { self.poll_control(&plan, now, random) } else { None };
-
-        let mut outbox = self.outbox.lock();
-        outbox.set_permit(plan.permit, plan.batch_bytes);
-        if let Some(control) = control {
-            outbox.push_control(control);
-        }
-        if let Some(check) = self.shutdown.check_mut()
-            && check.take_entry_request()
-        {
-            outbox.request_empty_entry();
-        }
-        let step = outbox.poll_step(now.instant, || self.entry_ids.next_u64());
-        drop(outbox);
-
-        match step {
-            AppendStep::Wait(until) if writes_control => AppendStep::Wait(until.min(self.control_due_at(now.instant))),
-            step => step,
         }
     }
 
