@@ -17,6 +17,7 @@ mod mistakes;
 mod old_nodes;
 mod old_programs;
 mod pack;
+mod planted;
 mod platforms;
 mod projects;
 mod quick;
@@ -94,6 +95,12 @@ enum Command {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
+    /// Plants bugs in a copy of the project, and checks that the simulations notice each.
+    Planted {
+        /// Try only the patches in xtask/planted whose names begin like this.
+        #[arg(value_name = "PATCH")]
+        only: Vec<String>,
+    },
     /// Runs a benchmark and prints a table, or one JSON object per line.
     Bench {
         /// The profile of our programs; `release` is that of `cargo install`.
@@ -165,6 +172,10 @@ fn run(command: Command) -> Result<bool, Failure> {
             let tally = fuzz::run(&workspace.verbose(), seconds, &only)?;
             println!("{tally}");
             Ok(tally.failed == 0)
+        }
+        Command::Planted { only } => {
+            println!("{}", planted::run(&workspace.verbose(), &only)?);
+            Ok(true)
         }
         Command::Bench { profile, arguments } => bench::run(&workspace, &profile, &arguments),
         Command::Book { build, port, source_url } => {

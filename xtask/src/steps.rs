@@ -7,7 +7,7 @@ use crate::unit_tests::{self, Group, Scope};
 use crate::workspace::{Failure, Workspace};
 use crate::{
     autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
-    projects, release, scripts, sdk, semver, spec,
+    planted, projects, release, scripts, sdk, semver, spec,
 };
 
 /// A step: one check with its own result.
@@ -280,6 +280,8 @@ pub(crate) const STEPS: &[Step] = &[
         "the browser client, the chat and the inspector in Firefox and WebKitGTK").needs(&[OTHER_BROWSERS, NPM]).long(),
     Step::new("fuzz", Computes, |workspace| fuzz::run(workspace, 60, &[]),
         "a minute of fuzzing for each target").long(),
+    Step::new("planted", Computes, |workspace| planted::run(workspace, &[]),
+        "the simulations notice each bug that a patch plants").long(),
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
     Step::new("semver", Computes, semver::check,

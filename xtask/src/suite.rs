@@ -35,7 +35,7 @@ const OTHERS: &[Stage] = &[
     &[&["package", "load", "erlang"]],
     &[
         &["features", "mistakes", "projects", "book"],
-        &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
+        &["guard", "targets", "wasm-build", "fuzz", "planted", "oldest", "semver", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["installs", "workers"], &["answers"]],

@@ -85,10 +85,6 @@ impl Group {
     pub(crate) fn run(self, workspace: &Workspace, scope: Scope) -> Result<Tally, Failure> {
         let mut runner = scope.programs(workspace)?.runner(workspace)?;
         runner.envs(schedules(if workspace.is_thorough { ALL_SCHEDULES } else { SCHEDULES }));
-        if self == Self::Simulations && workspace.is_thorough {
-            // These are the long searches for planted bugs.
-            runner.arg("--include-ignored");
-        }
         run(workspace, runner.args(self.filter()))
     }
 }

@@ -4,6 +4,7 @@ mod cargo_commands;
 mod imports;
 mod layering;
 mod packages;
+mod patches;
 mod recipes;
 mod sources;
 mod troubleshooting;
