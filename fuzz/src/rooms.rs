@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use wingbeat_channels::hooks::EXTENSION_EVENT;
+use wingbeat_channels::fuzzing::EXTENSION_EVENT;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Envelope, Inbound, Leases};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{Adapter, Config, ConnectInfo, Endpoint, Outcome, Params, Refusal, Routes, Socket, Topic};

@@ -23,14 +23,10 @@ pub use crate::endpoint::assets::{BUNDLE as CLIENT_BUNDLE, MODULES as CLIENT_MOD
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
-#[cfg(feature = "testing")]
-pub use crate::history::read_control_messages;
 pub use crate::pubsub::sending::LogConfirmation;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 use crate::socket::{TypedClient, story};
-#[cfg(feature = "testing")]
-pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
 use crate::telemetry::{PeerIp, client_span};
 #[cfg(feature = "testing")]

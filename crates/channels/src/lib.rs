@@ -53,6 +53,9 @@ mod delivery;
 mod endpoint;
 mod envelope;
 mod error;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod handle;
 mod header_parts;
 mod history;

@@ -13,6 +13,9 @@
 
 mod adapter;
 mod backoff;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod handover;
 #[doc(hidden)]
 pub mod hooks;

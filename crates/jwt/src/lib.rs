@@ -26,6 +26,9 @@
 
 mod error;
 mod expected;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod hooks;
 mod jwks;

@@ -11,6 +11,7 @@
 //! A server uses a [`Serializer`]: frame → `decode_text`, `decode_binary` → [`Message`], and [`Outgoing`] → `encode` →
 //! frame. A client uses a [`ClientSerializer`]: [`Message`] → `write` → frame, and frame → `read_text`, `read_binary` →
 //! [`Incoming`].
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 extern crate alloc;
 
@@ -21,6 +22,9 @@ struct Readme;
 
 mod error;
 mod event;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod half_surrogate;
 #[doc(hidden)]
 pub mod hooks;

@@ -30,7 +30,7 @@ pub fn check_readable(json: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// The same as [`check_readable`].
-pub fn check_limits(json: &str) -> Result<(), String> {
+pub(crate) fn check_limits(json: &str) -> Result<(), String> {
     let mut at = 0;
     let mut depth = 0;
     let mut deepest = 0;

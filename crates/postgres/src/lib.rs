@@ -19,8 +19,13 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a connection string as it was given.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod connection;
 mod dial;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod leases;
 mod listener;
 mod log;

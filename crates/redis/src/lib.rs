@@ -10,12 +10,17 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod address;
 mod appender;
 mod connections;
 mod dial;
 mod failure;
 mod first_answer;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod leases;
 mod line;
 mod log;

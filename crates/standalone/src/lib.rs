@@ -4,8 +4,13 @@
 //! A program adds the [`Options`] to its command line, lets them [configure](Options::configure) an endpoint and
 //! [mount](Options::mount) their socket, and starts the endpoint with the [`router`].
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod claims;
 mod client;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod gate;
 mod member;
 mod options;

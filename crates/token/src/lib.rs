@@ -11,10 +11,15 @@
 //! `data → Term → payload (data, signed_at, max_age) → external term format → base64 → HMAC`, and back;
 //! or `→ XChaCha20-Poly1305 → base64`.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod decrypt;
 mod encrypt;
 #[allow(missing_docs, reason = "only the hidden module `hooks` exports it")]
 mod etf;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod hooks;
 mod keys;

@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 pub use crate::budget::{ClientCharge, InputCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::http::endless::note_endless_wait;
-#[cfg(feature = "testing")]
-pub use crate::http::intake::simulation::simulate_http2_input;
 use crate::in_memory::MemoryClient;
 use crate::mount::Request;
 pub use crate::mount::refusal::refuse_for_now;

@@ -40,6 +40,9 @@ mod connection;
 mod context;
 mod error;
 mod event_loop;
+#[cfg(feature = "__fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod handle;
 mod handler;
 #[doc(hidden)]

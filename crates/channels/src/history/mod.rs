@@ -59,8 +59,8 @@ pub use shared_log::broker::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEnt
 pub(crate) use shared_log::checkpoints::LogShare;
 pub(crate) use shared_log::entry::LogMessage;
 pub use shared_log::entry::log_entry;
-#[cfg(feature = "testing")]
-pub use shared_log::fuzzing::read_control_messages;
+#[cfg(feature = "__fuzzing")]
+pub(crate) use shared_log::fuzzed_node::read_control_messages;
 pub(crate) use shared_log::node::{
     AppendAnswer, ClusterView, LogNode, ReadAnswer, Readiness, StopWarning, UpkeepAnswer,
 };

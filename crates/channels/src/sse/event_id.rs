@@ -19,7 +19,7 @@ const MAX_POSITION_BYTES: usize = 64;
 /// The id of a server-sent event: the client's position in the history of each topic, in the order of the stream's
 /// topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct EventId(Box<[IdEntry]>);
+pub(crate) struct EventId(Box<[IdEntry]>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct IdEntry {
@@ -32,7 +32,7 @@ struct IdEntry {
 impl EventId {
     /// Reads the id that a client has sent, which is empty if it has none. If the id is malformed, the position of each
     /// topic is [`UNKNOWN`].
-    pub(super) fn read(text: &[u8], topics: &[Box<str>]) -> Self {
+    pub(crate) fn read(text: &[u8], topics: &[Box<str>]) -> Self {
         let mut id = Self(topics.iter().map(|topic| IdEntry { key: key_of(topic), position: String::new() }).collect());
         if !text.is_empty() && id.fill(text).is_none() {
             for entry in &mut id.0 {
@@ -77,7 +77,7 @@ impl EventId {
     }
 
     /// Writes the line with the field `id`, unless no topic has a position.
-    pub(super) fn write(&self, output: &mut Vec<u8>) {
+    pub(crate) fn write(&self, output: &mut Vec<u8>) {
         let start = output.len();
         for IdEntry { key, position } in self.0.iter().filter(|entry| !entry.position.is_empty()) {
             output.extend_from_slice(if output.len() == start { b"id: " } else { b"," });
@@ -104,16 +104,6 @@ fn key_of(topic: &str) -> [u8; KEY_BYTES] {
     let hash = hasher.finish();
     let key = format!("{:08x}", (hash ^ (hash >> 32)) as u32);
     key.into_bytes().try_into().expect("32 bits have eight digits")
-}
-
-/// For a fuzz target: reads the `id` that a client has sent for `topics`, and returns the `id:` line that the stream
-/// would write.
-#[cfg(feature = "testing")]
-#[must_use]
-pub fn rewrite_event_id(id: &[u8], topics: &[Box<str>]) -> Vec<u8> {
-    let mut line = Vec::new();
-    EventId::read(id, topics).write(&mut line);
-    line
 }
 
 #[cfg(test)]

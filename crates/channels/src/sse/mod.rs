@@ -8,7 +8,7 @@
 
 mod answer;
 mod block;
-mod event_id;
+pub(crate) mod event_id;
 mod head;
 mod query;
 mod serializer;
@@ -25,8 +25,6 @@ use wingbeat_transport::hooks::ResponseSocketId;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, SocketOptions};
 
 use self::answer::StreamRefusal;
-#[cfg(feature = "testing")]
-pub use self::event_id::rewrite_event_id;
 use self::query::SseQuery;
 pub(crate) use self::serializer::OneLineJson;
 use self::stream::{HEARTBEAT_INTERVAL, SseStream};

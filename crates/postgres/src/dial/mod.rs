@@ -7,7 +7,7 @@ mod failure;
 mod parameters;
 mod passwords;
 mod settings;
-mod syntax;
+pub(crate) mod syntax;
 mod system;
 #[cfg(test)]
 mod tests;

@@ -26,7 +26,7 @@ enum UrlDialect {
 }
 
 /// Reads a URL, or pairs of the form `name=value`.
-pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
+pub(crate) fn split(text: &str) -> Result<Pairs, &'static str> {
     let url = text.trim_ascii().split_once("://").and_then(|(scheme, rest)| Some((dialect(scheme)?, rest)));
     let pairs = match url {
         Some((dialect, rest)) => split_url(dialect, rest)?,

@@ -4,8 +4,8 @@
 
 mod bridge;
 mod drops;
-mod format;
-mod tracker;
+pub(crate) mod format;
+pub(crate) mod tracker;
 
 pub(crate) use bridge::PhoenixBridge;
 use format::StructFields;

@@ -21,8 +21,8 @@ pub(super) mod checkpoints;
 pub(super) mod control;
 mod cursor;
 pub(super) mod entry;
-#[cfg(feature = "testing")]
-pub(super) mod fuzzing;
+#[cfg(feature = "__fuzzing")]
+pub(super) mod fuzzed_node;
 mod last_check;
 pub(super) mod node;
 pub(super) mod outbox;

@@ -19,22 +19,22 @@ const SCALAR: Limits = Limits { max_depth: 0, max_terms: 1, keeps_all: false };
 
 /// The identity of a replica: one node's Tracker, from its start to its end.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct TrackerReplica {
+pub(crate) struct TrackerReplica {
     /// The name of the node: an atom or a binary.
-    pub(super) name: Term,
+    pub(crate) name: Term,
     /// Distinguishes the runs of one node. A later run has a higher number, unless the node's clock was set back.
-    pub(super) incarnation: i128,
+    pub(crate) incarnation: i128,
 }
 
 /// A message from the Tracker of another node.
 #[derive(Debug, PartialEq)]
-pub(super) struct TrackerMessage<'a> {
-    pub(super) from: TrackerReplica,
-    pub(super) body: TrackerBody<'a>,
+pub(crate) struct TrackerMessage<'a> {
+    pub(crate) from: TrackerReplica,
+    pub(crate) body: TrackerBody<'a>,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum TrackerBody<'a> {
+pub(crate) enum TrackerBody<'a> {
     /// The sender's counter, which grows with each of its changes, and the changes since its last heartbeat.
     Heartbeat { counter: u64, changes: Option<ReplicaChanges<'a>> },
     /// The sender asks for the presences of some nodes. `names_receiver` is whether this node is one of them.
@@ -48,31 +48,31 @@ pub(super) enum TrackerBody<'a> {
 /// The changes of the sender's own presences, while its counter of changes went from `from` to `to`. If `from` is 0,
 /// `entries` has all of the sender's presences.
 #[derive(Debug, PartialEq)]
-pub(super) struct ReplicaChanges<'a> {
-    pub(super) from: u64,
-    pub(super) to: u64,
+pub(crate) struct ReplicaChanges<'a> {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
     /// The presences that were removed, each identified by the value of the sender's counter when it was added. The
     /// list can also have values that never belonged to a presence.
-    pub(super) removed: Vec<u64>,
+    pub(crate) removed: Vec<u64>,
     /// The added presences, in ascending order of their field `counter`.
-    pub(super) entries: Vec<TrackerEntry<'a>>,
+    pub(crate) entries: Vec<TrackerEntry<'a>>,
 }
 
 /// A presence, with its terms still encoded. The Phoenix application can track any term, and one that this node cannot
 /// decode must not make the whole message invalid.
 #[derive(Debug, PartialEq)]
-pub(super) struct TrackerEntry<'a> {
+pub(crate) struct TrackerEntry<'a> {
     /// The value that the sender's counter of changes had when this presence was tracked. It identifies the presence.
-    pub(super) counter: u64,
-    pub(super) topic: &'a [u8],
-    pub(super) key: &'a [u8],
-    pub(super) meta: &'a [u8],
+    pub(crate) counter: u64,
+    pub(crate) topic: &'a [u8],
+    pub(crate) key: &'a [u8],
+    pub(crate) meta: &'a [u8],
 }
 
 /// A message has another shape than those of phoenix_pubsub 2.2. The text never contains the application's data.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {expected}, got {got}")]
-pub(super) struct UnknownMessage {
+pub(crate) struct UnknownMessage {
     expected: &'static str,
     got: String,
 }
@@ -99,7 +99,7 @@ impl TrackerReplica {
 impl<'a> TrackerMessage<'a> {
     /// Parses a message of a Tracker. `bytes` are one term without a version byte, and `receiver` is this node's
     /// replica.
-    pub(super) fn read(bytes: &'a [u8], receiver: &TrackerReplica) -> Result<Self> {
+    pub(crate) fn read(bytes: &'a [u8], receiver: &TrackerReplica) -> Result<Self> {
         const EXPECTED: &str = "a heartbeat, transfer_req, transfer_ack or graceful_permdown";
         let term = EncodedTerm(bytes);
         let mut reader = Reader::new(bytes, SCALAR);

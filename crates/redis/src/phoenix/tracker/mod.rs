@@ -9,7 +9,7 @@
 mod atom_keys;
 mod convert;
 mod machine;
-mod message;
+pub(crate) mod message;
 mod own;
 mod peer;
 mod runner;

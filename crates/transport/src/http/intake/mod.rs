@@ -29,7 +29,7 @@ mod body;
 mod entry;
 mod frame;
 mod reader;
-#[cfg(feature = "testing")]
+#[cfg(any(test, feature = "__fuzzing"))]
 pub(crate) mod simulation;
 mod sorter;
 mod streams;

@@ -95,8 +95,7 @@ pub(super) enum UploadEnd {
 ///
 /// # Panics
 /// The server has lost or changed input, or has held up or ended a client that keeps to the protocol.
-#[doc(hidden)]
-pub async fn simulate_http2_input(script: &[u8]) {
+pub(crate) async fn simulate_http2_input(script: &[u8]) {
     let Some((&[window, read_size], mut steps)) = script.split_first_chunk() else { return };
     let mut config = Http2Config::default();
     if window >= 192 {

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::api_request::{
+use crate::api::request::{
     ApiMessage, InvalidField, batch, broadcast, disconnect, kick, parse_batch, parse_broadcast, revoke, scan_batch,
     scan_broadcast,
 };

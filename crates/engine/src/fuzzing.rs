@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::engine_packet::{Outgoing, pack, unpack};
+use crate::packet::{Outgoing, pack, unpack};
 
 /// The size limits for a packet: one so low that each envelope gets its own packet, one of a broker for small messages,
 /// and no limit.

@@ -1,7 +1,11 @@
 //! Checks the scan of payloads. It accepts exactly the JSON that serde_json accepts and that every client can read.
 
+use alloc::string::String;
+
 use serde_json::value::RawValue;
-use wingbeat_phoenix::hooks::{check_limits, scan_json};
+
+use crate::readable::check_limits;
+use crate::scan::scan_json;
 
 /// The input: the text of a payload.
 pub fn scan(data: &[u8]) {

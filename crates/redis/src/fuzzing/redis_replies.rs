@@ -3,7 +3,7 @@
 
 use redis::Value;
 
-use crate::reply_decoder::ReplyDecoder;
+use crate::replies::ReplyDecoder;
 
 /// The input: the reply to one command.
 pub fn redis_replies(data: &[u8]) {

@@ -1,7 +1,7 @@
 //! Checks the envelopes that wrap messages between nodes: each envelope that can be decoded can be encoded, and then
 //! decoded again.
 
-use crate::pubsub_envelope::{Envelope, EnvelopeError};
+use crate::envelope::{Envelope, EnvelopeError};
 
 const MAX_BYTES: usize = 4096;
 

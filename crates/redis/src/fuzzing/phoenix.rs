@@ -5,8 +5,8 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{Payload, PayloadRef};
 use wingbeat_token::hooks::etf::Term;
 
-use crate::phoenix_format::{BridgeError, PhoenixBroadcast, PhoenixPacket, StructFields, encode_broadcast, open};
-use crate::tracker_message::{TrackerBody, TrackerMessage, TrackerReplica};
+use crate::phoenix::format::{BridgeError, PhoenixBroadcast, PhoenixPacket, StructFields, encode_broadcast, open};
+use crate::phoenix::tracker::message::{TrackerBody, TrackerMessage, TrackerReplica};
 
 const MAX_BYTES: usize = 1 << 16;
 

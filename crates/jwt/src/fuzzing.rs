@@ -9,13 +9,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use ring::hmac;
 use serde_json::Value;
-use wingbeat_jwt::{Verified, Verifier, hooks};
+
+use crate::{Verified, Verifier, published};
 
 const SECRET: &[u8] = b"a secret that the fuzzer does not know";
 
 /// The input: a key set, a key in PEM or DER, a token, or a header and claims in two lines.
 pub fn jwt(data: &[u8]) {
-    if let Ok(published) = hooks::read_published(data) {
+    if let Ok(published) = published::read(data) {
         assert!(!published.keys.is_empty() || !published.warnings.is_empty());
     }
     let _ = Verifier::from_pem(data);

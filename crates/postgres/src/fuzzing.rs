@@ -3,7 +3,7 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::connection_string::split;
+use crate::dial::syntax::split;
 
 /// The input: a connection string.
 pub fn postgres(data: &[u8]) {

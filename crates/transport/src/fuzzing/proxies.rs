@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use http::uri::Scheme;
 use http::{HeaderName, Request};
 
-use crate::forwarded::{ForwardedFields, TrustedProxies};
-use crate::proxy_protocol::{ProxyHeader, parse};
+use crate::mount::forwarded::{ForwardedFields, TrustedProxies};
+use crate::mount::proxy_protocol::{ProxyHeader, parse};
 
 /// The address of a trusted proxy, and the client's address that it reports.
 const PROXY: &str = "10.0.0.1:5000";

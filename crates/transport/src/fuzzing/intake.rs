@@ -1,6 +1,6 @@
 //! Checks the layer that keeps the waiting input of HTTP/2 streams, together with hyper and `h2` above it.
 
-use wingbeat_transport::hooks::simulate_http2_input;
+use crate::http::intake::simulation::simulate_http2_input;
 
 /// The input, and the form of its seeds, is a script for `simulate_http2_input`.
 pub fn intake(data: &[u8]) {

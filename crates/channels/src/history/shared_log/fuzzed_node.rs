@@ -1,4 +1,4 @@
-//! Lets a fuzz target reach the readers of [control messages](super::control) and checkpoints.
+//! The node with which the fuzz target `log_control` reads [control messages](super::control) and checkpoints.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,7 @@ use crate::history::{Feed, FeedSource, History, HistorySummary, LogShare, Patter
 /// history `log:*`.
 ///
 /// The node begins to read after the offset 100. Returns the number of messages that the node then has in `log:1`.
-#[must_use]
-pub fn read_control_messages(payloads: &[&[u8]]) -> usize {
+pub(crate) fn read_control_messages(payloads: &[&[u8]]) -> usize {
     let pattern = TopicPattern::parse("log:*").expect("a pattern");
     let patterns =
         Patterns::new(vec![Revocation::history(Duration::MAX), (pattern, History::new().with_max_age(Duration::MAX))]);

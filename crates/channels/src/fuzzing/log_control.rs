@@ -2,7 +2,7 @@
 //! checkpoints of a history. Whatever the control messages contain, a new node keeps its limits, and can read each
 //! message that it has stored from them.
 
-use wingbeat_channels::hooks::read_control_messages;
+use crate::history::read_control_messages;
 
 /// The input: control messages with an empty line between them.
 pub fn log_control(data: &[u8]) {
