@@ -5,7 +5,7 @@
 //! update, nodes of different releases exchange packets. So another format needs another version: a node drops packets
 //! whose version it does not know.
 //!
-//! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
+//! This file does no IO.
 
 use bytes::Bytes;
 

@@ -1,4 +1,5 @@
-//! The hooks for `wingbeat-supabase` and the fuzzer. Applications must not use them: they may change in any release.
+//! The hooks for `wingbeat-supabase`, and for this crate's tests. Applications must not use them: they may change in any
+//! release.
 //!
 //! No hook checks a token: only a [`Verifier`](crate::Verifier) does.
 

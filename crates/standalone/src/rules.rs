@@ -2,8 +2,6 @@
 //!
 //! A segment is a part of a topic between colons. A placeholder, such as `{sub}` in `inbox:{sub}`, stands for one
 //! segment, which must equal a value of that claim in the client's token.
-//!
-//! The fuzzer compiles this file and `claims.rs` alone, so they import no other file of this crate.
 
 use std::ops::BitOr;
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use crate::mount::network::NetworkError;
 use crate::options::origin::OriginError;
 use crate::server::tls::TlsError;
 
@@ -50,7 +51,7 @@ pub enum Error {
     Signals(#[source] io::Error),
 }
 
-wingbeat_base::debug_as_sentence!(Error, TlsError, OriginError);
+wingbeat_base::debug_as_sentence!(Error, TlsError, OriginError, NetworkError);
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 //! A broadcast or batch is scanned in one pass, which also checks its payloads. If the scan or a check fails, serde
 //! reads the body again field by field, which accepts the rarer forms, or finds the field at fault.
 //!
-//! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
+//! This file does no IO.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,5 +1,4 @@
-//! Reads the client's address, scheme and host from the header fields of trusted proxies. This file does no IO. The
-//! fuzzer compiles it with only `network.rs` beside it, so it imports nothing else of this crate.
+//! Reads the client's address, scheme and host from the header fields of trusted proxies. This file does no IO.
 //!
 //! Any client can send these fields, so only entries from trusted proxies count. Each proxy appends the address that it
 //! got the request from, so the lists are read from the right. The direct peer has written the last entry. Each earlier

@@ -1,5 +1,4 @@
-//! IP networks, which name trusted proxies. This file does no IO. The fuzzer compiles it alone, so it imports nothing
-//! of this crate.
+//! IP networks, which name trusted proxies. This file does no IO.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -85,14 +84,6 @@ impl fmt::Display for Network {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a network such as \"10.0.0.0/8\", \"fd00::/8\" or \"127.0.0.1\"")]
 pub struct NetworkError(String);
-
-/// Prints the message of the error, because `main` prints errors with `Debug`. This is not in `error.rs`, because the
-/// fuzzer compiles this file alone.
-impl fmt::Debug for NetworkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,5 +1,4 @@
 //! Parses the PROXY protocol: a proxy sends the client's address before the client's own bytes. This file does no IO.
-//! The fuzzer compiles it alone, so it imports nothing of this crate.
 //!
 //! It supports version 1 (a line of text) and version 2 (binary). Sections are those of haproxy's `proxy-protocol.txt`.
 //! The address is reliable only if the proxy is trusted.

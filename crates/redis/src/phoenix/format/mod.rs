@@ -1,5 +1,4 @@
 //! The packets of `phoenix_pubsub_redis` 3, and the conversion between Erlang terms and JSON. This folder does no IO.
-//! The fuzzer compiles it alone, so it imports nothing else of this crate.
 
 mod broadcast;
 mod digits;

@@ -2,7 +2,7 @@
 //! anything with another shape is an error. This file does no IO.
 //!
 //! A Tracker also repeats the entries and removals of other replicas. The reader skips them: each replica is the only
-//! source of its own entries. The fuzzer compiles this file alone, so it imports nothing else of this crate.
+//! source of its own entries.
 
 use wingbeat_token::hooks::etf::{Limits, Reader, Term};
 
