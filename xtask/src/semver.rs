@@ -107,9 +107,9 @@ fn compare(workspace: &Workspace, old: &Library, current: &[Library]) -> Result<
 }
 
 /// Each old feature must exist, and still enable the features that it enabled. The JSON has no features, so
-/// `cargo-semver-checks` cannot check this.
+/// `cargo-semver-checks` cannot check this. A feature whose name begins with `__` is private.
 fn compare_features(old: &Features, new: &Features) -> Result<(), Failure> {
-    for feature in old.keys() {
+    for feature in old.keys().filter(|feature| !feature.starts_with("__")) {
         let kept = enabled_by(feature, new);
         // A package without the feature `default` behaves as if that feature were empty.
         match enabled_by(feature, old).into_iter().find(|name| *name != "default" && !kept.contains(name)) {
@@ -210,6 +210,7 @@ mod tests {
         for (old, new, expected) in [
             ("a = ['dep:x']; default = []", "a = []; b = ['a']", None),
             ("a = []; b = ['a']", "a = []; b = ['c']; c = ['a/d']", None),
+            ("__a = []", "b = []", None),
             ("a = []", "b = []", Some("expected the feature a")),
             ("a = []; b = ['a']", "a = []; b = ['a?/d']", Some("expected the feature b to enable a")),
             ("a = []; default = ['a']", "a = []", Some("expected the feature default to enable a")),

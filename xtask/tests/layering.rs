@@ -150,7 +150,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["context.rs", "handle.rs", "handler.rs", "message_stream.rs", "recv_loop", "worker"],
     &["config.rs", "error.rs", "event_loop", "http", "mount", "server"],
     &["in_memory.rs", "listen.rs", "service.rs", "workers.rs"],
-    &["hooks.rs"],
+    &["fuzzing", "hooks.rs"],
 ];
 
 /// The same for the channels crate.
@@ -180,7 +180,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["config", "error.rs", "mount"],
     &["endpoint"],
     &["hooks.rs", "testing"],
-    &["simulation"],
+    &["fuzzing", "simulation"],
 ];
 
 const IMPURE: &[&str] = &[
