@@ -14,11 +14,10 @@ use wingbeat_base::{ExpiryTime, LogThrottle};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
 
-use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
-use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, next_reminder};
+use crate::channel::{ChannelCommand, ExpiryAlarm, FiredAlarm, RenewalResult, next_reminder};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState, story};

@@ -36,7 +36,6 @@ mod callbacks;
 mod dropped;
 mod ending;
 mod expiry;
-mod expiry_alarms;
 mod first_joins;
 mod forwarding;
 mod joining;

@@ -8,11 +8,11 @@ use wingbeat_base::ExpiryTime;
 use wingbeat_base::alarms::{AlarmTime, Alarms};
 use wingbeat_transport::{self as transport, ConnectionId};
 
-use crate::channel::ChannelCommand;
+use super::command::ChannelCommand;
 use crate::worker::post;
 
 /// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
-pub(super) struct ExpiryAlarm {
+pub(crate) struct ExpiryAlarm {
     alarms: Arc<Alarms<ConnectionId, ExpiryTime>>,
     /// The alarm's key in `alarms`: the time at which it is due, and its serial number.
     key: (ExpiryTime, u64),
@@ -29,7 +29,7 @@ struct ExpiryQueue {
 }
 
 impl ExpiryAlarm {
-    pub(super) fn set(due: ExpiryTime, cx: &mut transport::Context<'_>) -> Self {
+    pub(crate) fn set(due: ExpiryTime, cx: &mut transport::Context<'_>) -> Self {
         let queue = cx.turn().local::<RefCell<ExpiryQueue>>();
         let mut queue = queue.borrow_mut();
         if queue.task.is_empty() {
@@ -46,7 +46,7 @@ impl ExpiryAlarm {
 
     /// Whether the time of this alarm has come. If not, a `HandleExpiryAlarm` that the socket has received is from an
     /// earlier alarm, which this alarm has replaced.
-    pub(super) fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         let (due, _) = self.key;
         due.has_passed()
     }
