@@ -3,6 +3,10 @@
 //! The monotonic clock stands still in a sleep, and so do tokio's timers. No portable call reports a sleep, but the
 //! wall clock jumps ahead. One thread of the process watches for such jumps, and then wakes all tasks that wait for an
 //! expiry. A wall clock that is set back makes no credentials last longer.
+//!
+//! A monotonic and a wall deadline, of which the earlier counts, would not do. A sleep after a step back would count on
+//! neither clock, and the correction of that step would end credentials early. Each message would also read two clocks,
+//! and each idle worker would have to wake up to look for a sleep.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -96,15 +100,12 @@ impl AlarmTime for ExpiryTime {
         self.on_tokio_clock() <= tokio::time::Instant::now()
     }
 
-    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store `self` twice, in the task of each channel")]
-    fn wait(self) -> impl Future<Output = ()> + Send {
-        async move {
-            loop {
-                // Create this future before reading the sum of the sleeps, so that no sleep goes unnoticed.
-                let woken = WOKEN.notified();
-                if timeout_at(self.on_tokio_clock(), woken).await.is_err() {
-                    return;
-                }
+    async fn wait(self) {
+        loop {
+            // Create this future before reading the sum of the sleeps, so that no sleep goes unnoticed.
+            let woken = WOKEN.notified();
+            if timeout_at(self.on_tokio_clock(), woken).await.is_err() {
+                return;
             }
         }
     }

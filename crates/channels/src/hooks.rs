@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
-use wingbeat_base::warn_throttled;
+use wingbeat_base::{ExpiryTime, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::{Redaction, SendError};
 
-use crate::channel::{Channel, ChannelCommand, Context, Reply};
+use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
 pub use crate::cluster::{
     AdapterWrapper, Bridge, Extension, Inbox, Lease, LeaseKeeper, LeaseState, SharedChanges, SharedPresence,
@@ -74,6 +74,18 @@ pub fn with_logged_cause(refusal: Refusal, socket_id: &str, cause: String) -> Re
 /// Logs that the channel has refused a renewal which came to its `handle_in`, with the payload `sent`.
 pub fn log_refused_renewal<C: Channel>(cx: &Context<C>, refusal: &Refusal, sent: &Payload) {
     story::refused_renewal(&cx.client, Some(cx.topic()), refusal, sent);
+}
+
+/// An alarm for a channel that ends itself when its credentials expire. Dropping this value cancels the alarm.
+pub struct InfoAlarm {
+    _expiry: Arc<ChannelExpiry>,
+}
+
+impl InfoAlarm {
+    /// Sends the info `()` to the channel of `cx` at the time `at`, even if the worker's inbox is full.
+    pub fn set<C: Channel>(cx: &Context<C>, at: ExpiryTime) -> Self {
+        Self { _expiry: ChannelExpiry::start(&cx.client.connection, cx.instance, ExpiryPlan::Inform(at)) }
+    }
 }
 
 /// Logs a broadcast that did not reach all subscribers, as [`Context::broadcast`] does.

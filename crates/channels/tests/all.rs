@@ -12,6 +12,7 @@ mod backpressure;
 mod broker_subscriptions;
 mod callbacks;
 mod calling;
+mod channel_expiry;
 mod cluster;
 mod connect_info;
 mod connecting;

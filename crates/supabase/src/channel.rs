@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use wingbeat_base::alarms::AlarmTime;
 use wingbeat_base::{ExpiryTime, warn_throttled};
-use wingbeat_channels::{
-    Channel, ChannelHandle, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Topic,
-};
+use wingbeat_channels::hooks::InfoAlarm;
+use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Topic};
 
 use crate::broadcast::Broadcaster;
 use crate::claims::Claims;
@@ -32,9 +30,6 @@ const PRESENCE_DIFF: &str = "presence_diff";
 /// The message to a client whose channel ends because it exceeded `max_events_per_second`.
 pub(crate) const TOO_MANY_EVENTS: &str = "Too many messages per second";
 
-/// The delay before sending [`ChannelInfo::Expired`] again to a worker whose inbox was full.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
-
 /// One client's channel, for a public or a private topic. Mounted by [`Supabase`](crate::Supabase::mount).
 pub struct RealtimeChannel<A> {
     grants: Grants,
@@ -52,12 +47,10 @@ pub struct RealtimeChannel<A> {
 
 type Cx<A> = Context<RealtimeChannel<A>>;
 
-/// Messages that a channel sends to itself.
-enum ChannelInfo {
-    /// The join was answered. Handling this message sends what must follow the reply.
-    Joined { asks_for_changes: bool, awaits_replication: bool },
-    /// The time of an [`ExpiryTimer`] has come.
-    Expired,
+/// The info that a channel sends to itself in `join`. Handling it sends what must follow the reply.
+struct JoinAnswered {
+    asks_for_changes: bool,
+    awaits_replication: bool,
 }
 
 impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
@@ -83,14 +76,14 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             return Err(refusal("Unauthorized", why));
         }
 
-        // The join is allowed. Messages that must follow its reply are sent when the channel handles `Joined`.
+        // The join is allowed. Messages that must follow its reply are sent when the channel handles `JoinAnswered`.
         let asks_for_changes = !join.postgres_changes.is_empty();
         let presence = ClientPresence::new(&join, grants);
         let awaits_replication = join.awaits_replication;
         let replay = replay.map(|replay| ReplayState::begin(replay, cx).map(Box::new)).transpose();
         let replay = replay.map_err(|error| refusal("UnableToReplayMessages", error))?;
         if asks_for_changes || awaits_replication || presence.shows_state() || replay.is_some() {
-            let sent = cx.handle().info(ChannelInfo::Joined { asks_for_changes, awaits_replication });
+            let sent = cx.handle().info(JoinAnswered { asks_for_changes, awaits_replication });
             sent.map_err(|error| refusal("UnknownErrorOnChannel", error))?;
         }
 
@@ -111,7 +104,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Cx<A>) -> Outcome {
         // The expiry is checked here, too, because pushes that have waited in the mailbox are handled before the
-        // timer's `Expired`.
+        // timer's info.
         if self.expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
             return shut_down_expired(cx);
         }
@@ -130,8 +123,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         if self.expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
             return shut_down_expired(cx);
         }
-        match info.take::<ChannelInfo>() {
-            Ok(ChannelInfo::Joined { asks_for_changes, awaits_replication }) => {
+        match info.take() {
+            Ok(JoinAnswered { asks_for_changes, awaits_replication }) => {
                 if let Some(replay) = &mut self.replay {
                     replay.send(cx);
                 }
@@ -149,9 +142,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                 self.presence.show_state(cx).await;
                 Outcome::NoReply
             }
-            // The timer has fired for an old token. The check at the start of this function has found the current token
-            // valid, so the client has renewed it in time.
-            Ok(ChannelInfo::Expired) => Outcome::NoReply,
+            // This ignores the info of an old token's timer. The check at the start of this function has found the
+            // current token valid, so the client has renewed it in time.
             Err(info) => {
                 if let Some(replay) = &mut self.replay
                     && let Ok(broadcast) = info.take()
@@ -187,7 +179,7 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
             Err(error) => return shut_down(cx, &error.to_string()),
         };
         if is_private(cx.topic()) {
-            // The policy must answer before the old token expires. The timer's `Expired` cannot end the channel while
+            // The policy must answer before the old token expires. The timer's info cannot end the channel while
             // this callback runs, so the client would otherwise get broadcasts beyond the expiry.
             let left = self.expiry.as_ref().map_or(Duration::MAX, |expiry| expiry.at.remaining());
             let Ok(grants) = timeout(left, authorize(&claims, cx)).await else { return shut_down_expired(cx) };
@@ -318,10 +310,10 @@ fn shut_down_expired<A: Send + Sync + 'static>(cx: &mut Cx<A>) -> Outcome {
     shut_down(cx, &TokenError::Expired(0).to_string())
 }
 
-/// A task that reports the expiry of a token. Dropping this value cancels it.
+/// Sends the channel an info when its token expires. Dropping this value cancels it.
 struct ExpiryTimer {
     at: ExpiryTime,
-    task: AbortHandle,
+    _alarm: InfoAlarm,
 }
 
 impl ExpiryTimer {
@@ -329,23 +321,10 @@ impl ExpiryTimer {
     fn of<A: Send + Sync + 'static>(claims: &Claims, cx: &Cx<A>) -> Option<Self> {
         let remaining = cx.socket().dialect.keys.current().remaining(claims).unwrap_or(Some(Duration::ZERO));
         let at = ExpiryTime::now().checked_add(remaining?)?;
-        let channel: ChannelHandle = cx.handle();
-        let task = tokio::spawn(async move {
-            at.wait().await;
-            while let Err(wingbeat_transport::SendError::Busy) = channel.info(ChannelInfo::Expired) {
-                sleep(RETRY_DELAY).await;
-            }
-        });
-        Some(Self { at, task: task.abort_handle() })
+        Some(Self { at, _alarm: InfoAlarm::set(cx, at) })
     }
 
     fn is_due(&self) -> bool {
         self.at.has_passed()
-    }
-}
-
-impl Drop for ExpiryTimer {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use wingbeat_phoenix::RefBuf;
 
 use super::alarm::FiredAlarm;
+use super::expiry::ChannelExpiry;
 use super::forwarder::PushForwarder;
 use super::info::Info;
 use super::question::Question;
@@ -17,10 +18,13 @@ use crate::refusal::Refusal;
 pub(crate) enum ChannelCommand {
     /// Passes an info to a channel. The number identifies the channel among the joins of this connection.
     HandleInfo(u32, Info),
-    /// Reports that a timer has fired.
-    HandleAlarm(FiredAlarm),
-    /// Asks the client for new credentials for the channel that has set this alarm.
-    AskToRenew(FiredAlarm),
+    /// Reports that a timer of the channel with this number has fired.
+    HandleAlarm(u32, FiredAlarm),
+    /// Sets the first alarm of a channel's new expiry.
+    WatchExpiry(Weak<ChannelExpiry>),
+    /// Reports that a channel's expiry timer has fired: the channel has expired, or its client must be asked for new
+    /// credentials.
+    HandleChannelExpiryAlarm(Weak<ChannelExpiry>),
     /// Reports that the socket's expiry timer has fired: the socket has expired, or must ask its client for new
     /// credentials.
     HandleExpiryAlarm,

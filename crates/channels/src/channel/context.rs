@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
+use wingbeat_base::ExpiryTime;
 use wingbeat_base::escaped::Escaped;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
@@ -14,6 +15,7 @@ use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding};
 use super::Channel;
 use super::after_reply::{AfterReply, JoinStep};
 use super::alarm::{Alarm, ChannelAlarms};
+use super::expiry::{ChannelExpiry, ExpiryPlan};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
@@ -233,16 +235,23 @@ impl<C: Channel> Context<C> {
 
     /// As [`expire_at`](Self::expire_at), counted from now.
     pub fn expire_in(&mut self, after: Duration) {
-        let alarm = Alarm::expiry(self.client.connection.clone(), self.instance, after, C::ASKS_TO_RENEW);
-        self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
+        self.set_expiry(match ExpiryTime::now().checked_add(after) {
+            Some(at) if C::ASKS_TO_RENEW => ExpiryPlan::AskThenEnd(at),
+            Some(at) => ExpiryPlan::End(at),
+            None => ExpiryPlan::Never,
+        });
     }
 
     /// Keeps asking the client for new credentials, until the channel gets an expiry. This is a hook for the standalone
     /// server, whose channels can go on with fewer rights when their token has expired.
     #[doc(hidden)]
     pub fn ask_for_credentials(&mut self) {
-        let alarm = Alarm::overdue(self.client.connection.clone(), self.instance);
-        self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
+        self.set_expiry(ExpiryPlan::Overdue { since: tokio::time::Instant::now() });
+    }
+
+    fn set_expiry(&mut self, plan: ExpiryPlan) {
+        let expiry = ChannelExpiry::start(&self.client.connection, self.instance, plan);
+        self.rare.get_or_insert_default().alarms.expiry = Some(expiry);
     }
 
     /// Cancels the timer that `set_timeout` has started, because the channel is handling a message.
@@ -258,7 +267,7 @@ impl<C: Channel> Context<C> {
 
     /// Whether the credentials have expired, even if the alarm for this has not arrived yet.
     pub(crate) fn has_expired(&self) -> bool {
-        self.rare.as_ref().and_then(|rare| rare.alarms.expiry.as_ref()).is_some_and(Alarm::is_due)
+        self.rare.as_ref().and_then(|rare| rare.alarms.expiry.as_deref()).is_some_and(ChannelExpiry::has_passed)
     }
 
     /// Returns a reference to the message being handled, so that any task can reply later. [`SocketRef`] has an

@@ -18,7 +18,7 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Busy, SlotStage, TaskActivity};
 use crate::callback::poll_once;
 use crate::channel::{
-    Activation, Actor, AlarmKind, CallbackEnd, CallbackTask, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport,
+    Activation, Actor, CallbackEnd, CallbackTask, FiredAlarm, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport,
     TimeLimit,
 };
 use crate::reason::Reason;
@@ -45,7 +45,7 @@ impl OpenSocket<'_> {
     pub(super) fn notify(&mut self, instance: u32, notification: Notification, cx: &mut transport::Context<'_>) {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
-            Notification::Alarm(alarm) => alarm.kind == AlarmKind::Expiry,
+            Notification::Alarm(alarm) => matches!(alarm, FiredAlarm::Expiry(_)),
             Notification::Info(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => false,
         };
         let Some(index) = self.slots.find_instance(instance) else { return };

@@ -3,6 +3,7 @@
 //! page.
 
 use std::num::NonZero;
+use std::sync::Weak;
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
@@ -17,7 +18,9 @@ use wingbeat_transport as transport;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
-use crate::channel::{ChannelCommand, ExpiryAlarm, FiredAlarm, RenewalResult, next_reminder};
+use crate::channel::{
+    ChannelCommand, ChannelExpiry, ExpiryAlarm, ExpiryPlan, FiredAlarm, Info, RenewalResult, next_reminder,
+};
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState, story};
@@ -35,13 +38,22 @@ const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 pub(super) struct Expiry {
     pub(super) deadline: ExpiryTime,
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
-    alarm: ExpiryAlarm,
+    alarm: ExpiryAlarm<SocketAlarm>,
     /// The parts of the client's first request that `connect` needs again for a renewal.
     request: KeptRequest,
     /// The token bucket for `RENEWALS`.
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
+}
+
+/// The alarm of a socket needs no data: its connection has only one.
+struct SocketAlarm;
+
+impl From<SocketAlarm> for ChannelCommand {
+    fn from(_: SocketAlarm) -> Self {
+        Self::HandleExpiryAlarm
+    }
 }
 
 impl Expiry {
@@ -106,16 +118,32 @@ impl OpenSocket<'_> {
         }
     }
 
+    /// Tells a channel that it has expired. Before that time, asks its client to renew, and sets the next timer.
+    pub(super) fn handle_channel_expiry_alarm(&mut self, fired: Weak<ChannelExpiry>, cx: &mut transport::Context<'_>) {
+        // The upgrade fails if the expiry was cancelled after its alarm fired.
+        let Some(expiry) = fired.upgrade() else { return };
+        if !expiry.has_passed() {
+            expiry.set_next_alarm(cx);
+            return self.ask_to_renew(&expiry, cx);
+        }
+        let notification = match expiry.plan {
+            ExpiryPlan::Inform(_) => Notification::Info(Info::new(())),
+            _ => Notification::Alarm(FiredAlarm::Expiry(fired)),
+        };
+        let instance = expiry.instance;
+        // Only the channel may keep the expiry alive, because `FiredAlarm::is_current` counts the references.
+        drop(expiry);
+        self.notify(instance, notification, cx);
+    }
+
     /// Sends `phx_channel_expiring`. Its topic is `phoenix`, because a client that does not know the event would pass it
     /// to the listeners of the channel.
-    pub(super) fn ask_to_renew(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
-        // The upgrade fails if the alarm was cancelled after it fired.
-        let Some(due) = alarm.alive.upgrade() else { return };
+    fn ask_to_renew(&mut self, expiry: &ChannelExpiry, cx: &mut transport::Context<'_>) {
         if self.client.is_sse() {
             return;
         }
-        let Some(index) = self.slots.find_instance(alarm.instance) else { return };
-        let remaining = due.map_or(Duration::ZERO, ExpiryTime::remaining);
+        let Some(index) = self.slots.find_instance(expiry.instance) else { return };
+        let remaining = expiry.remaining();
         let reminder = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
         if let Ok(payload) = &Payload::json(&reminder) {
             let topic = &Topic::from(events::PHOENIX);
@@ -206,6 +234,6 @@ fn deadline_of(expires_at: Option<SystemTime>) -> ExpiryTime {
 }
 
 /// Sets the alarm for the next request to renew, or for the deadline.
-fn next_alarm(deadline: ExpiryTime, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
-    ExpiryAlarm::set(next_reminder(deadline), cx)
+fn next_alarm(deadline: ExpiryTime, cx: &mut transport::Context<'_>) -> ExpiryAlarm<SocketAlarm> {
+    ExpiryAlarm::set(next_reminder(deadline), SocketAlarm, cx)
 }

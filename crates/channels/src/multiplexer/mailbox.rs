@@ -326,14 +326,13 @@ mod tests {
     use wingbeat_phoenix::{Payload, Serializer, V2Json};
 
     use super::*;
-    use crate::channel::AlarmKind;
 
     #[test]
     fn an_alarm_has_space_when_infos_have_none() {
         let mut mailbox = Mailbox::default();
         let push = |mailbox: &mut Mailbox, n| mailbox.push_notification(n, Notification::Info(Info::new(n)));
         while push(&mut mailbox, 1) {}
-        let alarm = FiredAlarm { instance: 1, kind: AlarmKind::Expiry, alive: std::sync::Weak::new() };
+        let alarm = FiredAlarm::Expiry(std::sync::Weak::new());
         assert!(mailbox.push_notification(1, Notification::Alarm(alarm)));
         assert_eq!(mailbox.infos, MAX_INFOS);
         assert!(matches!(mailbox.pop(), Some(MailboxItem::Notification(_, Notification::Info(_)))));

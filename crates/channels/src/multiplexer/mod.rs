@@ -320,13 +320,18 @@ impl OpenSocket<'_> {
             ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
             ChannelCommand::HandleExpiryAlarm => self.handle_expiry_alarm(cx),
             // This alarm belongs to the socket and not to a channel: a pause in reading has reached its time limit.
-            ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
+            ChannelCommand::HandleAlarm(SOCKET, alarm) => {
                 if let Err(code) = self.end_pause(&alarm, cx) {
                     self.disconnect(code, "too many pushes", cx);
                 }
             }
-            ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
-            ChannelCommand::AskToRenew(alarm) => self.ask_to_renew(&alarm, cx),
+            ChannelCommand::HandleAlarm(instance, alarm) => self.notify(instance, Notification::Alarm(alarm), cx),
+            ChannelCommand::WatchExpiry(expiry) => {
+                if let Some(expiry) = expiry.upgrade() {
+                    expiry.set_next_alarm(cx);
+                }
+            }
+            ChannelCommand::HandleChannelExpiryAlarm(expiry) => self.handle_channel_expiry_alarm(expiry, cx),
             ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
             ChannelCommand::Checked(checked) => self.finish_reauth(*checked, cx),
             ChannelCommand::Ask(question) => self.ask(*question, cx),
