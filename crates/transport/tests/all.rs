@@ -45,6 +45,7 @@ mod rfc6455_5_messages;
 mod rfc6455_7_closing;
 mod rfc7692_deflate;
 mod rfc8441;
+mod secrets;
 mod security_endings;
 mod security_handshake;
 mod shutdown;

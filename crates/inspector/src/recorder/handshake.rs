@@ -3,6 +3,7 @@
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Uri};
 use wingbeat_transport::Redaction;
+use wingbeat_websocket::hooks::redact::is_secret_header;
 
 use super::names::SecretNames;
 use super::secrets;
@@ -48,7 +49,7 @@ fn field(name: &str, value: &str, agreed: Option<&HeaderValue>, redaction: &Reda
     let header_name = HeaderName::from_bytes(name.as_bytes());
     let header_value = HeaderValue::from_bytes(value.as_bytes());
     let (Ok(header_name), Ok(header_value)) = (header_name, header_value) else {
-        return if redaction.is_secret(name) { MASK } else { value }.to_owned();
+        return if is_secret_header(name) || redaction.is_secret(name) { MASK } else { value }.to_owned();
     };
     let shown = redaction.headers(&HeaderMap::from_iter([(header_name.clone(), header_value)]), agreed);
     String::from_utf8_lossy(shown[header_name].as_bytes()).into_owned()

@@ -1,48 +1,14 @@
 //! Masks tokens, passwords and cookies in logs and in what an observer gets.
 
-use std::borrow::Cow;
 use std::collections::HashSet;
 
 use http::header::{self, HeaderName};
 use http::{HeaderMap, HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
+use wingbeat_websocket::hooks::redact::{is_secret_header, is_secret_name, is_url_header, name_parts};
 
 /// The text that is shown instead of a secret.
 const MASK: &str = "***";
-
-/// A value is a secret if its name contains one of these words.
-const WORDS: &[&str] = &[
-    "token",
-    "secret",
-    "passw",
-    "passcode",
-    "passphrase",
-    "pwd",
-    "apikey",
-    "api_key",
-    "api-key",
-    "accesskey",
-    "access_key",
-    "access-key",
-    "privatekey",
-    "private_key",
-    "private-key",
-    "auth",
-    "cookie",
-    "credential",
-    "signature",
-    "session",
-    "jwt",
-    "ticket",
-    "bearer",
-];
-
-/// A value is a secret if its whole name is one of these.
-const NAMES: &[&str] = &["key", "code", "sig", "sid", "otp", "pin", "pass"];
-
-/// Header fields that hold a URL, whose query may have a secret. Proxies use the `x-` fields to pass on the request
-/// target.
-const URL_FIELDS: &[&str] =
-    &["referer", "location", "origin", "x-forwarded-uri", "x-original-uri", "x-original-url", "x-envoy-original-path"];
 
 /// Well-known subprotocols. Other values may be tokens, because the subprotocol is the only header field in which a
 /// browser can send a token.
@@ -64,7 +30,8 @@ const SUBPROTOCOLS: &[&str] = &[
     "sip",
 ];
 
-/// A subprotocol, or a word in a query without `=`, counts as a secret if it is at least this long.
+/// A subprotocol, or a word in a query without `=`, counts as a secret if it is at least this long. The clients hide
+/// shorter subprotocols too, but the inspector needs the agreed one to decode and replay a recording.
 const LONG_BYTES: usize = 32;
 
 /// What is masked in the heads of requests and responses, before they are logged or passed to an
@@ -150,10 +117,12 @@ impl Redaction {
             let shown: Vec<_> = offers.iter().map(|offer| self.subprotocol(offer, agreed)).collect();
             return HeaderValue::from_bytes(&shown.join(&b", "[..])).unwrap_or(masked);
         }
-        if URL_FIELDS.contains(&name.as_str()) {
-            return self.url(value).unwrap_or(masked);
+        // The key of a handshake is random, and proves nothing.
+        let looks_secret = is_secret_header(name.as_str()) && *name != header::SEC_WEBSOCKET_KEY;
+        if looks_secret || self.is_added_secret(name.as_str()) {
+            return masked;
         }
-        if self.is_secret(name.as_str()) { masked } else { value.clone() }
+        if is_url_header(name.as_str()) { self.url(value).unwrap_or(masked) } else { value.clone() }
     }
 
     /// Returns the negotiated `subprotocol` for display, or `***` if it may be a token.
@@ -190,10 +159,12 @@ impl Redaction {
     /// Whether values with this name are secrets.
     #[must_use]
     pub fn is_secret(&self, name: &str) -> bool {
-        let name = name.to_ascii_lowercase();
-        let mut parts = name.split(['[', ']', '.']).chain([name.as_str()]);
-        WORDS.iter().any(|word| name.contains(word))
-            || parts.any(|part| NAMES.contains(&part) || self.names.iter().any(|name| name == part))
+        is_secret_name(name) || self.is_added_secret(name)
+    }
+
+    /// Whether [`with_secret`](Self::with_secret) has added this name, or a part of it.
+    fn is_added_secret(&self, name: &str) -> bool {
+        name_parts(name).chain([name]).any(|part| self.names.iter().any(|secret| secret.eq_ignore_ascii_case(part)))
     }
 }
 
@@ -219,25 +190,8 @@ fn split_at_first(text: &str, delimiter: char) -> (&str, Option<&str>) {
 }
 
 /// Decodes a percent-encoded name or value from a query.
-fn decoded(text: &str) -> Cow<'_, str> {
-    if !text.contains(['%', '+']) {
-        return Cow::Borrowed(text);
-    }
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, behind)) = rest.split_first() {
-        let hex = |at: usize| behind.get(at).and_then(|byte| char::from(*byte).to_digit(16));
-        rest = behind;
-        match (first, hex(0), hex(1)) {
-            (b'%', Some(high), Some(low)) => {
-                bytes.push((high * 16 + low) as u8);
-                rest = &behind[2..];
-            }
-            (b'+', ..) => bytes.push(b' '),
-            _ => bytes.push(first),
-        }
-    }
-    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
+fn decoded(text: &str) -> String {
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ pub(crate) mod head;
 mod offers;
 pub(crate) mod redact;
 mod request;
+pub(crate) mod secret_names;
 mod uri;
 
 use alloc::string::String;

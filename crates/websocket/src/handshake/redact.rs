@@ -10,12 +10,13 @@ use core::fmt;
 
 use http::{HeaderMap, Request, Response};
 
+use super::secret_names::{is_secret_header, is_url_header};
 use super::uri::split_authority;
 
 const HIDDEN: &str = "***";
 
-/// The request headers whose values are never secret.
-const PUBLIC_HEADERS: [&str; 13] = [
+/// The request headers whose values are never secret, apart from the parts of a URL that [`url`] hides.
+const PUBLIC_HEADERS: [&str; 14] = [
     "accept",
     "accept-encoding",
     "accept-language",
@@ -24,16 +25,13 @@ const PUBLIC_HEADERS: [&str; 13] = [
     "content-type",
     "host",
     "origin",
+    "referer",
     "sec-websocket-extensions",
     "sec-websocket-key",
     "sec-websocket-version",
     "upgrade",
     "user-agent",
 ];
-
-/// A header or subprotocol whose name contains one of these words probably carries or precedes a secret.
-const SECRET_WORDS: [&str; 11] =
-    ["auth", "bearer", "cookie", "credential", "jwt", "key", "password", "secret", "session", "signature", "token"];
 
 /// A subprotocol that is longer than this is hidden, because it is more likely an access token than a name.
 const MAX_SUBPROTOCOL_BYTES: usize = 23;
@@ -95,7 +93,7 @@ fn query_pair(pair: &str) -> Cow<'_, str> {
 pub(crate) fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
     let mut is_announced = false;
     let shown = subprotocols.iter().map(AsRef::as_ref).map(|name| {
-        is_announced |= announces_secret(name);
+        is_announced |= is_secret_header(name);
         if is_announced || name.len() > MAX_SUBPROTOCOL_BYTES { HIDDEN } else { name }
     });
     shown.collect()
@@ -114,22 +112,18 @@ fn request_header(name: &str, value: &[u8]) -> String {
 /// The value of a response header for display. It is hidden if the header's name suggests a secret. Other values are
 /// shown, because they help to find out why a server refuses a request.
 pub fn response_header(name: &str, value: &[u8]) -> String {
-    header(name, value, !announces_secret(name) || name.eq_ignore_ascii_case("www-authenticate"))
+    header(name, value, !is_secret_header(name) || name.eq_ignore_ascii_case("www-authenticate"))
 }
 
 fn header(name: &str, value: &[u8], is_public: bool) -> String {
     let value = String::from_utf8_lossy(value);
-    match &*name.to_ascii_lowercase() {
-        "location" | "content-location" | "referer" | "link" | "refresh" => url(&value),
-        "sec-websocket-protocol" => subprotocols(&value.split(',').map(str::trim).collect::<Vec<_>>()).join(", "),
-        _ if is_public => value.into_owned(),
-        _ => HIDDEN.into(),
+    if name.eq_ignore_ascii_case("sec-websocket-protocol") {
+        return subprotocols(&value.split(',').map(str::trim).collect::<Vec<_>>()).join(", ");
     }
-}
-
-fn announces_secret(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    SECRET_WORDS.iter().any(|word| name.contains(word))
+    if !is_public {
+        return HIDDEN.into();
+    }
+    if is_url_header(name) { url(&value) } else { value.into_owned() }
 }
 
 /// The lines of an encoded request head, with their secrets hidden.
