@@ -10,6 +10,7 @@
 //! | make a certificate | [`Identity`] |
 //! | wait for a state that no event announces | [`eventually`] |
 //! | put a faulty network before a server | [`FaultyProxy`] |
+//! | put a faulty adapter between nodes | `FaultyAdapter` in `crates/channels/tests/support/faulty_adapter` |
 //! | use real sockets on a paused clock, on Linux | `link::Link` |
 //! | write temporary files | [`Folder`] |
 //! | run another server until the test ends | [`Background`] |

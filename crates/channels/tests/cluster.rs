@@ -6,14 +6,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
-use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, Inbound, InboundError};
+use tokio::time::Instant;
+use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, adapter_suite};
 use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, not_found};
 use wingbeat_testkit::{PATIENCE, eventually};
 
+use crate::support::faulty_adapter::{FaultyAdapter, Scope};
 use crate::support::room::RoomSocket;
 use crate::support::{App, Client, Started};
 
@@ -25,53 +25,19 @@ async fn ch_p7_p8_p9_p15_p16_a11_a31_r23_the_hub_passes_the_suite_for_adapters()
 }
 
 /// A hub that also delivers each node's own messages to it, as some brokers do.
-#[derive(Clone)]
-struct Echoing {
-    node: HubNode,
-    inbound: Arc<Mutex<Option<Inbound>>>,
-}
-
-impl Echoing {
-    fn new(node: HubNode) -> Self {
-        Self { node, inbound: Arc::default() }
-    }
-}
-
-impl Adapter for Echoing {
-    fn node_name(&self) -> &str {
-        self.node.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        *self.inbound.lock().unwrap() = Some(inbound.clone());
-        self.node.start(inbound)
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        if let Some(inbound) = &*self.inbound.lock().unwrap() {
-            inbound.deliver(&envelope).expect("its own is no error");
-        }
-        self.node.broadcast(topic, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.node.direct_broadcast(node, topic, envelope)
-    }
-
-    fn shutdown(&self) {
-        self.node.shutdown();
-    }
-
-    fn max_envelope_bytes(&self) -> usize {
-        1_000
-    }
+fn echoing(node: HubNode) -> FaultyAdapter {
+    let adapter = FaultyAdapter::new(node);
+    adapter.faults().echoes = true;
+    adapter.faults().scope = Scope::Broadcasts;
+    adapter.faults().max_envelope_bytes = Some(1_000);
+    adapter
 }
 
 #[tokio::test]
 async fn a_node_does_not_deliver_its_own_broadcasts_twice() {
     let hubs = Mutex::new(HashMap::<String, Hub>::new());
     adapter_suite(async |cluster: String, node: String| {
-        Echoing::new(hubs.lock().unwrap().entry(cluster).or_default().node(&node))
+        echoing(hubs.lock().unwrap().entry(cluster).or_default().node(&node))
     })
     .await;
 }
@@ -187,12 +153,12 @@ fn an_endpoint_whose_adapter_cannot_start_does_not_start() {
 #[test]
 fn malformed_envelopes_are_refused() {
     let hub = Hub::new();
-    let adapter = Echoing::new(hub.node("one"));
+    let adapter = echoing(hub.node("one"));
     let node = start(2, adapter.clone());
     let mut client = node.join("room:a");
     node.handle.broadcast("room:a", "news", json!({ "n": 1 })).unwrap();
     client.expect(&[r#"[null,null,"room:a","news",{"n":1}]"#]);
-    let inbound = adapter.inbound.lock().unwrap().clone().unwrap();
+    let inbound = adapter.inbound();
     // Encode an envelope, instead of reusing the node's last one, which may be about presences.
     let payload = Payload::json(&json!({ "n": 1 })).unwrap();
     let good = Envelope::encode("one", "room:a", "news", payload.borrow(), 1_000).unwrap();
@@ -226,45 +192,14 @@ async fn one_node_counts_the_members_of_all() {
     assert_eq!(one.run(one.handle().list()).await.len(), 1, "alone it knows its own");
 }
 
-/// A hub whose messages to single nodes take this long.
-struct Delaying(HubNode, Duration);
-
-impl Adapter for Delaying {
-    fn node_name(&self) -> &str {
-        self.0.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.0.start(inbound)
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.0.broadcast(topic, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        let hub = self.0.clone();
-        let arrival = sleep(self.1);
-        let node = node.to_owned();
-        let topic = topic.to_owned();
-        tokio::spawn(async move {
-            arrival.await;
-            hub.direct_broadcast(&node, &topic, envelope)
-        });
-        Ok(())
-    }
-
-    fn shutdown(&self) {
-        self.0.shutdown();
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_list_of_all_nodes_waits_up_to_two_seconds_for_a_known_node() {
     for (delay_millis, topics, took_millis) in [(0, 1, 300), (600, 1, 600), (5_000, 0, 2_000)] {
         let hub = Hub::new();
         let one = TestEndpoint::start(endpoint(Config::new(), hub.node("one")));
-        let distant = Delaying(hub.node("other"), Duration::from_millis(delay_millis));
+        let distant = FaultyAdapter::new(hub.node("other"));
+        distant.faults().scope = Scope::Direct;
+        distant.delay(Duration::from_millis(delay_millis));
         let other = TestEndpoint::start(endpoint(Config::new(), distant));
         let socket = other.connect::<RoomSocket>(json!({})).await.expect("let in");
         let _member = socket.join("room:a", json!({})).await.expect("admitted");

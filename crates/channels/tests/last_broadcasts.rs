@@ -4,12 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
-use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Hub, HubNode, Inbound};
+use wingbeat_channels::pubsub::{Adapter, Hub, HubNode};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Reason, Refusal,
@@ -21,51 +19,17 @@ use wingbeat_websocket::CloseCode;
 
 use crate::support::Client;
 use crate::support::broker::Broker;
+use crate::support::faulty_adapter::{Call, FaultyAdapter, Flush, Scope};
 
 const TOPIC: &str = "room:a";
 
-/// An adapter on a hub that holds all envelopes back until it is flushed.
-struct Holding {
-    node: HubNode,
-    held: Mutex<Vec<(String, Bytes)>>,
-    /// If this is set, a flush notifies it and then never ends.
-    hangs: Option<Arc<Notify>>,
-}
-
-impl Adapter for Holding {
-    fn node_name(&self) -> &str {
-        self.node.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.node.start(inbound)
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.held.lock().push((topic.to_owned(), envelope));
-        Ok(())
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.node.direct_broadcast(node, topic, envelope)
-    }
-
-    fn shutdown(&self) {
-        self.node.shutdown();
-    }
-
-    fn flush(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            if let Some(hangs) = &self.hangs {
-                hangs.notify_one();
-                std::future::pending::<()>().await;
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
-            for (topic, envelope) in std::mem::take(&mut *self.held.lock()) {
-                self.node.broadcast(&topic, envelope).expect("the hub runs");
-            }
-        })
-    }
+/// An adapter on a hub that holds all broadcasts back until it is flushed.
+fn holding(node: HubNode) -> FaultyAdapter {
+    let adapter = FaultyAdapter::new(node);
+    adapter.faults().holds = true;
+    adapter.faults().scope = Scope::Broadcasts;
+    adapter.faults().flush = Flush::Takes(Duration::from_millis(1));
+    adapter
 }
 
 struct User;
@@ -114,7 +78,7 @@ fn two_nodes() -> (Endpoint, TestEndpoint, Subscription) {
     let hub = Hub::new();
     let other = TestEndpoint::start(endpoint(hub.node("other")));
     let heard = other.handle().subscribe(TOPIC);
-    (endpoint(Holding { node: hub.node("leaving"), held: Mutex::default(), hangs: None }), other, heard)
+    (endpoint(holding(hub.node("leaving"))), other, heard)
 }
 
 fn has_heard_bye(heard: &mut Subscription) -> bool {
@@ -230,7 +194,14 @@ async fn a_drain_without_time_flushes_to_a_broker_that_answers() {
 #[tokio::test]
 async fn a_shutdown_cuts_the_flush_of_a_drain_short() {
     let hangs = Arc::new(Notify::new());
-    let adapter = Holding { node: Hub::new().node("one"), held: Mutex::default(), hangs: Some(hangs.clone()) };
+    let adapter = holding(Hub::new().node("one"));
+    adapter.faults().flush = Flush::Hangs;
+    let flushes = hangs.clone();
+    adapter.watch(move |call| {
+        if let Call::Flush = call {
+            flushes.notify_one();
+        }
+    });
     let (mut running, _) = start("start", endpoint(adapter)).await;
     // The first flush measures the round trip to the broker.
     hangs.notified().await;

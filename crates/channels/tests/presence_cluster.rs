@@ -4,20 +4,24 @@
 
 mod deploys;
 
-use std::collections::{BTreeMap, HashSet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use wingbeat_channels::pubsub::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Hub, Inbound};
+use wingbeat_channels::pubsub::{Adapter, Envelope, Hub};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     BroadcastError, Config, Endpoint, Error, Payload, ReplicationOptions, Subscription, Tracked, not_found,
 };
+
+use crate::support::faulty_adapter::{Call, FaultyAdapter};
 
 const TOPIC: &str = "room:lobby";
 
@@ -26,17 +30,18 @@ fn secs(seconds: u64) -> Duration {
 }
 
 /// A network in which each connection can be cut, and which records messages.
-#[derive(Clone, Default)]
-struct Net(Arc<Mutex<Wires>>);
-
 #[derive(Default)]
-struct Wires {
-    nodes: BTreeMap<String, Inbound>,
-    /// The directions, as sender and receiver, in which messages are lost.
-    cut: HashSet<(String, String)>,
-    /// The messages about presences: sender, kind and length.
-    sent: Vec<(String, u8, usize)>,
-    max_envelope_bytes: Option<usize>,
+struct Net {
+    hub: Hub,
+    adapters: RefCell<BTreeMap<String, FaultyAdapter>>,
+    sent: Arc<Mutex<Vec<Sent>>>,
+}
+
+/// A message about presences.
+struct Sent {
+    node: String,
+    kind: u8,
+    bytes: usize,
 }
 
 // The kinds of messages between nodes (`src/presence/replication/message/mod.rs`).
@@ -44,23 +49,26 @@ const REQUEST: u8 = 2;
 const ANSWER: u8 = 3;
 
 impl Net {
-    fn wires(&self) -> MutexGuard<'_, Wires> {
-        self.0.lock().unwrap()
+    fn adapter(&self, node: &str) -> FaultyAdapter {
+        self.adapters.borrow()[node].clone()
     }
 
+    /// Cuts the connection between two nodes. Until `restore`, neither reaches a node that starts later.
     fn cut(&self, one: &str, other: &str) {
-        self.wires().cut.extend([(one.into(), other.into()), (other.into(), one.into())]);
+        for (from, to) in [(one, other), (other, one)] {
+            let others = self.adapters.borrow().keys().filter(|node| *node != from).cloned().collect();
+            self.adapter(from).faults().reaches_only.get_or_insert(others).remove(to);
+        }
     }
 
-    fn mend(&self) {
-        self.wires().cut.clear();
+    fn restore(&self) {
+        self.adapters.borrow().values().for_each(|adapter| adapter.faults().reaches_only = None);
     }
 
     /// The lengths of all messages of this kind that `node` has sent since the last call.
     fn take_sent(&self, node: &str, kind: Option<u8>) -> Vec<usize> {
-        let mut wires = self.wires();
-        let is_it = |sent: &mut (String, u8, usize)| sent.0 == node && kind.is_none_or(|kind| sent.1 == kind);
-        wires.sent.extract_if(.., |sent| is_it(sent)).map(|(_, _, bytes)| bytes).collect()
+        let is_it = |sent: &mut Sent| sent.node == node && kind.is_none_or(|kind| sent.kind == kind);
+        self.sent.lock().extract_if(.., is_it).map(|sent| sent.bytes).collect()
     }
 
     fn node(&self, name: &str) -> Node {
@@ -68,55 +76,26 @@ impl Net {
     }
 
     fn node_with(&self, name: &str, with: impl FnOnce(Endpoint) -> Endpoint) -> Node {
-        Node::start(name, Wire { net: self.clone(), name: name.into() }, with)
+        Node::start(name, self.connect(name), with)
     }
-}
 
-struct Wire {
-    net: Net,
-    name: String,
-}
-
-impl Wire {
-    fn carry(&self, is_for: impl Fn(&str) -> bool, envelope: &[u8]) {
-        let read = Envelope::decode(envelope, usize::MAX).unwrap();
-        let mut wires = self.net.wires();
-        if let Payload::Binary(message) = read.payload() {
-            wires.sent.push((self.name.clone(), message[1], message.len()));
+    /// Returns a new adapter, which replaces an earlier one with this name.
+    fn connect(&self, name: &str) -> FaultyAdapter {
+        let adapter = FaultyAdapter::new(self.hub.node(name));
+        let sent = self.sent.clone();
+        let node = name.to_owned();
+        adapter.watch(move |call| {
+            if let Call::Send(outgoing) = call
+                && let Payload::Binary(message) = Envelope::decode(&outgoing.envelope, usize::MAX).unwrap().payload()
+            {
+                sent.lock().push(Sent { node: node.clone(), kind: message[1], bytes: message.len() });
+            }
+        });
+        if let Some(earlier) = self.adapters.borrow_mut().insert(name.into(), adapter.clone()) {
+            earlier.shutdown();
         }
-        let Wires { nodes, cut, .. } = &*wires;
-        let reached = nodes.iter().filter(|(name, _)| **name != self.name && is_for(name));
-        for (_, inbound) in reached.filter(|(name, _)| !cut.contains(&(self.name.clone(), (*name).clone()))) {
-            inbound.deliver(envelope).unwrap();
-        }
+        adapter
     }
-}
-
-impl Adapter for Wire {
-    fn node_name(&self) -> &str {
-        &self.name
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.net.wires().nodes.insert(self.name.clone(), inbound);
-        Ok(())
-    }
-
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.carry(|_| true, &envelope);
-        Ok(())
-    }
-
-    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.carry(|name| name == node, &envelope);
-        Ok(())
-    }
-
-    fn max_envelope_bytes(&self) -> usize {
-        self.net.wires().max_envelope_bytes.unwrap_or(DEFAULT_MAX_ENVELOPE_BYTES)
-    }
-
-    fn shutdown(&self) {}
 }
 
 struct Node {
@@ -242,7 +221,7 @@ async fn ch_t20_t21_presences_of_a_silent_node_leave_after_30_s_and_come_back() 
     assert_eq!(diffs(&mut at_b), [left("alice")]);
     a.expect(&["alice"]).await;
     // b has kept the presences of a. It lists them again with the next message from a, without requesting them.
-    net.mend();
+    net.restore();
     net.take_sent("b", None);
     until(&[&a, &b], &b, &["alice"], secs(16)).await;
     assert_eq!(diffs(&mut at_b), [joined("alice")]);
@@ -260,7 +239,7 @@ async fn ch_t22_a_node_is_forgotten_after_20_min_of_silence() {
     pass(&[&a, &b], secs(21 * 60)).await;
     b.expect(&[]).await;
     net.take_sent("b", None);
-    net.mend();
+    net.restore();
     // The node was forgotten, so all its presences have to be requested.
     until(&[&a, &b], &b, &["alice"], secs(30)).await;
     assert_eq!(net.take_sent("b", Some(REQUEST)).len(), 1);
@@ -331,7 +310,7 @@ async fn ch_t26_a_small_gap_is_filled_by_a_small_answer() {
     members.push(a.track("new"));
     pass(&[&a, &b], secs(5)).await;
     assert!(b.keys().await.iter().all(|key| key != "new"));
-    net.mend();
+    net.restore();
     pass(&[&a, &b], secs(25)).await;
     assert_eq!(b.keys().await, a.keys().await);
     let answers = net.take_sent("a", Some(ANSWER));
@@ -410,7 +389,7 @@ async fn messages_about_presences_are_only_for_nodes() {
     let forged = a.endpoint.handle().broadcast("phx_presence:0", "phx_presence", Payload::Binary(Bytes::new()));
     assert!(matches!(forged, Err(BroadcastError::Reserved("phx_presence"))), "{forged:?}");
     // Invalid messages, which may come from a broker that others can write to.
-    let inbound = net.wires().nodes["b"].clone();
+    let inbound = net.adapter("b").inbound().clone();
     let payloads: [&[u8]; 5] =
         [b"", b"\x01", b"\x02\x01\x01\x01n", &[0xFF; 100], b"\x01\x01\x01\x01n\0\0\0\0\0\0\0\x01"];
     for payload in payloads {
@@ -434,8 +413,11 @@ async fn presences_fit_a_limit_that_the_adapter_learns_after_the_start() {
     let early = net.node("early");
     let _tracked = Vec::from_iter((0..50).map(|key| early.track(&key.to_string())));
     pass(&[&early], secs(5)).await;
-    net.wires().max_envelope_bytes = Some(700);
-    let late = net.node("late");
+    let to_late = net.connect("late");
+    for adapter in [&net.adapter("early"), &to_late] {
+        adapter.faults().max_envelope_bytes = Some(700);
+    }
+    let late = Node::start("late", to_late, |endpoint| endpoint.with_presence_shards(1));
     pass(&[&early, &late], secs(30)).await;
     assert_eq!(late.keys().await.len(), 50);
 }

@@ -5,6 +5,8 @@ mod backlog;
 mod backups;
 mod cluster;
 mod distance;
+#[path = "../../channels/tests/support/faulty_adapter/mod.rs"]
+mod faulty_adapter;
 mod link;
 mod node;
 mod rights;

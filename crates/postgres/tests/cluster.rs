@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::sleep;
-use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, LogLimits};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_engine::hooks::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
@@ -18,46 +18,21 @@ use wingbeat_engine::testing::{
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{PATIENCE, eventually_async};
 
+use crate::faulty_adapter::FaultyAdapter;
 use crate::link;
 use crate::node::{Node, Sql, expect};
 
 /// Wraps the adapter so that its endpoint does not use the shared log by itself. The log then has only the entries of
 /// the test.
-struct QuietLog(Postgres);
-
-impl Adapter for QuietLog {
-    fn node_name(&self) -> &str {
-        self.0.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.0.start(inbound)
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.0.broadcast(topic, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.0.direct_broadcast(node, topic, envelope)
-    }
-
-    fn shutdown(&self) {
-        self.0.shutdown();
-    }
-
-    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        self.0.log(limits)
-    }
-
-    fn is_connected(&self) -> bool {
-        self.0.is_connected()
-    }
+fn with_quiet_log(adapter: Postgres) -> FaultyAdapter {
+    let adapter = FaultyAdapter::new(adapter);
+    adapter.faults().hides_messages_in_log = true;
+    adapter
 }
 
 async fn run_suite(url: &str) {
     adapter_suite(async |cluster, node| Postgres::connect(url).with_cluster(cluster).with_node_name(node)).await;
-    a_log_keeps_its_order(|| QuietLog(Postgres::connect(url))).await;
+    a_log_keeps_its_order(|| with_quiet_log(Postgres::connect(url))).await;
 }
 
 #[tokio::test]
@@ -109,7 +84,7 @@ async fn a_node_serves_alone_while_postgres_is_away() {
 async fn the_log_outlives_a_crash() {
     let Some(mut server) = Server::postgres("synchronous_commit = off\nwal_writer_delay = 10s") else { return };
     let url = server.url();
-    a_log_outlives_a_restart(&mut server, || QuietLog(Postgres::connect(&url))).await;
+    a_log_outlives_a_restart(&mut server, || with_quiet_log(Postgres::connect(&url))).await;
 }
 
 #[tokio::test]
@@ -254,7 +229,7 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
 #[tokio::test]
 async fn a_new_node_has_the_histories_of_the_old_ones_under_load() {
     let Some(server) = Server::postgres("") else { return };
-    histories_outlive_their_nodes(|| QuietLog(Postgres::connect(server.url()))).await;
+    histories_outlive_their_nodes(|| with_quiet_log(Postgres::connect(server.url()))).await;
 }
 
 #[tokio::test]
@@ -266,7 +241,7 @@ async fn the_log_appends_together_and_trims() {
 #[tokio::test]
 async fn a_backlog_waits_while_the_node_has_no_limits_and_then_drops_no_revocation() {
     let Some(server) = Server::postgres("") else { return };
-    let adapter = Arc::new(QuietLog(Postgres::connect(server.url())));
+    let adapter = with_quiet_log(Postgres::connect(server.url()));
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
     // Without a handle or a socket, the endpoint would close the adapter.

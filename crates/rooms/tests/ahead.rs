@@ -11,6 +11,7 @@ use wingbeat_channels::{Config, Endpoint, ObservedPush, Observer};
 use wingbeat_rooms::{RoomOptions, WithRoom, call};
 use wingbeat_transport::{Drain, OwnedMessage};
 
+use crate::app::faulty_adapter::FaultyAdapter;
 use crate::app::*;
 
 /// The room whose channel is a `RoomChannel`.
@@ -22,8 +23,8 @@ const DELAY: Duration = Duration::from_millis(100);
 struct Pair {
     owner: Node,
     guest: Node,
-    owner_link: Link,
-    guest_link: Link,
+    owner_link: FaultyAdapter,
+    guest_link: FaultyAdapter,
 }
 
 impl Pair {
@@ -43,8 +44,8 @@ fn distant(options: RoomOptions, test: impl AsyncFnOnce(Pair)) {
     run(async {
         let hub = Hub::new();
         let store = Store::default();
-        let owner_link = Link::new(&hub, "owner");
-        let guest_link = Link::new(&hub, "guest");
+        let owner_link = link_to(&hub, "owner");
+        let guest_link = link_to(&hub, "guest");
         owner_link.delay(DELAY);
         guest_link.delay(DELAY);
         let owner = Node::on(owner_link.clone(), &store, &options);
@@ -119,7 +120,7 @@ fn a_burst_takes_one_round_trip_and_each_reply_follows_its_broadcast() {
 #[test]
 fn an_owner_that_has_not_announced_support_gets_one_call_at_a_time() {
     distant(RoomOptions::new(), async |pair| {
-        pair.guest_link.traffic().is_old = true;
+        pair.guest_link.faults().removes = Some(ACK_REQUEST);
         let ann = pair.join().await;
         let begun = Instant::now();
         push_slow(&ann, 5, 0);
@@ -348,7 +349,7 @@ fn members_send_one_call_at_a_time_while_the_owner_has_no_space() {
         let owner = Node::start(small.with_room::<List>("list:*", options.clone()).with_adapter(hub.node("owner")));
         call::<List>(owner.0.handle(), PLAIN, Edit::Members).await.unwrap();
         owner.order(Order::Steps).await;
-        let link = Link::new(&hub, "guest");
+        let link = link_to(&hub, "guest");
         link.delay(DELAY);
         let guest = Node::on(link, &store, &options);
         let bystander = guest.enter("bystander").await;

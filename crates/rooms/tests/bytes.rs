@@ -27,7 +27,7 @@ fn calls_replies_and_snapshots_can_be_bytes() {
 fn bytes_cross_a_slow_link_without_growing() {
     run(async {
         let (hub, store, options) = (wingbeat_channels::pubsub::Hub::new(), Store::default(), RoomOptions::new());
-        let link = Link::new(&hub, "guest");
+        let link = link_to(&hub, "guest");
         let (owner, guest) = (Node::on(hub.node("owner"), &store, &options), Node::on(link.clone(), &store, &options));
         let (_here, there) = (owner.enter("ann").await, guest.enter("bob").await);
         link.slow_down(1_000_000);

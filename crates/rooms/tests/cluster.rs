@@ -1,6 +1,7 @@
 //! Several nodes on a hub: one owner, hand-overs, and a node that is cut off. The simulation has all other faults.
 
-use std::sync::atomic::Ordering;
+use std::collections::HashSet;
+use std::sync::mpsc;
 
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -10,11 +11,13 @@ use wingbeat_channels::testing::{assert_push, assert_reply, refute_push};
 use wingbeat_rooms::RoomOptions;
 use wingbeat_transport::Drain;
 
+use crate::app::faulty_adapter::{Call, Recipient};
 use crate::app::*;
 
 #[test]
 fn an_adapter_without_leases_keeps_the_endpoint_from_starting() {
-    let link = Link { leases: None, ..Link::new(&Hub::new(), "one") };
+    let link = link_to(&Hub::new(), "one");
+    link.faults().lacks_leases = true;
     let error = endpoint(&Store::default(), &RoomOptions::new()).with_adapter(link).into_service().unwrap_err();
     let sentence = "rooms need an adapter with leases: without them each node would load its own room for a topic";
     assert_eq!(error.to_string(), sentence);
@@ -58,7 +61,7 @@ fn a_drain_flushes_what_its_rooms_broadcast_meanwhile() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         let (_, stays) = guest.join().await;
         let _leaves = owner.try_join("list:1", json!({ "name": "ann" })).await.unwrap();
-        link.traffic().held = Some(Vec::new());
+        link.faults().holds = true;
         owner.0.drain(Drain::default()).await;
         assert_push!(stays, "left", { "name": "ann" });
     });
@@ -67,11 +70,11 @@ fn a_drain_flushes_what_its_rooms_broadcast_meanwhile() {
 #[test]
 fn a_join_that_a_drained_node_has_not_answered_does_not_wait_for_its_silence() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
-        link.traffic().loses = Some(r#""entered""#);
+        link.faults().loses = Some(r#""entered""#);
         let begun = Instant::now();
         let drain = async {
             sleep(10 * MS).await;
-            link.traffic().loses = Some(r#""ended""#);
+            link.faults().loses = Some(r#""ended""#);
             owner.0.drain(Drain::default()).await;
         };
         tokio::join!(guest.join(), drain);
@@ -117,7 +120,7 @@ fn a_drain_that_cannot_save_ends_the_members_on_other_nodes_at_once() {
 #[test]
 fn a_node_is_ready_after_its_first_lease_and_reports_when_it_has_none() {
     run(async {
-        let link = Link::new(&Hub::new(), "one");
+        let link = link_to(&Hub::new(), "one");
         link.cut(true);
         let node = Node::on(link.clone(), &Store::default(), &RoomOptions::new());
         for (is_cut, is_ready) in [(true, false), (false, true), (true, true)] {
@@ -141,7 +144,7 @@ fn rooms_and_online_reports_ask_the_adapter_for_its_leases_once() {
     }
 
     run(async {
-        let link = Link::new(&Hub::new(), "one");
+        let link = link_to(&Hub::new(), "one");
         let endpoint = crate::app::endpoint(&Store::default(), &RoomOptions::new());
         let node = Node::start(endpoint.with_online(SECOND, Ignore).with_adapter(link.clone()));
         sleep(3 * SECOND).await;
@@ -222,7 +225,7 @@ fn a_node_whose_lease_the_broker_has_lost_saves_and_acquires_nothing_for_the_tim
     two_nodes(RoomOptions::new().with_save_after(3600 * SECOND), async |(owner, link), _, store| {
         let (_, here) = owner.join().await;
         owner.call(Edit::Add { n: 1 }).await.unwrap();
-        link.traffic().forgets_lease = true;
+        link.faults().forgets_lease = true;
         assert_push!(here, "phx_error", within = 1010 * MS);
         let begun = Instant::now();
         while owner.call(Edit::Members).await.is_err() {}
@@ -256,9 +259,9 @@ fn many_idle_rooms_cost_the_broker_as_many_requests_as_one() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         let requests_in_a_minute = async || {
             sleep(500 * MS).await;
-            link.requests.store(0, Ordering::Relaxed);
+            link.traffic().requests = 0;
             sleep(60 * SECOND).await;
-            link.requests.load(Ordering::Relaxed)
+            link.traffic().requests
         };
         let mut members = vec![guest.join().await];
         let for_one = requests_in_a_minute().await;
@@ -304,9 +307,9 @@ fn a_callback_that_waits_does_not_keep_a_room_without_a_lease_from_being_saved()
 #[test]
 fn a_release_that_fails_is_repeated() {
     two_nodes(RoomOptions::new().with_unload_after(SECOND), async |(_owner, link), guest, store| {
-        link.traffic().fails_releases = true;
+        link.faults().fails_releases = true;
         sleep(20 * SECOND).await;
-        link.traffic().fails_releases = false;
+        link.faults().fails_releases = false;
         sleep(SECOND).await;
         // With the owner cut off, the call succeeds only if the room was released. Otherwise the broker would still
         // name that owner.
@@ -320,8 +323,17 @@ fn a_release_that_fails_is_repeated() {
 fn with_routing_by_topic_no_broadcast_goes_to_all_nodes_and_subscribers_get_each_once() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new());
-        let link = Link::new(&hub, "owner");
-        link.traffic().routes_by_topic = true;
+        let link = link_to(&hub, "owner");
+        link.faults().seems_to_route_by_topic = true;
+        let (sender, recipients) = mpsc::channel();
+        link.watch(move |call| {
+            if let Call::Send(outgoing) = call
+                && outgoing.find(r#"{"broadcast":"#).is_some()
+            {
+                // This fails only after the test has ended.
+                let _ = sender.send(outgoing.to.clone());
+            }
+        });
         let owner = Node::on(link.clone(), &store, &options);
         let [guest, other] = ["guest", "other"].map(|name| Node::on(hub.node(name), &store, &options));
         owner.call(Edit::Add { n: 1 }).await.unwrap();
@@ -335,6 +347,7 @@ fn with_routing_by_topic_no_broadcast_goes_to_all_nodes_and_subscribers_get_each
             let heard = std::iter::from_fn(|| subscription.try_recv().unwrap()).filter(|it| it.event() == "added");
             assert_eq!(heard.map(|it| value(it.payload())).collect::<Vec<_>>(), [json!({ "n": 2 })]);
         }
-        assert_eq!(link.traffic().broadcasts, ["topic".to_owned(), "guest".to_owned()].into());
+        let expected = HashSet::from([Recipient::Subscribers, Recipient::Node("guest".into())]);
+        assert_eq!(HashSet::from_iter(recipients.try_iter()), expected);
     });
 }

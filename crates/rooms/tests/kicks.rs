@@ -9,19 +9,20 @@ use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestChannel, assert_push, refute_push};
 use wingbeat_rooms::{RoomOptions, call};
 
+use crate::app::faulty_adapter::FaultyAdapter;
 use crate::app::*;
 
 /// Two nodes whose links can be cut. `owner` has loaded the room `JOB`.
 struct Pair {
     owner: Node,
     guest: Node,
-    links: [Link; 2],
+    links: [FaultyAdapter; 2],
 }
 
 fn with_pair(test: impl AsyncFnOnce(Pair)) {
     run(async {
         let (hub, store) = (Hub::new(), Store::default());
-        let links = ["owner", "guest"].map(|name| Link::new(&hub, name));
+        let links = ["owner", "guest"].map(|name| link_to(&hub, name));
         let [owner, guest] = links.clone().map(|link| Node::on(link, &store, &RoomOptions::new()));
         owner.order(Order::Steps).await;
         test(Pair { owner, guest, links }).await;
@@ -56,13 +57,13 @@ async fn assert_kept_out(bob: &TestChannel, node: &Node, others: usize) {
 fn a_kick_that_arrives_after_a_refused_call_keeps_the_client_out() {
     with_pair(async |Pair { owner, guest, links: [link, _] }| {
         let bob = guest.enter("bob").await;
-        link.traffic().held = Some(Vec::new());
+        link.faults().holds = true;
         kick_bob(&owner).await;
         sleep(4 * SECOND).await;
         bob.push("steps", json!({}));
         assert_push!(bob, "phx_error");
         link.flush().await;
-        link.traffic().held = None;
+        link.faults().holds = false;
         sleep(MS).await;
         assert_kept_out(&bob, &owner, 0).await;
     });
@@ -73,11 +74,11 @@ fn a_kick_that_is_lost_keeps_the_client_out_and_no_other() {
     for (outage, is_guest_cut) in [(1, false), (4, false), (4, true), (20, true), (200, true)] {
         with_pair(async |Pair { owner, guest, links: [to_guest, to_owner] }| {
             let (_cat, ann, bob) = (owner.enter("cat").await, guest.enter("ann").await, guest.enter("bob").await);
-            to_guest.traffic().loses = Some("message");
+            to_guest.faults().loses = Some("message");
             to_owner.cut(is_guest_cut);
             kick_bob(&owner).await;
             sleep(Duration::from_secs(outage)).await;
-            to_guest.traffic().loses = None;
+            to_guest.faults().loses = None;
             to_owner.cut(false);
             assert_push!(bob, "phx_error", within = 2 * SECOND);
             sleep(SECOND).await;
@@ -92,8 +93,8 @@ fn a_kick_that_is_lost_keeps_the_client_out_and_no_other() {
 fn a_join_that_comes_before_the_repeated_kick_gets_no_snapshot() {
     with_pair(async |Pair { owner, guest, links: [link, to_owner] }| {
         let bob = guest.enter("bob").await;
-        link.traffic().loses = Some("ended");
-        to_owner.traffic().loses = Some("reset");
+        link.faults().loses = Some("ended");
+        to_owner.faults().loses = Some("reset");
         kick_bob(&owner).await;
         assert_push!(bob, "phx_error", within = 2 * SECOND);
         assert_kept_out(&bob, &owner, 0).await;
@@ -135,8 +136,8 @@ fn a_kick_of_a_member_whose_call_has_timed_out_keeps_the_client_out() {
 fn a_client_that_joins_again_does_not_meet_its_own_earlier_member() {
     with_pair(async |Pair { owner, guest, links: [link, to_owner] }| {
         let bob = guest.enter("bob").await;
-        link.traffic().loses = Some("broadcast");
-        to_owner.traffic().loses = Some("reset");
+        link.faults().loses = Some("broadcast");
+        to_owner.faults().loses = Some("reset");
         owner.order(Order::Wake { ms: Some(0) }).await;
         assert_push!(bob, "phx_error", within = 2 * SECOND);
         let bob = rejoin(&bob, "usurper").await.unwrap();

@@ -1,7 +1,5 @@
 //! Crowds, large messages and slow links: one room, or one client, does no harm to the others.
 
-use std::sync::atomic::Ordering;
-
 use futures_util::future::join_all;
 use serde_json::json;
 use tokio::task::spawn_local;
@@ -22,15 +20,15 @@ async fn call_many(node: &Node, count: usize) -> usize {
 }
 
 #[test]
-fn a_crowd_of_new_rooms_has_few_acquisitions_under_way_and_none_for_callers_that_have_gone() {
+fn a_crowd_of_new_rooms_has_few_claims_under_way_and_none_for_callers_that_have_gone() {
     two_nodes(RoomOptions::new(), async |(owner, link), _, _| {
         let (_, quiet) = owner.join().await;
-        link.traffic().acquisition_time = 900 * MS;
+        link.faults().claim_time = 900 * MS;
         assert_eq!(call_many(&owner, 3000).await, 5 * 256);
         refute_push!(quiet, "phx_error", within = 20 * SECOND);
         let traffic = link.traffic();
-        assert_eq!(traffic.most_acquisitions_at_once, 256);
-        assert_eq!(traffic.acquisitions, 1 + 6 * 256);
+        assert_eq!(traffic.most_claims_at_once, 256);
+        assert_eq!(traffic.claims, 1 + 6 * 256);
     });
 }
 
@@ -38,7 +36,7 @@ fn a_crowd_of_new_rooms_has_few_acquisitions_under_way_and_none_for_callers_that
 fn the_searches_for_the_rooms_of_a_dead_node_ask_one_at_a_time_until_its_lease_has_ended() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new().with_timeout(15 * SECOND));
-        let [dead, heir] = ["dead", "heir"].map(|name| Link::new(&hub, name));
+        let [dead, heir] = ["dead", "heir"].map(|name| link_to(&hub, name));
         let [owner, guest] = [&dead, &heir].map(|link| Node::on(link.clone(), &store, &options));
         assert_eq!((call_many(&owner, 300).await, call_many(&guest, 1).await), (300, 1));
         dead.cut(true);
@@ -46,7 +44,8 @@ fn the_searches_for_the_rooms_of_a_dead_node_ask_one_at_a_time_until_its_lease_h
         sleep(3 * SECOND).await;
         assert_eq!(call_many(&guest, 300).await, 300);
         assert!(begun.elapsed() < 10_500 * MS, "{:?}", begun.elapsed());
-        assert!(heir.traffic().acquisitions < 2 * 300 + 50, "{}", heir.traffic().acquisitions);
+        let claims = heir.traffic().claims;
+        assert!(claims < 2 * 300 + 50, "{claims}");
     });
 }
 
@@ -96,9 +95,10 @@ fn a_crowd_on_a_slow_link_delays_neither_the_members_of_its_room_nor_other_rooms
         assert!((14..60).contains(&joined), "{joined}");
         // The owner stops sending the snapshots of the joins that have timed out.
         sleep(3 * SECOND).await;
-        link.requests.store(0, Ordering::Relaxed);
+        link.traffic().requests = 0;
         refute_push!(member, "phx_error", within = 5 * SECOND);
-        assert!(link.requests.load(Ordering::Relaxed) <= 15, "{:?}", link.requests);
+        let requests = link.traffic().requests;
+        assert!(requests <= 15, "{requests}");
         assert!(link.traffic().longest_wait < 2 * SECOND);
     });
 }
@@ -107,7 +107,7 @@ fn a_crowd_on_a_slow_link_delays_neither_the_members_of_its_room_nor_other_rooms
 fn a_large_call_on_a_slow_link_delays_no_other_room() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new().with_timeout(60 * SECOND));
-        let link = Link::new(&hub, "guest");
+        let link = link_to(&hub, "guest");
         let (owner, guest) = (Node::on(hub.node("owner"), &store, &options), Node::on(link.clone(), &store, &options));
         let _here = (owner.join().await, owner.try_join("list:2", json!({})).await.unwrap());
         let (_, other) = guest.try_join("list:2", json!({})).await.unwrap();
@@ -142,12 +142,12 @@ fn a_broadcast_does_not_overtake_a_large_reply_of_its_room() {
 fn a_session_asks_again_for_acknowledgements_that_were_lost() {
     two_nodes(RoomOptions::new(), async |(_owner, link), guest, _| {
         let _there = guest.join().await;
-        link.traffic().loses = Some(r#""got":"#);
-        let mend = async {
+        link.faults().loses = Some(r#""got":"#);
+        let fix = async {
             sleep(1500 * MS).await;
-            link.traffic().loses = None;
+            link.faults().loses = None;
         };
-        let (answer, ()) = tokio::join!(guest.call(Edit::Echo { text: "x".repeat(1_000_000), bytes: 0 }), mend);
+        let (answer, ()) = tokio::join!(guest.call(Edit::Echo { text: "x".repeat(1_000_000), bytes: 0 }), fix);
         assert_eq!(answer.unwrap()["got"], 1_000_000);
     });
 }
@@ -156,8 +156,8 @@ fn a_session_asks_again_for_acknowledgements_that_were_lost() {
 fn a_session_without_acknowledgements_carries_large_snapshots_and_calls() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new());
-        let links = ["owner", "guest"].map(|name| Link::new(&hub, name));
-        links.iter().for_each(|link| link.traffic().is_old = true);
+        let links = ["owner", "guest"].map(|name| link_to(&hub, name));
+        links.iter().for_each(|link| link.faults().removes = Some(ACK_REQUEST));
         let [owner, guest] = links.each_ref().map(|link| Node::on(link.clone(), &store, &options));
         owner.call(Edit::Fill { count: 50_000 }).await.unwrap();
         links[0].slow_down(1_000_000);
@@ -175,7 +175,7 @@ fn a_session_without_acknowledgements_carries_large_snapshots_and_calls() {
 fn a_call_whose_caller_gives_up_while_it_waits_for_the_link_never_runs() {
     run(async {
         let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new());
-        let link = Link::new(&hub, "guest");
+        let link = link_to(&hub, "guest");
         let (owner, guest) = (Node::on(hub.node("owner"), &store, &options), Node::on(link.clone(), &store, &options));
         let ((_, here), (_, there)) = (owner.join().await, guest.join().await);
         link.slow_down(250_000);

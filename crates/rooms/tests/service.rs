@@ -3,6 +3,9 @@
 
 #![cfg(unix)]
 
+#[path = "../../channels/tests/support/faulty_adapter/mod.rs"]
+mod faulty_adapter;
+
 use std::any::Any;
 use std::future::pending;
 use std::net::SocketAddr;
@@ -12,7 +15,6 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
-use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::json;
@@ -20,7 +22,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Handle, Runtime};
 use tokio::task::JoinHandle;
-use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Hub, HubNode, Inbound, Leases};
+use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, RawEvent,
     Refusal, Routes, Running, Socket, Topic, not_found,
@@ -28,6 +30,8 @@ use wingbeat_channels::{
 use wingbeat_rooms::{Member, Room, RoomContext, RoomError, RoomOptions, WithRoom};
 use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
 use wingbeat_transport::{CloseCode, Drain, Server, WebSocketUpgrade, Workers};
+
+use crate::faulty_adapter::{Call, FaultyAdapter};
 
 /// Only one test at a time may wait for a signal.
 static SIGNALS: Mutex<()> = Mutex::new(());
@@ -69,38 +73,14 @@ impl Drop for EndGuard {
     }
 }
 
-struct RecordingAdapter(HubNode, Events);
-
-impl Adapter for RecordingAdapter {
-    fn node_name(&self) -> &str {
-        self.0.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.0.start(inbound)
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.0.broadcast(topic, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.0.direct_broadcast(node, topic, envelope)
-    }
-
-    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        self.0.leases(duration)
-    }
-
-    fn flush(&self) -> BoxFuture<'_, ()> {
-        self.1.record("flush");
-        self.0.flush()
-    }
-
-    fn shutdown(&self) {
-        self.1.record("adapter ends");
-        self.0.shutdown();
-    }
+fn recording_adapter(events: Events) -> FaultyAdapter {
+    let adapter = FaultyAdapter::new(Hub::new().node("one"));
+    adapter.watch(move |call| match call {
+        Call::Send(_) => {}
+        Call::Flush => events.record("flush"),
+        Call::Shutdown => events.record("adapter ends"),
+    });
+    adapter
 }
 
 struct User;
@@ -169,7 +149,7 @@ impl Room for Board {
 fn endpoint(events: &Events) -> Endpoint<Events> {
     Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2))
         .with_state(events.clone())
-        .with_adapter(RecordingAdapter(Hub::new().node("one"), events.clone()))
+        .with_adapter(recording_adapter(events.clone()))
         .with_api(wingbeat_channels::ApiOptions::new().with_key("4f1c9a7be02d48c6a35b9e17d08f62ca"))
         .with_room::<Board>("board", RoomOptions::new())
         .socket::<User>("/socket")

@@ -90,7 +90,7 @@ fn a_drain_cancels_a_long_task_early_enough_to_save_its_room() {
 #[test]
 fn a_task_ends_with_the_lease_even_while_a_save_waits() {
     run(async {
-        let (link, store) = (Link::new(&Hub::new(), "owner"), Store::default());
+        let (link, store) = (link_to(&Hub::new(), "owner"), Store::default());
         let owner = Node::on(link.clone(), &store, &RoomOptions::new());
         owner.order(Order::Hold).await;
         sleep(60 * SECOND).await;

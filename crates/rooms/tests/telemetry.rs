@@ -91,11 +91,11 @@ fn a_callback_that_outlasts_the_drain_is_logged_as_a_loss(log: &LogBuffer) {
 
 fn each_lasting_cause_of_a_missing_lease_is_one_line(log: &LogBuffer) {
     run(async {
-        let link = Link::new(&Hub::new(), "a");
-        link.traffic().refuses_leases = Some("the first cause");
+        let link = link_to(&Hub::new(), "a");
+        link.faults().refuses_leases = Some("the first cause");
         let _node = Node::on(link.clone(), &Store::default(), &RoomOptions::new());
         for (cause, seconds) in [("the first cause", 1), ("a short cause", 2), ("a lasting cause", 20)] {
-            link.traffic().refuses_leases = Some(cause);
+            link.faults().refuses_leases = Some(cause);
             sleep(seconds * SECOND).await;
         }
     });

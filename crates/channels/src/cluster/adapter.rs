@@ -180,7 +180,7 @@ impl<T: Adapter + ?Sized> AdapterWrapper for Arc<T> {
 }
 
 /// The adapters for NATS, Redis and PostgreSQL, and an `Arc` of any adapter.
-// This must forward every method, also those with a default, or the inner adapter's own method would not be called.
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the inner adapter")]
 #[diagnostic::do_not_recommend]
 impl<T: AdapterWrapper> Adapter for T {
     fn node_name(&self) -> &str {

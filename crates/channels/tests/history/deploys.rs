@@ -1,12 +1,9 @@
 //! Tests nodes that start late, and nodes whose histories differ.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-
-use wingbeat_channels::pubsub::{AdapterError, HubNode, Inbound, SharedLog};
 use wingbeat_testkit::{block_on, eventually};
 
 use super::*;
+use crate::support::faulty_adapter::{FaultyAdapter, Scope};
 
 /// The log of these histories has the smallest size, 8 MiB.
 const SMALL: History = History::new().with_max_bytes(1 << 20);
@@ -107,59 +104,22 @@ fn a_broadcast_while_no_node_with_the_history_runs_is_a_gap() {
     assert_eq!(recover(&new, &at).0, "gap");
 }
 
-/// A node's adapter that a test can make drop its broadcasts, or report a reconnect.
-struct Unsteady {
-    node: HubNode,
-    inbound: OnceLock<Inbound>,
-    is_mute: AtomicBool,
-}
-
-impl Unsteady {
-    fn new(node: HubNode, is_mute: bool) -> Arc<Self> {
-        Arc::new(Self { node, inbound: OnceLock::new(), is_mute: is_mute.into() })
-    }
-}
-
-impl Adapter for Unsteady {
-    fn node_name(&self) -> &str {
-        self.node.node_name()
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.node.start(self.inbound.get_or_init(|| inbound).clone())
-    }
-
-    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        if self.is_mute.load(Ordering::Relaxed) { Ok(()) } else { self.node.broadcast(topic, envelope) }
-    }
-
-    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.node.direct_broadcast(node, topic, envelope)
-    }
-
-    fn shutdown(&self) {
-        self.node.shutdown();
-    }
-
-    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        self.node.log(limits)
-    }
-}
-
 #[test]
 fn all_clients_get_a_gap_if_their_node_could_not_hear_a_node_without_the_history() {
     let hub = Hub::new();
-    let (to_keeper, to_other) = (Unsteady::new(hub.node("keeper"), false), Unsteady::new(hub.node("other"), true));
+    let [to_keeper, to_other] = ["keeper", "other"].map(|name| FaultyAdapter::new(hub.node(name)));
+    to_other.faults().scope = Scope::Broadcasts;
+    to_other.faults().is_mute = true;
     let (keeper, _third) =
         (start_with(to_keeper.clone(), &[("chat:*", SMALL)]), start(&hub, "third", &[("chat:*", SMALL)]));
-    let reconnect = || to_keeper.inbound.get().expect("it has started").handle_reconnected();
+    let reconnect = || to_keeper.inbound().handle_reconnected();
     let mut connected = keeper.connect("2.0.0");
     join(&mut connected, &json!({}));
     let _other = start_with(to_other.clone(), &[]);
     // The node `keeper` has the history. In the first round, it learns of the other node only from that node's answer
     // after the reconnect. In the second round, it knows the other node already.
     for is_mute in [false, true] {
-        to_other.is_mute.store(is_mute, Ordering::Relaxed);
+        to_other.faults().is_mute = is_mute;
         let at = position(&keeper);
         reconnect();
         super::outages::expect_gap(&mut connected);

@@ -1,6 +1,5 @@
 //! Tests the reports of who is online during deploys, crashes and outages of the broker.
 
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use wingbeat_channels::online::Retry;
@@ -9,6 +8,14 @@ use wingbeat_transport::Drain;
 
 use super::world::{Caller, Node, OFFLINE_AFTER, World};
 use crate::support::broker::Broker;
+use crate::support::faulty_adapter::Flush;
+
+/// A mute node seems connected, but all that it sends is lost, and a flush waits.
+fn mute(node: &Node, is_mute: bool) {
+    let mut faults = node.adapter.faults();
+    faults.is_mute = is_mute;
+    faults.flush = if is_mute { Flush::Hangs } else { Flush::Prompt };
+}
 
 /// Node 0 is the one that reports, and has the users `ann` and `amy`. Node 1 has `bob` and `ben`.
 async fn two_nodes() -> World {
@@ -67,7 +74,7 @@ async fn a_short_drain_starts_no_calls_that_it_would_cancel_and_a_long_one_keeps
 #[tokio::test(start_paused = true)]
 async fn reports_keep_up_with_steady_arrivals_although_the_broker_is_distant() {
     let mut world = World::of(1).await;
-    world.nodes[&0].cable.state.round_trip.set(Duration::from_millis(300)).unwrap();
+    world.nodes[&0].adapter.faults().flush = Flush::Takes(Duration::from_millis(300));
     for user in 0..300 {
         world.connect(0, &user.to_string()).await;
         world.pass(0.05).await;
@@ -126,15 +133,15 @@ async fn an_outage_of_the_broker_only_delays_reports() {
     for (seconds, first) in [(1.0, 0), (7.0, 0), (7.0, 1), (40.0, 0), (40.0, 1), (200.0, 0), (40.0, 2)] {
         let mut world = two_nodes().await;
         world.start();
-        world.nodes.values().for_each(|node| node.cable.cut());
+        world.nodes.values().for_each(|node| node.adapter.disconnect());
         world.close(0, "ann").await;
         world.connect(1, "ann").await;
         world.close(1, "ben").await;
         world.connect(1, "cat").await;
         assert_eq!(world.reports_after(seconds).await, "");
-        world.nodes[&first].cable.mend();
+        world.nodes[&first].adapter.reconnect();
         world.pass(8.0).await;
-        world.nodes.iter().filter(|(node, _)| **node != first).for_each(|(_, node)| node.cable.mend());
+        world.nodes.iter().filter(|(node, _)| **node != first).for_each(|(_, node)| node.adapter.reconnect());
         assert_eq!(world.reports_after(60.0).await, "-ben +cat", "{seconds} {first}");
     }
 }
@@ -142,18 +149,18 @@ async fn an_outage_of_the_broker_only_delays_reports() {
 #[tokio::test(start_paused = true)]
 async fn a_user_who_moves_to_a_silent_node_stays_online() {
     let mut world = two_nodes().await;
-    world.nodes[&1].cable.state.is_mute.store(true, Relaxed);
+    mute(&world.nodes[&1], true);
     world.close(0, "ann").await;
     world.connect(1, "ann").await;
     world.pass(8.0).await;
-    world.nodes[&1].cable.state.is_mute.store(false, Relaxed);
+    mute(&world.nodes[&1], false);
     assert_eq!(world.reports_after(60.0).await, "");
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_change_is_reported_that_the_broker_lacks() {
     let mut world = two_nodes().await;
-    world.nodes[&0].cable.state.is_mute.store(true, Relaxed);
+    mute(&world.nodes[&0], true);
     world.connect(1, "cat").await;
     assert_eq!(world.reports_after(3.0).await, "");
     world.kill(0);
@@ -164,10 +171,10 @@ async fn no_change_is_reported_that_the_broker_lacks() {
 async fn the_users_of_a_node_that_is_cut_off_are_offline_until_it_is_back() {
     for (node, gone, expected) in [(0, "amy", ["-amy -ann", "+ann"]), (1, "ben", ["-ben -bob", "+bob"])] {
         let mut world = two_nodes().await;
-        world.nodes[&node].cable.cut();
+        world.nodes[&node].adapter.disconnect();
         world.close(node, gone).await;
         let meanwhile = world.reports_after(30.0).await;
-        world.nodes[&node].cable.mend();
+        world.nodes[&node].adapter.reconnect();
         assert_eq!([meanwhile, world.reports_after(60.0).await], expected);
     }
 }
@@ -184,14 +191,14 @@ async fn a_node_that_returns_hands_its_users_to_a_replacement_that_began_without
         world.answer(|_| Err(Retry::after(Duration::from_secs(100))));
         world.close(0, "bob").await;
         world.pass(7.0).await;
-        world.nodes[&0].cable.cut();
+        world.nodes[&0].adapter.disconnect();
         world.answer(|_| Ok(()));
         world.close(0, "amy").await;
         let replacement = world.start();
         world.connect(replacement, "cat").await;
         world.close(replacement, "cat").await;
         assert_eq!(world.reports_after(18.0).await, "+cat -cat");
-        world.nodes[&0].cable.mend();
+        world.nodes[&0].adapter.reconnect();
         if !does_replacement_stay {
             world.drain(replacement).await;
         }
@@ -224,17 +231,17 @@ async fn renewals_that_are_two_seconds_late_delay_no_report() {
     assert_eq!(world.reports_after(1.0).await, "+ann");
     world.close(0, "ann").await;
     world.pass(0.9).await;
-    // The hub refuses the node, whose cable still seems connected.
-    world.nodes[&0].cable.shutdown();
+    // The hub refuses the node, whose adapter still seems connected.
+    world.nodes[&0].adapter.shutdown();
     world.pass(2.5).await;
-    world.nodes[&0].cable.mend();
+    world.nodes[&0].adapter.reconnect();
     assert_eq!(world.reports_after(3.0).await, "-ann");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_others_cannot_reach_keeps_no_lease() {
     let world = two_nodes().await;
-    world.nodes[&0].cable.state.is_cut.store(true, Relaxed);
+    world.nodes[&0].adapter.faults().seems_disconnected = true;
     assert_eq!(world.reports_after(30.0).await, "-amy -ann");
     assert_eq!(world.backend().caller, 1);
 }
@@ -242,17 +249,17 @@ async fn a_node_that_others_cannot_reach_keeps_no_lease() {
 #[tokio::test(start_paused = true)]
 async fn a_node_stays_ready_but_names_its_broker_unavailable_without_a_lease_or_a_connection() {
     let world = World::of(1).await;
-    let Node { endpoint, cable, .. } = &world.nodes[&0];
+    let Node { endpoint, adapter, .. } = &world.nodes[&0];
     let health_after = async |seconds| {
         world.pass(seconds).await;
         (endpoint.handle().is_ready(), endpoint.handle().is_broker_available())
     };
-    // The hub refuses the node, whose cable still seems connected.
-    cable.shutdown();
+    // The hub refuses the node, whose adapter still seems connected.
+    adapter.shutdown();
     assert_eq!(health_after(10.0).await, (true, false));
-    cable.cut();
+    adapter.disconnect();
     assert_eq!(health_after(400.0).await, (true, false));
-    cable.mend();
+    adapter.reconnect();
     assert_eq!(health_after(1.0).await, (true, true));
 }
 

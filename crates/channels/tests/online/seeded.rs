@@ -95,10 +95,10 @@ impl Run {
     }
 
     async fn outage(&mut self) {
-        self.world.nodes.values().for_each(|node| node.cable.cut());
+        self.world.nodes.values().for_each(|node| node.adapter.disconnect());
         self.pause(25.0).await;
         for node in Vec::from_iter(self.world.nodes.keys().copied()) {
-            self.world.nodes[&node].cable.mend();
+            self.world.nodes[&node].adapter.reconnect();
             self.pause(2.0).await;
         }
     }

@@ -15,7 +15,7 @@ use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, ConnectInfo, Drainer, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
 use wingbeat_transport::Drain;
 
-use super::cable::Cable;
+use crate::support::faulty_adapter::FaultyAdapter;
 
 pub(super) const OFFLINE_AFTER: Duration = Duration::from_secs(5);
 
@@ -84,7 +84,7 @@ impl Reporter for Caller {
 
 pub(super) struct Node {
     pub(super) endpoint: TestEndpoint,
-    pub(super) cable: Cable,
+    pub(super) adapter: FaultyAdapter,
     pub(super) sockets: Vec<(String, TestSocket)>,
 }
 
@@ -120,15 +120,18 @@ impl World {
         self.start_with(Endpoint::with_adapter)
     }
 
-    pub(super) fn start_with(&mut self, with: impl FnOnce(Endpoint, Cable) -> Endpoint) -> usize {
+    pub(super) fn start_with(&mut self, with: impl FnOnce(Endpoint, FaultyAdapter) -> Endpoint) -> usize {
         let node = self.started;
         self.started += 1;
-        let (cable, caller) = (Cable::new(&self.hub, node), Caller { backend: self.backend.clone(), node });
+        let adapter = FaultyAdapter::new(self.hub.node(&node.to_string()));
+        // This limit is so small that updates and copies of the list of online users need several envelopes.
+        adapter.faults().max_envelope_bytes = Some(700);
+        let caller = Caller { backend: self.backend.clone(), node };
         let endpoint = Endpoint::new(Config::new())
             .socket_with::<User>("/socket", MountOptions::new().with_timeout(None).with_drainer(self.drainer.clone()))
             .with_online(OFFLINE_AFTER, caller);
-        let endpoint = TestEndpoint::start(with(endpoint.with_presence_shards(1), cable.clone()));
-        self.nodes.insert(node, Node { endpoint, cable, sockets: Vec::new() });
+        let endpoint = TestEndpoint::start(with(endpoint.with_presence_shards(1), adapter.clone()));
+        self.nodes.insert(node, Node { endpoint, adapter, sockets: Vec::new() });
         node
     }
 
@@ -160,7 +163,7 @@ impl World {
     /// Removes the node as if it had crashed. Returns the id of each socket that the node had.
     pub(super) fn kill(&mut self, node: usize) -> Vec<String> {
         let node = self.nodes.remove(&node).unwrap();
-        node.cable.cut();
+        node.adapter.disconnect();
         node.sockets.into_iter().map(|(id, _)| id).collect()
     }
 

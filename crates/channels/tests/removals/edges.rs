@@ -1,20 +1,20 @@
 //! Tests logouts and kicks together with a full queue, a closed connection or a lost envelope. The clock is paused.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-use wingbeat_channels::pubsub::{Adapter, AdapterError, Inbound};
+use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, MountOptions, Outcome, Params, Payload,
     PresenceOptions, RateLimits, RawEvent, Reason, Refusal, Routes, Socket, Topic,
 };
 use wingbeat_transport::CloseCode;
+
+use crate::support::faulty_adapter::FaultyAdapter;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -66,45 +66,6 @@ impl Channel for Slow {
     }
 }
 
-/// The adapter at one end of a connection between two nodes, which a test can cut.
-#[derive(Clone, Default)]
-struct Line {
-    end: usize,
-    inbounds: Arc<[OnceLock<Inbound>; 2]>,
-    is_cut: Arc<AtomicBool>,
-}
-
-impl Adapter for Line {
-    fn node_name(&self) -> &str {
-        ["near", "far"][self.end]
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.inbounds[self.end].set(inbound).map_err(|_| AdapterError::Closed)
-    }
-
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        if !self.is_connected() {
-            return Err(AdapterError::Engine("no connection".into()));
-        }
-        if let Some(other) = self.inbounds[1 - self.end].get().filter(|_| !self.is_cut.load(Ordering::Relaxed)) {
-            let _ = other.deliver(&envelope);
-        }
-        Ok(())
-    }
-
-    fn direct_broadcast(&self, _: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.broadcast(topic, envelope)
-    }
-
-    fn shutdown(&self) {}
-
-    /// Only the node `far` notices that the connection is cut.
-    fn is_connected(&self) -> bool {
-        self.end == 0 || !self.is_cut.load(Ordering::Relaxed)
-    }
-}
-
 fn endpoint(notes: &Notes) -> Endpoint<Notes> {
     let mut config = Config::new();
     config.transport.max_inbox_commands = 64;
@@ -114,9 +75,18 @@ fn endpoint(notes: &Notes) -> Endpoint<Notes> {
     endpoint.with_presence("*", PresenceOptions::new().with_linger(3600 * SECOND))
 }
 
-fn two_nodes(notes: &Notes) -> ([TestEndpoint; 2], Arc<AtomicBool>) {
-    let line = Line::default();
-    ([0, 1].map(|end| TestEndpoint::start(endpoint(notes).with_adapter(Line { end, ..line.clone() }))), line.is_cut)
+/// Returns the nodes `near` and `far`, and a function that cuts or restores the connection between them. Only `far`
+/// notices a cut.
+fn two_nodes(notes: &Notes) -> ([TestEndpoint; 2], impl Fn(bool) + use<>) {
+    let hub = Hub::new();
+    let [near, far] = ["near", "far"].map(|name| FaultyAdapter::new(hub.node(name)));
+    let nodes = [&near, &far].map(|adapter| TestEndpoint::start(endpoint(notes).with_adapter(adapter.clone())));
+    let cut = move |is_cut| {
+        near.cut(is_cut);
+        far.faults().seems_disconnected = is_cut;
+        far.faults().refuses_envelopes = is_cut;
+    };
+    (nodes, cut)
 }
 
 async fn enter(endpoint: &TestEndpoint, name: &str) -> TestSocket {
@@ -196,15 +166,15 @@ async fn a_connection_closes_when_the_worker_cannot_remember_more_of_its_kicks_u
 async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_users_after_a_longer_cut_under_load() {
     for (seconds, crowd, code_of_eve) in [(299, 50_000, None), (303, 0, Some(1013))] {
         let notes = Notes::default();
-        let ([near, far], is_cut) = two_nodes(&notes);
+        let ([near, far], cut) = two_nodes(&notes);
         let (ada, _bob, eve) = (enter(&far, "ada").await, enter(&far, "bob").await, enter(&far, "eve").await);
         let anonymous = enter(&far, "anonymous").await;
-        is_cut.store(true, Ordering::Relaxed);
+        cut(true);
         (0..crowd).for_each(|other| near.handle().disconnect(&other.to_string()).expect("it is taken"));
         near.handle().kick("bob", "room").and(near.handle().disconnect("ada")).expect("it is taken");
         near.run(far.run(sleep(seconds * SECOND))).await;
         assert_eq!(ada.close_code(), None);
-        is_cut.store(false, Ordering::Relaxed);
+        cut(false);
         let returned_at = Instant::now();
         near.run(ada.closed()).await;
         assert!(returned_at.elapsed() <= SECOND);
@@ -218,11 +188,11 @@ async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_user
 #[tokio::test(start_paused = true)]
 async fn a_kick_that_fails_without_a_broker_does_not_follow_its_repetition() {
     let notes = Notes::default();
-    let ([near, far], is_cut) = two_nodes(&notes);
+    let ([near, far], cut) = two_nodes(&notes);
     let (_ada, bob) = (enter(&near, "ada").await, enter(&near, "bob").await);
-    is_cut.store(true, Ordering::Relaxed);
+    cut(true);
     far.handle().kick("ada", "room").expect_err("the broker is away");
-    is_cut.store(false, Ordering::Relaxed);
+    cut(false);
     far.handle().disconnect("bob").expect("it is taken");
     near.run(far.run(sleep(100 * SECOND))).await;
     assert_eq!((notes.lock().join(" "), bob.close_code()), ("closed".into(), Some(CloseCode::GOING_AWAY)));

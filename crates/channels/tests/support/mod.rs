@@ -10,6 +10,7 @@ pub mod broker;
 pub mod client;
 #[path = "../../../transport/tests/support/clock.rs"]
 pub mod clock;
+pub mod faulty_adapter;
 pub mod peer;
 pub mod poller;
 pub mod room;

@@ -1,5 +1,7 @@
 //! The application of the tests: a list of numbers, and a store whose faults a test switches on.
 
+#[path = "../../../channels/tests/support/faulty_adapter/mod.rs"]
+pub(crate) mod faulty_adapter;
 mod job;
 mod link;
 mod nodes;
