@@ -1,9 +1,9 @@
-//! The tools that Wingbeat's Rust tests share. They panic where a test has failed, and none waits longer than
-//! [`PATIENCE`].
+//! The tools that Wingbeat's Rust tests share. Except for [`Process`], they panic where a test has failed, and none
+//! waits longer than [`PATIENCE`].
 //!
 //! | to do this | use |
 //! |---|---|
-//! | start a program | [`Program`] |
+//! | start a program | [`Program`], or [`Process`] in a benchmark or a tool |
 //! | start a broker | `wingbeat_engine::testing::Server`, which adapters of other projects use, too |
 //! | open a WebSocket, and follow or break the protocol | [`Peer`] |
 //! | send an HTTP request | [`ask`] |
@@ -27,6 +27,7 @@ mod identity;
 pub mod link;
 mod log_buffer;
 mod peer;
+mod process;
 mod program;
 mod proxy;
 mod wait;
@@ -37,6 +38,7 @@ pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
 pub use identity::Identity;
 pub use log_buffer::{LogBuffer, is_slow_turn};
 pub use peer::Peer;
+pub use process::Process;
 pub use program::{Lines, Program, signal};
 pub use proxy::{Fault, FaultyProxy, random_size};
 pub use wait::{Finding, PATIENCE, block_on, eventually, eventually_async, hold_clock};

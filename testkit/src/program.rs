@@ -6,11 +6,12 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Instant;
 
+use crate::process::{Process, place_in};
 use crate::{PATIENCE, eventually};
 
 /// A running program. Dropping it kills the process.
 pub struct Program {
-    child: Child,
+    child: Process,
     /// Standard output. It has no lines unless the command pipes it.
     pub stdout: Lines,
     /// Standard error. It has no lines unless the command pipes it.
@@ -23,7 +24,7 @@ impl Program {
     /// Starts a program.
     #[track_caller]
     pub fn start(command: &mut Command) -> Self {
-        let mut child = command.spawn().expect("the program starts");
+        let mut child = Process::start(command).expect("the program starts");
         let (stdout, stderr) = (Lines::of(child.stdout.take()), Lines::of(child.stderr.take()));
         Self { child, stdout, stderr, place: String::new() }
     }
@@ -33,7 +34,7 @@ impl Program {
     pub fn listening(command: &mut Command) -> Self {
         let mut program = Self::start(command.stdout(Stdio::piped()));
         let Some(line) = program.stdout.next() else { panic!("it has ended: {}", program.stderr.rest()) };
-        program.place = line.strip_prefix("listening on ").expect(&line).to_owned();
+        program.place = place_in(&line).expect("a server");
         program
     }
 
@@ -58,13 +59,6 @@ impl Program {
     #[track_caller]
     pub fn wait(&mut self) -> ExitStatus {
         eventually("the program ends", || self.child.try_wait().expect("it is a child of this process"))
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,15 +1,19 @@
 //! Starts a server for tests on a free port, and stops it when its handle is dropped.
 
-use std::io::{BufRead as _, BufReader, Lines};
-use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
-use std::thread;
+#[allow(unreachable_pub, reason = "the kit exports it")]
+#[path = "../../testkit/src/process.rs"]
+mod process;
 
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::{io, thread};
+
+use self::process::Process;
 use crate::workspace::Failure;
 
 /// A running server. Dropping it ends the process.
 pub(crate) struct Server {
-    child: Child,
+    _process: Process,
     /// The address on which it listens: `127.0.0.1:PORT`.
     pub(crate) address: String,
 }
@@ -33,31 +37,12 @@ impl Server {
         if !is_verbose {
             command.stderr(Stdio::null());
         }
-        let mut child = command.spawn().map_err(|error| Failure(format!("{}: {error}", binary.display())))?;
-        let mut lines = BufReader::new(child.stdout.take().expect("standard output is piped")).lines();
-        match address(&mut lines) {
-            Some(address) => {
-                // The output must be read, or the server would block when the pipe is full.
-                thread::spawn(move || lines.for_each(drop));
-                Ok(Self { child, address })
-            }
-            None => {
-                let status = child.wait()?;
-                Err(Failure(format!("{} ended before it listened: {status}", binary.display())))
-            }
-        }
-    }
-}
-
-fn address(lines: &mut Lines<BufReader<ChildStdout>>) -> Option<String> {
-    lines.map_while(Result::ok).find_map(|line| line.strip_prefix("listening on ").map(str::to_owned))
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // This fails only if the process has already ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let mut process = Process::start(&mut command)?;
+        let address = process.read_place().map_err(|error| Failure(format!("{}: {error}", binary.display())))?;
+        // The output must be read, or the server would block when the pipe is full.
+        let mut stdout = process.stdout.take().expect("standard output is piped");
+        thread::spawn(move || io::copy(&mut stdout, &mut io::sink()));
+        Ok(Self { _process: process, address })
     }
 }
 
@@ -67,9 +52,9 @@ mod tests {
 
     #[test]
     fn a_program_that_ends_without_listening_is_told() {
-        for program in ["true", "echo"] {
+        for (program, error) in [("true", "ended before it listened"), ("echo", "expected the line `listening on")] {
             let failure = Server::start(Path::new(program), true).err().map(|failure| failure.to_string());
-            assert!(failure.is_some_and(|text| text.contains("ended before it listened")), "{program}");
+            assert!(failure.is_some_and(|text| text.contains(error)), "{program}");
         }
         assert!(Server::start(Path::new("no-such-program"), true).is_err());
     }

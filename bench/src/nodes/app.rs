@@ -1,11 +1,11 @@
 //! A node of the reference app with one worker.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use wingbeat_testkit::{ask, eventually};
+use wingbeat_testkit::{Process, ask, eventually};
 
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join_frame};
@@ -21,13 +21,9 @@ impl App {
     pub(super) fn start(app: &Path, options: &[&str]) -> io::Result<Self> {
         let mut command = Command::new(app);
         command.args(["--listen", "127.0.0.1:0", "--threads", "1"]).args(options);
-        let mut process = Process(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
-        let mut line = String::new();
-        BufReader::new(process.0.stdout.as_mut().expect("it is piped")).read_line(&mut line)?;
-        match line.trim().strip_prefix("listening on ").map(str::parse) {
-            Some(Ok(address)) => Ok(Self { _process: process, address }),
-            _ => Err(io::Error::other(format!("expected the line `listening on ADDRESS`, found {line:?}"))),
-        }
+        let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+        let address = process.read_place()?.parse().map_err(io::Error::other)?;
+        Ok(Self { _process: process, address })
     }
 
     /// Waits until the node is ready for clients.
@@ -42,15 +38,5 @@ impl App {
         client.write_all(&join_frame(topic))?;
         Answer::receive(&mut client)?.check_reply(topic, None)?;
         Ok(client)
-    }
-}
-
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls only fail if the process has already ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }

@@ -2,11 +2,13 @@
 //! must accept `--listen ADDRESS`, and print `listening on ADDRESS` as its first line. The number of its threads is in
 //! `WINGBEAT_THREADS`.
 
-use std::io::{self, BufRead, BufReader, Error};
+use std::io::{self, Error};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use wingbeat_testkit::Process;
 
 use super::programs::{Program, program_folder};
 use crate::load::target::Target;
@@ -50,12 +52,12 @@ impl Placement {
     }
 
     /// Starts a process on the cores for servers.
-    pub(super) fn spawn(self, command: &mut Command) -> io::Result<Child> {
+    pub(super) fn spawn(self, command: &mut Command) -> io::Result<Process> {
         // A child inherits the cores of the thread that starts it.
         pin(&(0..self.threads).collect::<Vec<_>>())?;
-        let child = command.spawn();
+        let child = Process::start(command);
         self.pin_generator()?;
-        child.map_err(|error| Error::new(error.kind(), format!("{}: {error}", command.get_program().display())))
+        child
     }
 
     /// Whether the load generator has its own core.
@@ -67,10 +69,8 @@ impl Placement {
 /// A running server. Dropping it ends the process.
 #[derive(Debug)]
 pub(super) struct Server {
-    child: Child,
+    child: Process,
     address: SocketAddr,
-    /// The server's standard output. It is kept open, because a write to a closed pipe would end the server.
-    _stdout: Option<BufReader<ChildStdout>>,
 }
 
 impl Server {
@@ -84,28 +84,18 @@ impl Server {
         command.args(&program.arguments).args(["--listen", "127.0.0.1:0"]);
         command.env("WINGBEAT_THREADS", placement.threads.to_string());
         let mut child = placement.spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
-        let Some(stdout) = child.stdout.take() else { return Err(Error::other("a child without output")) };
-        let mut stdout = BufReader::new(stdout);
-        let mut line = String::new();
-        stdout.read_line(&mut line)?;
-        let address = line.trim().strip_prefix("listening on ");
-        match address.and_then(|address| address.trim_start_matches("http://").parse().ok()) {
-            Some(address) => {
-                let server = Self { child, address, _stdout: Some(stdout) };
-                wait_until_idle(server.child.id())?;
-                Ok(server)
-            }
-            None => {
-                child.kill()?;
-                child.wait()?;
-                Err(Error::other(format!("{} does not listen; it says {line:?}", program.name)))
-            }
-        }
+        let does_not_listen = |reason: String| Error::other(format!("{} does not listen: {reason}", program.name));
+        let place = child.read_place().map_err(|error| does_not_listen(error.to_string()))?;
+        let address = place.trim_start_matches("http://").parse();
+        let address =
+            address.map_err(|_| does_not_listen(format!("expected an IP address and a port, found {place:?}")))?;
+        wait_until_idle(child.id())?;
+        Ok(Self { child, address })
     }
 
     /// Takes over a server that does not print its address, and waits until it listens on `address` and is idle.
-    pub(super) fn adopt(child: Child, address: SocketAddr) -> io::Result<Self> {
-        let mut server = Self { child, address, _stdout: None };
+    pub(super) fn adopt(child: Process, address: SocketAddr) -> io::Result<Self> {
+        let mut server = Self { child, address };
         let begun = Instant::now();
         while let Err(error) = TcpStream::connect(address) {
             if server.child.try_wait()?.is_some() || begun.elapsed() > LISTEN_TIMEOUT {
@@ -122,9 +112,8 @@ impl Server {
         let address = free_address()?;
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
-        let child = command.current_dir(program_folder()?).stdout(Stdio::null()).spawn();
-        let redis = child.and_then(|child| Self::adopt(child, address));
-        redis.map_err(|error| Error::other(format!("redis-server: {error}")))
+        let child = Process::start(command.current_dir(program_folder()?).stdout(Stdio::null()))?;
+        Self::adopt(child, address).map_err(|error| Error::other(format!("redis-server: {error}")))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -160,12 +149,4 @@ fn wait_until_idle(pid: u32) -> io::Result<()> {
     }
     eprintln!("process {pid} is still busy after {IDLE_TIMEOUT:?} without load; it disturbs the next measurement");
     Ok(())
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
