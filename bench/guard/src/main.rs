@@ -7,6 +7,7 @@
 mod channels;
 mod echo_loop;
 mod notification;
+#[path = "../../src/load/typed/order.rs"]
 mod order;
 mod repetitions;
 
