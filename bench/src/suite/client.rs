@@ -2,8 +2,10 @@
 //! clients anew. They stay connected and take short turns, so that a change of the machine's speed affects both alike.
 
 use std::io::{self, BufRead as _, BufReader, Error, Write as _};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
+
+use wingbeat_testkit::Process;
 
 use super::Suite;
 use super::costs::{Results, Series};
@@ -52,7 +54,7 @@ fn measure(programs: &[Program], suite: &Suite) -> io::Result<Vec<Series>> {
 
 /// The program `client`, on the core of the load generator. Dropping this ends the process.
 struct RunningClient {
-    child: Child,
+    child: Process,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
 }
@@ -60,7 +62,7 @@ struct RunningClient {
 impl RunningClient {
     fn start(program: &Program) -> io::Result<Self> {
         let mut command = Command::new(&program.path);
-        let mut child = command.args(&program.arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let mut child = Process::start(command.args(&program.arguments).stdin(Stdio::piped()).stdout(Stdio::piped()))?;
         let stdin = child.stdin.take().expect("the input is a pipe");
         let stdout = BufReader::new(child.stdout.take().expect("the output is a pipe"));
         Ok(Self { child, stdin, stdout })
@@ -79,13 +81,5 @@ impl RunningClient {
         let mut line = String::new();
         self.stdout.read_line(&mut line)?;
         line.trim().parse().map_err(|_| Error::other(format!("expected a client's number of echoes, got {line:?}")))
-    }
-}
-
-impl Drop for RunningClient {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
