@@ -9,7 +9,7 @@
 //! | send an HTTP request | [`ask`] |
 //! | make a certificate | [`Identity`] |
 //! | wait for a state that no event announces | [`eventually`] |
-//! | put a faulty network before a server | [`FaultyProxy`] |
+//! | put a faulty, slow or distant network before a server | [`FaultyProxy`] |
 //! | put a faulty adapter between nodes | `FaultyAdapter` in `crates/channels/tests/support/faulty_adapter` |
 //! | use real sockets on a paused clock, on Linux | `link::Link` |
 //! | write temporary files | [`Folder`] |

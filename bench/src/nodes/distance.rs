@@ -8,9 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use wingbeat_engine::hooks::DistantLink;
 use wingbeat_engine::testing::Server;
-use wingbeat_testkit::Folder;
+use wingbeat_testkit::{Fault, FaultyProxy, Folder};
 
 use super::app::App;
 use super::median;
@@ -61,9 +60,10 @@ fn measure(
     cluster: &str,
     round_trip: Duration,
 ) -> Result<[f64; 3], Failure> {
-    let link = DistantLink::start(server, round_trip);
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(round_trip));
+    let url = link.reroute(&server.url());
     let folder = Folder::new("distance");
-    let start = || App::start(app, &[option, link.url(), "--cluster", cluster, "--rooms", &folder.to_string_lossy()]);
+    let start = || App::start(app, &[option, &url, "--cluster", cluster, "--rooms", &folder.to_string_lossy()]);
     let first = start()?;
     let second = start()?;
     first.wait_until_ready();

@@ -6,9 +6,7 @@ pub use crate::identity_files::IdentityFiles;
 pub use crate::overlap::MAX_SERVER_LAG;
 pub use crate::read_size::ReadSize;
 #[cfg(feature = "testing")]
-pub use crate::testing::distance::a_distant_node_reads_a_burst_in_few_reads;
-#[cfg(feature = "testing")]
-pub use crate::testing::distant_link::DistantLink;
+pub use crate::testing::distance::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
 #[cfg(feature = "testing")]
 pub use crate::testing::log::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 #[cfg(feature = "testing")]

@@ -3,24 +3,27 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use wingbeat_engine::hooks::{DistantLink, a_distant_node_reads_a_burst_in_few_reads};
+use wingbeat_engine::hooks::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
+use wingbeat_testkit::{Fault, FaultyProxy};
 
 use crate::node::Node;
 
 #[tokio::test]
 async fn a_burst_takes_few_reads_in_real_time() {
     let Some(server) = Server::nats("") else { return };
-    a_distant_node_reads_a_burst_in_few_reads(&server, "CONSUMER.MSG.NEXT", |url| Nats::connect(url)).await;
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(LONGEST_ROUND_TRIP));
+    let [near, distant] = [server.url(), link.reroute(&server.url())].map(Nats::connect);
+    a_distant_node_reads_a_burst_in_few_reads(near, distant, || link.count("CONSUMER.MSG.NEXT")).await;
 }
 
 /// A node that stops has only a few round trips to write its revocations back.
 #[tokio::test]
 async fn calls_that_wait_for_a_deleted_stream_share_one_look_at_it_in_real_time() {
     let Some(server) = Server::nats("") else { return };
-    let link = DistantLink::start(&server, Duration::from_millis(20));
-    let node = Node::start(Nats::connect(link.url()));
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(Duration::from_millis(20)));
+    let node = Node::start(Nats::connect(link.reroute(&server.url())));
     let log = node.log(Duration::from_secs(3_600));
     log.append(1, "entry".into()).await.expect("space");
     let operator = async_nats::jetstream::new(async_nats::connect(server.url()).await.expect("NATS"));

@@ -13,11 +13,10 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::{Claim, Leases};
 use wingbeat_channels::testing::epoch_suite;
-use wingbeat_engine::hooks::DistantLink;
 use wingbeat_engine::hooks::skip;
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
-use wingbeat_testkit::{Folder, eventually_async};
+use wingbeat_testkit::{Fault, FaultyProxy, Folder, eventually_async};
 
 use crate::access::RIGHTS;
 use crate::node::Node;
@@ -420,8 +419,8 @@ async fn a_node_removes_the_records_of_its_releases() {
 #[tokio::test]
 async fn a_distant_node_keeps_up_with_its_releases() {
     let Some(server) = Server::nats("") else { return };
-    let link = DistantLink::start(&server, Duration::from_millis(200));
-    let node = Node::start(Nats::connect(link.url()));
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(Duration::from_millis(200)));
+    let node = Node::start(Nats::connect(link.reroute(&server.url())));
     let leases = node.leases(Duration::from_secs(10));
     eventually_async("JetStream is ready", async || leases.begin(1).await.ok()).await;
     // This starts the sweep, which cannot remove the later records.

@@ -7,7 +7,6 @@ mod cluster;
 mod distance;
 #[path = "../../channels/tests/support/faulty_adapter/mod.rs"]
 mod faulty_adapter;
-mod link;
 mod node;
 mod rights;
 mod schema;

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
-use wingbeat_testkit::eventually_async;
+use wingbeat_testkit::{Fault, FaultyProxy, eventually_async};
 
-use crate::link;
 use crate::node::{Node, Sql, User, connect, expect, expect_close};
 
 /// Broadcasts five times the 64 MiB that the shared log keeps. Each entry of the log gets one numbered message on the
@@ -22,7 +21,8 @@ async fn send_bulk(server: &Server) {
 
 async fn all_nodes_get_a_bulk_although_one_is_slow(count: usize) {
     let Some(server) = Server::postgres("") else { return };
-    let urls = [link::slow(&server).await].into_iter().chain(vec![server.url(); count - 1]);
+    let slow = FaultyProxy::spawn(server.address(), Fault::Throttle { bytes_per_second: 16 << 20 });
+    let urls = [slow.reroute(&server.url())].into_iter().chain(vec![server.url(); count - 1]);
     let nodes = Vec::from_iter(urls.map(|url| Node::start(Postgres::connect(url))));
     let mut subscriptions = Vec::new();
     for node in &nodes {

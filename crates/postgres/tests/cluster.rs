@@ -1,12 +1,10 @@
 //! The tests that all adapters share, directly and through PgBouncer, and what a node does about a lost connection.
 
 use std::net::TcpListener;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
-use tokio::sync::Notify;
 use tokio::time::sleep;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, LogLimits};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
@@ -16,11 +14,13 @@ use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_postgres::Postgres;
-use wingbeat_testkit::{PATIENCE, eventually_async};
+use wingbeat_testkit::{Fault, FaultyProxy, PATIENCE, eventually_async};
 
 use crate::faulty_adapter::FaultyAdapter;
-use crate::link;
 use crate::node::{Node, Sql, expect};
+
+/// PostgreSQL's message `Sync`, which ends a request with parameters.
+const SYNC: &[u8] = b"S\0\0\0\x04";
 
 /// Wraps the adapter so that its endpoint does not use the shared log by itself. The log then has only the entries of
 /// the test.
@@ -165,9 +165,8 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
         "end_lease",
     ];
     for function in functions {
-        let died = Arc::new(Notify::new());
-        let adapter =
-            Postgres::connect(link::dying(&server, function, died.clone()).await).with_connect_timeout(Duration::ZERO);
+        let link = FaultyProxy::spawn(server.address(), Fault::DiesBefore { end: SYNC, of: function });
+        let adapter = Postgres::connect(link.reroute(&server.url())).with_connect_timeout(Duration::ZERO);
         let leases = adapter.leases(Duration::from_secs(600)).unwrap();
         let node = Node::start_with(adapter, |endpoint| endpoint.with_history("t", History::new()));
         let requests = async {
@@ -179,7 +178,7 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
             sleep(PATIENCE).await;
         };
         tokio::select! {
-            () = died.notified() => {}
+            () = eventually_async(function, async || link.cuts() > 0) => {}
             () = requests => panic!("the node has not called {function}"),
         }
         let waiting = format!(

@@ -2,24 +2,27 @@
 
 use std::time::Duration;
 
-use wingbeat_engine::hooks::{DistantLink, a_distant_node_reads_a_burst_in_few_reads};
+use wingbeat_engine::hooks::{LONGEST_ROUND_TRIP, a_distant_node_reads_a_burst_in_few_reads};
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
+use wingbeat_testkit::{Fault, FaultyProxy};
 
 use crate::node::{Node, Sql, expect};
 
 #[tokio::test]
 async fn a_burst_takes_few_reads_in_real_time() {
     let Some(server) = Server::postgres("") else { return };
-    a_distant_node_reads_a_burst_in_few_reads(&server, "read_log", |url| Postgres::connect(url)).await;
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(LONGEST_ROUND_TRIP));
+    let [near, distant] = [server.url(), link.reroute(&server.url())].map(Postgres::connect);
+    a_distant_node_reads_a_burst_in_few_reads(near, distant, || link.count("read_log")).await;
 }
 
 /// A move takes up to 1,000 messages, so the backlog needs 12 moves.
 #[tokio::test]
 async fn a_backlog_of_the_outbox_takes_fewer_reads_than_moves_in_real_time() {
     let Some(server) = Server::postgres("") else { return };
-    let link = DistantLink::start(&server, Duration::from_millis(300));
-    let node = Node::start(Postgres::connect(link.url()));
+    let link = FaultyProxy::spawn(server.address(), Fault::Distance(Duration::from_millis(300)));
+    let node = Node::start(Postgres::connect(link.reroute(&server.url())));
     let mut heard = node.subscribe("t").await;
     let sql = Sql::connect(&server.url()).await;
     let other_calls = || link.count("read_log") + link.count("wake_nodes");

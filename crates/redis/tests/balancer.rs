@@ -1,41 +1,23 @@
 //! Tests with a primary and its replica behind one address, as with a service of Kubernetes that selects both.
 
-use std::io;
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::thread;
 use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::{Config, Endpoint, History, not_found};
-use wingbeat_engine::hooks::{DistantLink, HeldPort};
+use wingbeat_engine::hooks::HeldPort;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
-use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::{Fault, FaultyProxy, PATIENCE};
 
 use crate::node::{Node, primary_and_replica, run, says};
 
-/// Returns the URL of a proxy that passes each connection to the next of `servers`, in a circle.
-fn balancer(servers: &[&Server]) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("redis://{}", listener.local_addr().expect("it listens"));
-    let addresses = Vec::from_iter(servers.iter().map(|server| server.address()));
-    thread::spawn(move || {
-        for (node, address) in listener.incoming().zip(addresses.iter().cycle()) {
-            let node = node?;
-            let server = TcpStream::connect(address)?;
-            for (mut from, mut to) in [(node.try_clone()?, server.try_clone()?), (server, node)] {
-                to.set_nodelay(true)?;
-                thread::spawn(move || {
-                    let _ = io::copy(&mut from, &mut to);
-                    to.shutdown(Shutdown::Both)
-                });
-            }
-        }
-        io::Result::Ok(())
-    });
-    url
+/// Returns a proxy that passes each connection to the next of `servers`, in a circle, and its URL.
+fn balancer(servers: &[&Server]) -> (FaultyProxy, String) {
+    let proxy = FaultyProxy::balance(servers.iter().map(|server| server.address()), Fault::None);
+    let url = format!("redis://{}", proxy.address());
+    (proxy, url)
 }
 
 /// Makes `server` the replica of a primary that it cannot reach.
@@ -48,7 +30,7 @@ fn cut_off(server: &Server) -> HeldPort {
 #[tokio::test]
 async fn ten_nodes_deliver_every_broadcast_although_the_replica_is_cut_off() {
     let Some([primary, replica]) = primary_and_replica("").await else { return };
-    let url = balancer(&[&primary, &replica]);
+    let (_balancer, url) = balancer(&[&primary, &replica]);
     let mut nodes = Vec::new();
     let mut running = Vec::new();
     for _ in 0..10 {
@@ -78,7 +60,7 @@ async fn ten_nodes_deliver_every_broadcast_although_the_replica_is_cut_off() {
 async fn each_connection_finds_the_primary_among_many_replicas() {
     let Some([primary, replica]) = primary_and_replica("").await else { return };
     let _closed = cut_off(&replica);
-    let url = balancer(&[&replica, &replica, &replica, &primary]);
+    let (_balancer, url) = balancer(&[&replica, &replica, &replica, &primary]);
     for (id, urls) in (1..).zip([format!("{url}/1"), format!("{url}/2,{}", replica.url())]) {
         let node = Node::start(Redis::connect(urls));
         node.append(id).await;
@@ -91,7 +73,8 @@ async fn each_connection_finds_the_primary_among_many_replicas() {
 #[tokio::test]
 async fn a_node_leaves_a_former_primary_on_which_it_only_subscribes() {
     let (Some(one), Some(other)) = (Server::redis(""), Server::redis("")) else { return };
-    let node = Node::start(Redis::connect(balancer(&[&one, &other])));
+    let (_balancer, url) = balancer(&[&one, &other]);
+    let node = Node::start(Redis::connect(url));
     assert!(node.adapter.is_connected());
     let channels: Vec<String> = run(&one, "PUBSUB CHANNELS").expect("a list");
     let [old, new] = if channels.is_empty() { [other, one] } else { [one, other] };
@@ -103,9 +86,9 @@ async fn a_node_leaves_a_former_primary_on_which_it_only_subscribes() {
 #[tokio::test]
 async fn a_promoted_server_does_not_wait_until_the_other_replicas_are_given_up_in_time() {
     let Some([primary, replica]) = primary_and_replica("").await else { return };
-    let distant = DistantLink::start(&replica, Duration::from_millis(20));
-    let promoted = balancer(&[[&replica; 2].as_slice(), &[&primary; 20]].concat());
-    let node = Node::start(Redis::connect(format!("{},{promoted}", distant.url())));
+    let distant = FaultyProxy::spawn(replica.address(), Fault::Distance(Duration::from_millis(20)));
+    let (_balancer, promoted) = balancer(&[[&replica; 2].as_slice(), &[&primary; 20]].concat());
+    let node = Node::start(Redis::connect(format!("{},{promoted}", distant.reroute(&replica.url()))));
     node.append(1).await;
     assert!(distant.count("HELLO") < 32, "{} greetings of the replica", distant.count("HELLO"));
 }

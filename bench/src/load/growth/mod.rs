@@ -4,10 +4,8 @@ mod backend;
 mod bystander;
 mod client;
 mod crowd;
-mod stalling;
 
 pub(crate) use backend::{Webhook, call, publish};
 pub(crate) use bystander::Bystander;
 pub(crate) use client::{Client, Login};
 pub(crate) use crowd::Crowd;
-pub(crate) use stalling::StallingProxy;

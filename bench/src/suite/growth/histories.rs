@@ -3,10 +3,11 @@
 use std::io::{self, Error};
 
 use serde_json::{Value, json};
+use wingbeat_testkit::{Fault, FaultyProxy};
 
 use super::Topics;
 use super::stage::{Sample, Stage, login, measure};
-use crate::load::growth::{Client, StallingProxy, publish};
+use crate::load::growth::{Client, publish};
 use crate::suite::server::Server;
 
 const OPTIONS: &str = "--allow topic:* --history topic:* --max-channels 1000";
@@ -54,9 +55,9 @@ pub(super) fn restart(stage: &Stage, users: usize, missed: Missed) -> io::Result
 /// client one more message.
 pub(super) fn lag(stage: &Stage, users: usize, topics: Topics) -> io::Result<Sample> {
     let redis = Server::redis()?;
-    let proxy = StallingProxy::start(redis.target().address)?;
+    let proxy = FaultyProxy::spawn(redis.target().address, Fault::Stalls);
     let old = stage.node(OPTIONS, Some(redis.target().address))?;
-    let node = stage.node(OPTIONS, Some(proxy.address))?;
+    let node = stage.node(OPTIONS, Some(proxy.address()))?;
     let topics = topics.names(users);
     let joined = join(stage, &old, users, &topics)?;
 

@@ -6,25 +6,24 @@ use bytes::Bytes;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter, LogLimits, NewEntry};
 
-use super::distant_link::DistantLink;
-use super::{AdapterNode, Server, TIMEOUT};
+use super::{AdapterNode, TIMEOUT};
 use crate::read_size::MAX_BYTES;
 
 /// The longest round trip that nodes must cope with.
-const ROUND_TRIP: Duration = Duration::from_millis(300);
+pub const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(300);
 
 /// Lets a distant node reach the end of the shared log, and then read a burst of small entries and one of large ones.
-/// Only reads that send the text `request` count, because the others wait for no round trip.
+/// `distant` must reach the broker of `near` through a proxy with the [`LONGEST_ROUND_TRIP`], and `count_requests` must
+/// return how many requests to read have passed that proxy. Other reads do not count, because they wait for no round trip.
 ///
 /// # Panics
 /// If the node needs many reads, or if a read exceeds the limit in bytes.
 pub async fn a_distant_node_reads_a_burst_in_few_reads<A: Adapter>(
-    server: &Server,
-    request: &str,
-    connect: impl Fn(&str) -> A,
+    near: A,
+    distant: A,
+    count_requests: impl Fn() -> usize,
 ) {
-    let link = DistantLink::start(server, ROUND_TRIP);
-    let nodes = [server.url().as_str(), link.url()].map(|url| AdapterNode::start(connect(url)));
+    let nodes = [near, distant].map(AdapterNode::start);
     for node in &nodes {
         node.connected(true).await;
         timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
@@ -43,14 +42,14 @@ pub async fn a_distant_node_reads_a_burst_in_few_reads<A: Adapter>(
         let last = near.bounds().await.expect("an answer").last;
         let mut reads = 0;
         while after < last {
-            let requests = link.count(request);
+            let requests = count_requests();
             let entries = timeout(TIMEOUT, distant.read(after)).await.expect("entries in time").expect("a connection");
             assert!(entries.iter().map(|entry| entry.offset).eq(after + 1..=after + entries.len() as u64));
             let bytes: usize = entries.iter().map(|read| read.entry.len()).sum();
             // The first read of a burst may have been asked for without knowing the size of its entries.
             assert!(reads == 0 || bytes <= MAX_BYTES + entry_bytes, "a read has {bytes} bytes");
             after += entries.len() as u64;
-            reads += usize::from(link.count(request) > requests);
+            reads += usize::from(count_requests() > requests);
             assert!(reads <= 20, "{} of {count} entries are left after {reads} reads", last - after);
         }
     }

@@ -2,7 +2,6 @@
 //! tests that need only a running broker are in `wingbeat_channels::testing::adapter_suite`.
 
 pub(crate) mod distance;
-pub(crate) mod distant_link;
 mod kind;
 mod lines;
 pub(crate) mod log;
