@@ -581,7 +581,7 @@ fn the_application_does_not_get_the_params_of_the_long_poll_client() {
     assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages(), [ok("1", "room:whoami", whoami)]);
 }
 
-/// Version 0.1.0 of `wingbeat-channels-client` needs responses whose messages are all strings. These are its requests.
+/// In `1d4bedf9`, `wingbeat-channels-client` needs responses whose messages are all strings. These are its requests.
 #[test]
 fn ch_l9_the_first_rust_client_gets_only_strings() {
     let server = serve(LONG);

@@ -357,7 +357,7 @@ impl LogStream {
         self.has_own_limits(config) && !self.limits.lock().is_refused
     }
 
-    /// Whether a node has set the limits in `config`, and not an operator. Early builds of 0.1.0 write no description,
+    /// Whether a node has set the limits in `config`, and not an operator. Nodes up to `8addc163` write no description,
     /// so their limits count as set by a node if they equal the limits that this node wants.
     fn has_own_limits(&self, config: &Config) -> bool {
         Some(describe(config)) == config.description.clone().or(self.wanted().description)

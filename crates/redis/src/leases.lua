@@ -66,7 +66,7 @@ local function this_server()
   return promotion and process .. ' ' .. promotion
 end
 
--- Early builds of 0.1.0 notice lost claims only by a different `server`, and then start a new hash. After the
+-- Nodes up to `c077ef25` notice lost claims only by a different `server`, and then start a new hash. After the
 -- duration of a lease, each of them has done that or has lost its lease. From then on, a rollback can keep the hash.
 local function update_server()
   local server = this_server()

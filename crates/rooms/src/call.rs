@@ -76,7 +76,7 @@ fn binary_to_json(input: &[u8]) -> Result<Payload, PayloadError> {
     Payload::json(&JsonEvent { event, payload })
 }
 
-/// Serializes a call for another node. `may_be_binary` must be `false` for early builds of 0.1.0: such a node
+/// Serializes a call for another node. `may_be_binary` must be `false` for nodes up to `c077ef25`: such a node
 /// reads only JSON, in which bytes are an array of numbers.
 pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Payload, PayloadError> {
     if !may_be_binary {

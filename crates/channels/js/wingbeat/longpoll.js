@@ -42,7 +42,7 @@ const RETRY_DELAYS = [100, 500, 2000];
 const CURSOR = "_wingbeat_cursor";
 /**
  * The query param that asks the server to send binary messages as `{binary: base64}`. Without it, the server sends
- * plain base64 strings, which the first builds of this client in release 0.1.0 expect.
+ * plain base64 strings, which this client expects in the release `1d4bedf9`.
  */
 const BINARY = "_wingbeat_binary";
 /** The query param that asks the server to allow credentials. A preflight has no other sign that they will be sent. */

@@ -131,7 +131,7 @@ impl Cluster {
 
     /// Sends `announcement` to the node `to`, or to all nodes. Returns whether the adapter has accepted it.
     pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
-        // The topic is random, because the first builds of 0.1.0 would deliver the envelope to any client that joins
+        // The topic is random, because nodes up to `2dd2c2ec` would deliver the envelope to any client that joins
         // this topic.
         let topic = format!("phx_node:{:016x}", random_u64());
         let payload = Payload::json(announcement).expect("strings and numbers");

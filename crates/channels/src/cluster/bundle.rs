@@ -16,7 +16,7 @@ use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 const TOPIC: &str = "phx_bundle";
 
 /// The event of an envelope that holds a whole batch. It reuses the event of presence messages, which no application
-/// can broadcast. The first builds of 0.1.0 drop such an envelope with a warning; with a new event, they would deliver
+/// can broadcast. Nodes up to `8addc163` drop such an envelope with a warning; with a new event, they would deliver
 /// the envelope to the clients of the topic.
 const EVENT: &str = Subsystem::Presence.event();
 

@@ -24,7 +24,7 @@ use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topi
 /// How long a node waits for answers. It stops as soon as all nodes that it knows have answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A survey of all topics takes at least this long, because the first builds of 0.1.0 answer it, but do not announce
+/// A survey of all topics takes at least this long, because nodes up to `2dd2c2ec` answer it, but do not announce
 /// themselves.
 const MIN_TOPICS_WAIT: Duration = Duration::from_millis(300);
 
@@ -38,7 +38,7 @@ enum SurveyMessage {
     Ask(()),
     /// For each topic: its name, the number of members, and the number of subscriptions.
     Answer(Vec<(String, usize, usize)>),
-    /// Asks for an `Answer` with only the members of this topic. Nodes up to 0.1.0 do not answer.
+    /// Asks for an `Answer` with only the members of this topic. Nodes up to `01ed9062` do not answer.
     AskMembers(String),
     /// Asks for the `Connections` of the sockets with this id. Only nodes that announce `lists_connections` get it,
     /// because the others would warn of a malformed question.

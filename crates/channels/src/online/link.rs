@@ -20,7 +20,7 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection to the other nodes. A node without an adapter has none.
 pub(super) struct OnlineLink {
     cluster: Arc<Cluster>,
-    /// The topic of this node's envelopes. It is random, because the first builds of 0.1.0 would deliver the envelopes
+    /// The topic of this node's envelopes. It is random, because nodes up to `2dd2c2ec` would deliver the envelopes
     /// to any client that joins this topic.
     topic: String,
     pub(super) inbox: Mutex<Inbox>,

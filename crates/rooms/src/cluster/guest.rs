@@ -48,7 +48,7 @@ pub(crate) struct Guest {
     /// To avoid a deadlock, lock this mutex before those of `Wire` and `NodeRooms::rooms`, never while holding one of
     /// them.
     state: Mutex<GuestState>,
-    /// Limits how many bytes of snapshots this node fetches at once from early builds of 0.1.0. Their sessions have
+    /// Limits how many bytes of snapshots this node fetches at once from nodes up to `c077ef25`. Their sessions have
     /// no flow control of their own.
     window: Semaphore,
 }

@@ -32,7 +32,7 @@ pub(super) struct WireHead<M> {
     pub(super) body: Option<BodyKind>,
     /// The sender asks for an immediate acknowledgement: a heartbeat with the field `got`.
     ///
-    /// Early builds of 0.1.0 ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
+    /// Nodes up to `c077ef25` ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
     /// session in which the other node has sent `ack` or `got`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) ack: bool,
@@ -49,7 +49,7 @@ pub(super) struct WireHead<M> {
     /// The sessions that get this broadcast in a separate message. Their nodes must ignore this copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) apart: Vec<u64>,
-    /// In a `Reset`: the members that were kicked in the session that has ended. Early builds of 0.1.0 ignore this
+    /// In a `Reset`: the members that were kicked in the session that has ended. Nodes up to `2dd2c2ec` ignore this
     /// field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kicked: Vec<u64>,
@@ -105,7 +105,7 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         topic: Cow<'a, str>,
         member: Option<u64>,
-        /// The call must not load the room. Early builds of 0.1.0 ignore this field.
+        /// The call must not load the room. Nodes up to `c077ef25` ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
         /// The owner must hold the call until the member's earlier calls in line have their answers, and must not run
@@ -169,8 +169,8 @@ pub(crate) enum WireMessage<'a> {
         member: u64,
         event: Cow<'a, str>,
     },
-    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Early
-    /// builds of 0.1.0 ignore `member` and `stop`.
+    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Nodes up to
+    /// `c077ef25` ignore `member` and `stop`.
     Ended {
         topic: Cow<'a, str>,
         generation: u64,

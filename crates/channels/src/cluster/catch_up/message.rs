@@ -16,7 +16,7 @@ pub(super) struct RemovalId {
 }
 
 impl RemovalId {
-    /// Encodes this id for the `origin` field of the removal's envelope. The first builds of 0.1.0 ignore that field's
+    /// Encodes this id for the `origin` field of the removal's envelope. Nodes up to `2dd2c2ec` ignore that field's
     /// content, and the payload of a `disconnect` stays unchanged.
     pub(super) fn to_origin(self) -> String {
         format!("\0{:x}:{:x}", self.run, self.number)

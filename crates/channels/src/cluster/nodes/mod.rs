@@ -8,7 +8,7 @@
 //! | keeps a broadcast that this node does not | sends it to all nodes, so that the other node can report the gap |
 //! | does not subscribe by topic | does not send by topic |
 //!
-//! The first builds of 0.1.0 announce nothing, so a node does not know of them.
+//! Nodes up to `2dd2c2ec` announce nothing, so a node does not know of them.
 //!
 //! A *gap* tells a client that it may have missed messages. A *stray* is a broadcast that a history should keep, but
 //! that has bypassed the shared log. The `Feed` is this node's view of that log. A *removal* is a logout or a kick.

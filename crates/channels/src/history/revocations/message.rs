@@ -24,8 +24,9 @@ const EVENT: &str = "revoked";
 /// The first character of a stored key with a topic. The stored key for a whole user is just the user's id.
 const TOPIC_KEY_START: char = '\0';
 
-/// Spaces fill a stored key with a topic to this many characters. Nodes up to 0.1.0 read each key as a user's id, and
-/// carry it forward in their checkpoints. It matches none of their users, because a token's id has at most 255 bytes.
+/// Spaces fill a stored key with a topic to this many characters. Nodes up to `01ed9062` read each key as a user's id,
+/// and carry it forward in their checkpoints. It matches none of their users, because a token's id has at most 255
+/// bytes.
 const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
 
 /// The size with which nodes announce the history of revocations, in bytes.
@@ -126,8 +127,8 @@ impl Revocation {
         Some((key, revocation))
     }
 
-    /// The record for a checkpoint. Nodes up to 0.1.0 load only records from before the log's oldest entry, and expire
-    /// them in the order of their places. So the offset is 0, and the index follows the time.
+    /// The record for a checkpoint. Nodes up to `01ed9062` load only records from before the log's oldest entry, and
+    /// expire them in the order of their places. So the offset is 0, and the index follows the time.
     pub(in crate::history) fn to_record(self) -> KeptRecord {
         let place = LogPlace { offset: 0, index: u32::try_from(self.at_ms / 1_000).unwrap_or(u32::MAX).max(1) };
         let sent_at = UNIX_EPOCH.checked_add(self.time()).unwrap_or(UNIX_EPOCH);

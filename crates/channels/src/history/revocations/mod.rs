@@ -33,7 +33,7 @@ pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
 
 /// The size of a revocation without its key, in bytes. It is enough for the map, for a checkpoint, and for the history
-/// in which nodes up to 0.1.0 keep it.
+/// in which nodes up to `01ed9062` keep it.
 const ITEM_BYTES: usize = 176;
 
 /// How long the node waits to read back a revocation that it has sent, before it sends it again.
@@ -157,7 +157,7 @@ impl Revocations {
         self.renewing = None;
         let is_latest = known.revocation == revocation;
         if let RevocationSource::Message(_) = source {
-            // Nodes up to 0.1.0 keep the message that comes last, so the latest revocation must follow.
+            // Nodes up to `01ed9062` keep the message that comes last, so the latest revocation must follow.
             known.due_at = (!is_latest).then_some(now.instant);
         }
         if is_latest && let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
@@ -202,7 +202,7 @@ impl Revocations {
         self.check_at = None;
     }
 
-    /// The log has a loss report. Nodes up to 0.1.0 forget all revocations there, and need them again.
+    /// The log has a loss report. Nodes up to `01ed9062` forget all revocations there, and need them again.
     pub(super) fn handle_loss_report(&mut self, now: Instant) {
         for known in self.by_key.values_mut() {
             known.due_at = Some(now);

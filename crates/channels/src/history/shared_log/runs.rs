@@ -14,7 +14,7 @@ const MAX_LENGTH: u32 = 1 << 14;
 /// its next entry continues.
 const MAX_OPEN: usize = 256;
 
-/// The number of [`MarkRun`]s that are kept. The first builds of 0.1.0 give each log entry a random identifier
+/// The number of [`MarkRun`]s that are kept. Nodes up to `2dd2c2ec` give each log entry a random identifier
 /// instead of consecutive ones, so each of their entries takes a whole `MarkRun`.
 const MAX_RUNS: usize = 1 << 16;
 

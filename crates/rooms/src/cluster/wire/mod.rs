@@ -46,7 +46,7 @@ pub(crate) type SessionId = u64;
 /// All sessions of this node.
 pub(crate) struct Wire {
     adapter: Arc<dyn Adapter>,
-    /// The topic that this node puts into its envelopes about rooms. An early build of 0.1.0 may deliver them as
+    /// The topic that this node puts into its envelopes about rooms. A node up to `8addc163` may deliver them as
     /// ordinary broadcasts, so the topic is random: no client can have joined it.
     topic: String,
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
