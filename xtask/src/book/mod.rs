@@ -13,7 +13,7 @@ use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use crate::{conformance, install};
 
-/// The theme, the search and the mending of links depend on the HTML that this version writes.
+/// The theme, the search and the fixes of links depend on the HTML that this version writes.
 const MDBOOK_VERSION: &str = "0.5.2";
 
 /// The folder of the built book.
@@ -70,7 +70,7 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
     if faults.is_empty() { Ok(Tally::passed(pages.len() as u64)) } else { Err(Failure(faults.join("\n"))) }
 }
 
-/// Serves the built book to this machine, until the user interrupts it. `mdbook serve` would not mend the links.
+/// Serves the built book to this machine, until the user interrupts it. `mdbook serve` would not fix the links.
 pub(crate) fn serve(workspace: &Workspace, port: u16) -> Result<(), Failure> {
     let mut python = workspace.command("python3");
     python.args(["-u", "-m", "http.server", "--bind", "127.0.0.1", &port.to_string(), "--directory"]);

@@ -1,4 +1,4 @@
-//! Mends the links that work on a code host but not in mdBook: those to the other files of the repository, and to the
+//! Fixes the links that work on a code host but not in mdBook: those to the other files of the repository, and to the
 //! book's own `README.md`.
 
 use std::fs;
@@ -11,7 +11,7 @@ use crate::workspace::{Failure, Workspace};
 /// The folder of the book that has the copies.
 pub(super) const COPIES: &str = "repository/";
 
-/// Returns the page with mended links. Without a `source_url`, it writes a copy of each linked file to `book`.
+/// Returns the page with fixed links. Without a `source_url`, it writes a copy of each linked file to `book`.
 pub(super) fn mend_links(
     workspace: &Workspace,
     page: &str,
