@@ -167,10 +167,10 @@ fn a_drain_tries_a_save_again_and_serves_the_last_calls_of_tasks() {
     alone(RoomOptions::new(), async |node, store| {
         node.call(Edit::Add { n: 1 }).await.unwrap();
         store.get().is_broken = true;
-        let (handle, mended) = (node.0.handle().clone(), store.clone());
+        let (handle, repaired) = (node.0.handle().clone(), store.clone());
         node.0.handle().spawn(async move {
             sleep(3 * SECOND).await;
-            mended.get().is_broken = false;
+            repaired.get().is_broken = false;
             sleep(3 * SECOND).await;
             wingbeat_rooms::call::<List>(&handle, "list:1", Edit::Add { n: 2 }).await.unwrap();
         });

@@ -49,7 +49,7 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
     for entry in fs::read_dir(&folder)? {
         let name = entry?.file_name().display().to_string();
         if name.ends_with(".html") {
-            let html = sources::mend_links(workspace, &fs::read_to_string(folder.join(&name))?, source_url, &folder)?;
+            let html = sources::fix_links(workspace, &fs::read_to_string(folder.join(&name))?, source_url, &folder)?;
             if html.contains("<article>") {
                 pages.insert(name, html);
             } else {

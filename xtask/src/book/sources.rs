@@ -12,13 +12,13 @@ use crate::workspace::{Failure, Workspace};
 pub(super) const COPIES: &str = "repository/";
 
 /// Returns the page with fixed links. Without a `source_url`, it writes a copy of each linked file to `book`.
-pub(super) fn mend_links(
+pub(super) fn fix_links(
     workspace: &Workspace,
     page: &str,
     source_url: Option<&str>,
     book: &Path,
 ) -> Result<String, Failure> {
-    let mut mended = page.replace("<a href=\"README.html", "<a href=\"index.html");
+    let mut fixed = page.replace("<a href=\"README.html", "<a href=\"index.html");
     for link in html::attributes(page, "href").filter(|link| link.starts_with("../")) {
         let (file, anchor) = link.split_at(link.find('#').unwrap_or(link.len()));
         // The check of the links reports those that stay.
@@ -27,9 +27,9 @@ pub(super) fn mend_links(
             Some(url) => format!("{}/{path}{anchor}", url.trim_end_matches('/')),
             None => write_copy(workspace, &path, book)? + anchor,
         };
-        mended = mended.replace(&format!("<a href=\"{link}\""), &format!("<a href=\"{target}\""));
+        fixed = fixed.replace(&format!("<a href=\"{link}\""), &format!("<a href=\"{target}\""));
     }
-    Ok(mended)
+    Ok(fixed)
 }
 
 /// The path in the repository that a link means. mdBook has changed each `.md` to `.html`.
@@ -87,8 +87,8 @@ mod tests {
             ("../none.html", "../none.html", "../none.html"),
             ("rooms.html", "rooms.html", "rooms.html"),
         ] {
-            assert_eq!(mend_links(&workspace, &page(link), Some("https://host/"), &book).unwrap(), page(published));
-            assert_eq!(mend_links(&workspace, &page(link), None, &book).unwrap(), page(local));
+            assert_eq!(fix_links(&workspace, &page(link), Some("https://host/"), &book).unwrap(), page(published));
+            assert_eq!(fix_links(&workspace, &page(link), None, &book).unwrap(), page(local));
         }
         assert!(fs::read_to_string(book.join("repository/xtask.html")).unwrap().contains("src/main.rs"));
         fs::remove_dir_all(book).unwrap();

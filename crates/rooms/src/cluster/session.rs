@@ -26,7 +26,7 @@ pub(super) struct WireSession {
     pub(super) sent: u64,
     pub(super) received: u64,
     pub(super) received_at: Instant,
-    /// The session's flow control. `None` unless the other node acknowledges messages. An early build of 0.1.0
+    /// The session's flow control. `None` unless the other node acknowledges messages. A node up to `c077ef25`
     /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
     /// The parts of split bodies that have arrived so far, by the `stream` id of each body.
