@@ -20,7 +20,7 @@ use crate::questions::QuestionHandler;
 use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
 use crate::socket_inner::SocketInner;
-use crate::state::{ChannelState, StateCell};
+use crate::state::ChannelState;
 use crate::system::{MaybeSend, Sendable};
 
 /// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
@@ -53,16 +53,14 @@ pub struct Channel(Arc<ChannelInner>);
 struct ChannelInner {
     id: ChannelId,
     topic: Topic,
-    state: StateCell,
     socket: Arc<SocketInner>,
 }
 
 impl Channel {
     pub(crate) fn new(socket: Arc<SocketInner>, topic: Topic, payload: ParamSource<Payload>) -> Self {
         let id = socket.next_id();
-        let state = StateCell::default();
-        socket.inbox.send(DriverCommand::Add { channel: id, topic: topic.clone(), payload, state: state.clone() });
-        Self(Arc::new(ChannelInner { id, topic, state, socket }))
+        socket.inbox.send(DriverCommand::Add { channel: id, topic: topic.clone(), payload });
+        Self(Arc::new(ChannelInner { id, topic, socket }))
     }
 
     /// Returns the topic.
@@ -71,11 +69,10 @@ impl Channel {
         self.0.topic.as_str()
     }
 
-    /// Returns the current state. A command such as [`join`](Self::join) changes it only when the socket's task has
-    /// handled the command.
+    /// Returns the current state, which shows a [`join`](Self::join) or a [`leave`](Self::leave) at once.
     #[must_use]
     pub fn state(&self) -> ChannelState {
-        self.0.state.get()
+        self.0.socket.inbox.with_states(|states| states.channel(self.0.id, &self.0.topic))
     }
 
     /// Requests the messages that the channel misses while it is disconnected. The server must keep a
@@ -270,7 +267,7 @@ impl Channel {
         self.add(|id| ChannelListener::Question(id, event.into(), handler))
     }
 
-    /// Removes a callback of this channel, of any kind.
+    /// Removes a callback of this channel, of any kind. A call of it that another thread has begun still finishes.
     pub fn off(&self, callback: CallbackRef) {
         self.send(DriverCommand::Forget { channel: Some(self.0.id), callback: Some(callback.0), event: None });
     }

@@ -13,13 +13,12 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, events};
 use wingbeat_websocket::Received;
 
-use crate::inbox::Responder;
+use crate::inbox::{Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
 use crate::questions::{HandlerAnswer, RunningHandlers, ServerQuestion};
 use crate::queue::{EventStreamQueue, ReceivedEvent};
 use crate::session::{ChannelId, ProtocolSession, SessionAction};
-use crate::state::{ChannelState, StateCell};
 use crate::system::{Instant, now};
 
 /// After a large message, the reused buffers for encoding and decoding shrink to this capacity, in bytes.
@@ -71,8 +70,8 @@ impl RecentEvent {
     }
 }
 
-/// The parts of a channel that belong to the application: its callbacks, its join payload, and the state that its
-/// handles read. `ProtocolSession` has the channel's protocol state.
+/// The parts of a channel that belong to the application: its callbacks and its join payload. `ProtocolSession`
+/// has the channel's protocol state.
 pub(crate) struct ChannelEntry {
     pub(crate) listeners: ChannelListeners,
     pub(crate) payload: ParamSource<Payload>,
@@ -80,17 +79,20 @@ pub(crate) struct ChannelEntry {
     pub(crate) payload_call: Option<oneshot::Sender<()>>,
     /// Each running call of that function for a renewal holds a clone, so that the calls can be counted.
     pub(crate) renewal_calls: Arc<()>,
-    pub(crate) state: StateCell,
 }
 
 impl Dispatcher {
-    pub(crate) fn new(serializer: Arc<dyn ClientSerializer>, session: ProtocolSession<Responder>) -> Self {
+    pub(crate) fn new(
+        serializer: Arc<dyn ClientSerializer>,
+        session: ProtocolSession<Responder>,
+        inbox: Arc<Inbox>,
+    ) -> Self {
         Self {
             serializer,
             recent: RecentEvent::default(),
             session,
             channels: BTreeMap::new(),
-            listeners: SocketListeners::default(),
+            listeners: SocketListeners::new(inbox),
             has_hooks: false,
             full_queues: Vec::new(),
             handlers: RunningHandlers::default(),
@@ -99,7 +101,7 @@ impl Dispatcher {
     }
 
     /// Clears the cached `RecentEvent`. Call this before handling a command, because a command can change which channel
-    /// receives an event. The driver calls it after each batch of received messages.
+    /// receives an event. The driver also calls it after each batch of received messages.
     pub(crate) fn forget_recent(&mut self) {
         self.recent.channel = None;
     }
@@ -227,14 +229,6 @@ impl Dispatcher {
     pub(crate) fn notify(&mut self, action: SessionAction<Responder>) {
         match action {
             SessionAction::Answer(to, answer) => to.respond(answer, now()),
-            SessionAction::StateChanged(channel, state) => {
-                if let Some(entry) = self.channels.get(&channel) {
-                    entry.state.set(state);
-                }
-                if state != ChannelState::Joined {
-                    self.handlers.cancel(channel);
-                }
-            }
             SessionAction::Joined(channel, answer) => {
                 self.with_listeners(channel, |listeners| listeners.handle_joined(&answer));
             }

@@ -1,7 +1,8 @@
 //! The socket's background task. It passes the application's commands and the received messages to `ProtocolSession`, a
 //! state machine without IO, and carries out the actions that the state machine returns. It finishes the actions for
-//! one command or message before it takes the next, so that the application sees everything in order. All futures in
-//! [`SocketDriver::run`] must be cancel-safe, because `select!` drops those that are not ready.
+//! one command or message before it takes the next, so that the application sees everything in order. Waiting commands
+//! come before any other event; see `inbox.rs`. All futures in [`SocketDriver::handle_next_event`] must be cancel-safe,
+//! because `select!` drops those that are not ready.
 //!
 //! A renewal sends fresh credentials for the open socket, or for a joined channel, before the old ones expire. A
 //! question is a request from the server that a handler of the application answers.
@@ -37,6 +38,7 @@ use crate::session::{
 };
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
+use crate::visible_states::VisibleStates;
 
 /// How many closing connections may still send their output in the background after a new connection has replaced them.
 /// Further ones are dropped at once.
@@ -51,13 +53,23 @@ const MAX_EXCESS_BYTES: usize = 16 << 20;
 /// How often the driver checks whether the output has space again for answers to questions. The driver must poll for
 /// this, because a browser has no event for it.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// How often in a row the driver empties the inbox before it handles another event. Without a limit, a thread that
+/// sends commands without a pause would keep it from writing and reading.
+const MAX_COMMAND_ROUNDS: usize = 4;
 
 pub(crate) struct SocketDriver {
     address: Arc<SocketUrl>,
     options: Arc<ClientSocketOptions>,
     credentials: Arc<CredentialSource>,
     inbox: Arc<Inbox>,
-    states: watch::Sender<SocketState>,
+    /// An empty list, which the driver swaps with that of the inbox to reuse its memory.
+    commands: Vec<DriverCommand>,
+    /// Whether all handles are dropped, and their last commands are carried out.
+    is_abandoned: bool,
+    /// The socket's state that the handles have got last.
+    published: SocketState,
+    /// Gets the same state after the callbacks have run, and so wakes the calls of `Socket::opened`.
+    announcements: watch::Sender<SocketState>,
     connection: DriverConnection,
     /// Set while the queue of an `Events` stream is full; resolves when the application has made space, or after a
     /// timeout. The task does not poll the connection meanwhile.
@@ -116,7 +128,7 @@ impl SocketDriver {
         address: SocketUrl,
         options: ClientSocketOptions,
         inbox: Arc<Inbox>,
-        states: watch::Sender<SocketState>,
+        announcements: watch::Sender<SocketState>,
     ) -> Self {
         let policy = SessionPolicy {
             timeout: options.timeout,
@@ -136,15 +148,18 @@ impl SocketDriver {
             _ => None,
         };
         let seed = options.seed.unwrap_or_else(random_seed);
-        let dispatcher =
-            Dispatcher::new(options.serializer.clone(), ProtocolSession::new(policy, seed, by_long_poll, fallback));
+        let session = ProtocolSession::new(policy, seed, by_long_poll, fallback);
+        let dispatcher = Dispatcher::new(options.serializer.clone(), session, inbox.clone());
         let options = Arc::new(options);
         Self {
             address: Arc::new(address),
             credentials: Arc::new(CredentialSource::new(options.clone())),
             options,
             inbox,
-            states,
+            commands: Vec::new(),
+            is_abandoned: false,
+            published: SocketState::Connecting,
+            announcements,
             connection: DriverConnection::Down,
             pause: None,
             queued_bytes: 0,
@@ -164,9 +179,10 @@ impl SocketDriver {
         self.dispatcher.session.connect(now());
         let mut timer = Timer::new();
         let hints = Hints::watch();
-        let mut commands = Vec::new();
+        let inbox = self.inbox.clone();
         loop {
             self.run_actions();
+            self.run_commands();
             self.dispatcher.session.finish_disconnect(now());
             if self.excess_bytes > MAX_EXCESS_BYTES && matches!(self.connection, DriverConnection::Open(_)) {
                 self.excess_bytes = 0;
@@ -175,43 +191,86 @@ impl SocketDriver {
             if self.dispatcher.session.has_actions() {
                 continue;
             }
-            let is_closed = self.inbox.is_closed();
-            if is_closed && self.is_idle() {
+            if self.is_abandoned && self.is_idle() {
                 return;
             }
-            let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
-            let answers_wait = self.must_answers_wait();
+            let is_flooded = inbox.has_news();
             tokio::select! {
-                progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
-                Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
-                () = self.inbox.arrived() => {
-                    // Hand the empty vector back to the inbox, which reuses its memory.
-                    commands = self.inbox.take(commands);
-                    for command in commands.drain(..) {
-                        self.handle_command(command, now());
-                    }
-                    if self.inbox.is_closed() {
-                        self.dispatcher.session.disconnect(CloseCode::NORMAL, String::new(), now());
-                    }
-                }
-                Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
-                    self.dispatcher.session.handle_join_payload(channel, join, payload, now());
-                },
-                Some((call, credentials)) = self.renewing.next() => self.handle_renewal(call, credentials),
-                Some((renewal, payload)) = self.renewing_channels.next() => {
-                    self.dispatcher.session.reauth_channel(renewal, payload, now());
-                }
-                Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
-                Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
-                Some(()) = self.released.next() => {}
-                is_online = hints.next() => {
-                    self.report_connection();
-                    self.dispatcher.session.probe(if is_online { Hint::NewNetwork } else { Hint::Doubt }, now());
-                }
-                Some(()) = OptionFuture::from(due) => {
-                    self.report_connection();
-                    self.dispatcher.session.handle_due(now());
-                }
+                biased;
+                () = inbox.arrived(), if !is_flooded => {}
+                () = self.handle_next_event(&mut timer, &hints, is_flooded) => {}
+            }
+        }
+    }
+
+    /// Waits for one event other than a command, and handles it. If `is_flooded`, commands are left over, and compete
+    /// with the events that are ready. Cancel-safe.
+    async fn handle_next_event(&mut self, timer: &mut Timer, hints: &Hints, is_flooded: bool) {
+        let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
+        let answers_wait = self.must_answers_wait();
+        tokio::select! {
+            progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
+            Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
+            () = std::future::ready(()), if is_flooded => {}
+            Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
+                self.dispatcher.session.handle_join_payload(channel, join, payload, now());
+            },
+            Some((call, credentials)) = self.renewing.next() => self.handle_renewal(call, credentials),
+            Some((renewal, payload)) = self.renewing_channels.next() => {
+                self.dispatcher.session.reauth_channel(renewal, payload, now());
+            }
+            Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
+            Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
+            Some(()) = self.released.next() => {}
+            is_online = hints.next() => {
+                self.report_connection();
+                self.dispatcher.session.probe(if is_online { Hint::NewNetwork } else { Hint::Doubt }, now());
+            }
+            Some(()) = OptionFuture::from(due) => {
+                self.report_connection();
+                self.dispatcher.session.handle_due(now());
+            }
+        }
+    }
+
+    /// Carries out the waiting commands, and those that their callbacks send.
+    fn run_commands(&mut self) {
+        for _ in 0..MAX_COMMAND_ROUNDS {
+            if !self.inbox.has_news() {
+                return;
+            }
+            self.dispatcher.forget_recent();
+            let mut commands = mem::take(&mut self.commands);
+            self.is_abandoned = self.inbox.take(&mut commands);
+            for command in commands.drain(..) {
+                self.handle_command(command, now());
+            }
+            self.commands = commands;
+            if self.is_abandoned {
+                self.dispatcher.session.disconnect(CloseCode::NORMAL, String::new(), now());
+                self.run_actions();
+            }
+        }
+    }
+
+    /// Shows the handles the session's states. Call this before the application learns of a change in another way, by
+    /// a callback or a reply. `ends_call` says that the change is that of a [state call](DriverCommand::is_state_call).
+    fn publish_states(&mut self, ends_call: bool) {
+        let socket = self.dispatcher.session.state();
+        let changes = self.dispatcher.session.take_state_changes();
+        if !ends_call && socket == self.published && changes.is_empty() {
+            return;
+        }
+        self.published = socket;
+        self.inbox.with_states(|states| {
+            if ends_call {
+                states.finish_call();
+            }
+            states.publish(socket, &changes);
+        });
+        for (channel, state) in changes {
+            if state != ChannelState::Joined {
+                self.dispatcher.handlers.cancel(channel);
             }
         }
     }
@@ -237,6 +296,7 @@ impl SocketDriver {
                 let needs_heartbeat = connection.needs_heartbeat();
                 self.connection = DriverConnection::Open(connection);
                 self.dispatcher.session.handle_open(needs_heartbeat, now);
+                self.publish_states(false);
                 self.dispatcher.listeners.handle_open();
             }
             ConnectionProgress::Opened(Err(error)) => {
@@ -261,6 +321,7 @@ impl SocketDriver {
     /// Dispatches the received messages, until one of them fills a queue of events.
     fn handle_input(&mut self, now: Instant) {
         self.dispatcher.session.note_heard(now);
+        self.run_commands();
         while let DriverConnection::Open(connection) = &mut self.connection
             && self.pause.is_none()
             && let Some(received) = connection.take_received()
@@ -272,6 +333,9 @@ impl SocketDriver {
             }
             if !self.dispatcher.full_queues.is_empty() {
                 self.pause_for_full_queues();
+            }
+            if self.inbox.has_news() {
+                self.run_commands();
             }
         }
         self.dispatcher.forget_recent();
@@ -353,12 +417,15 @@ impl SocketDriver {
     fn handle_end(&mut self, closed: ConnectionEnd, now: Instant) {
         tracing::debug!(code = closed.code.value(), reason = closed.reason, "closed");
         self.dispatcher.session.handle_closed(closed.code, now);
+        self.publish_states(false);
         self.dispatcher.listeners.handle_close(&closed);
     }
 
     /// Carries out all actions that `ProtocolSession` has queued, such as sending a message or calling a callback.
     fn run_actions(&mut self) {
-        while let Some(action) = self.dispatcher.session.take_action() {
+        loop {
+            self.publish_states(false);
+            let Some(action) = self.dispatcher.session.take_action() else { break };
             match action {
                 SessionAction::Connect { by_long_poll } => {
                     let source = self.credentials.clone();
@@ -405,8 +472,7 @@ impl SocketDriver {
                 action => self.dispatcher.notify(action),
             }
         }
-        let state = self.dispatcher.session.state();
-        self.states.send_if_modified(|known| mem::replace(known, state) != state);
+        self.announcements.send_if_modified(|known| mem::replace(known, self.published) != self.published);
         if self.is_idle() {
             for done in self.disconnect_waiters.drain(..) {
                 let _ = done.send(());
@@ -509,9 +575,10 @@ impl SocketDriver {
     }
 
     fn handle_command(&mut self, command: DriverCommand, now: Instant) {
+        let is_state_call = command.is_state_call();
         let session = &mut self.dispatcher.session;
         match command {
-            DriverCommand::Add { channel, topic, payload, state } => {
+            DriverCommand::Add { channel, topic, payload } => {
                 session.add(channel, topic);
                 if let Some(rights) = session.rights(channel) {
                     rights.has_function = payload.is_function();
@@ -519,11 +586,10 @@ impl SocketDriver {
                 self.dispatcher.channels.insert(
                     channel,
                     ChannelEntry {
-                        listeners: ChannelListeners::default(),
+                        listeners: ChannelListeners::new(channel, self.inbox.clone()),
                         payload,
                         payload_call: None,
                         renewal_calls: Arc::default(),
-                        state,
                     },
                 );
             }
@@ -545,7 +611,7 @@ impl SocketDriver {
             }
             DriverCommand::ListenToSocket(mut listener) => {
                 if let SocketListener::Open(_, callback) = &mut listener
-                    && matches!(self.connection, DriverConnection::Open(_))
+                    && session.state() == SocketState::Open
                 {
                     call(callback);
                 }
@@ -575,6 +641,7 @@ impl SocketDriver {
                 self.disconnect_waiters.push(done);
             }
         }
+        self.publish_states(is_state_call);
         // Carry out the actions of this command now, so that the next command sees all its effects.
         self.run_actions();
     }
@@ -586,11 +653,8 @@ impl SocketDriver {
 impl Drop for SocketDriver {
     fn drop(&mut self) {
         self.inbox.close();
-        drop(self.inbox.take(Vec::new()));
-        for entry in self.dispatcher.channels.values() {
-            entry.state.set(ChannelState::Closed);
-        }
-        self.states.send_replace(SocketState::Disconnected);
+        self.inbox.with_states(|states| *states = VisibleStates::new(SocketState::Disconnected));
+        self.inbox.take(&mut Vec::new());
     }
 }
 

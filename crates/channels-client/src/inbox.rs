@@ -1,8 +1,13 @@
 //! The queue of commands from the application's handles to the socket's task. The task takes all waiting commands at
 //! once, so many commands cost one wake-up. Only pushes have a limit, in bytes. The application's callbacks and
 //! destructors must not run while the queue is locked, because they may send commands.
+//!
+//! **A command counts from the moment at which it is in this queue.** The task carries out the waiting commands before
+//! it handles the next event or message. Whatever cannot wait for that looks at them here: the handles when they read a
+//! [state](Inbox::with_states), and the listeners when they check whether a callback [is removed](Inbox::removes).
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
@@ -15,8 +20,9 @@ use crate::listeners::{ChannelListener, SocketListener};
 use crate::lock::lock;
 use crate::param_source::ParamSource;
 use crate::session::{ChannelId, PushMessage};
-use crate::state::StateCell;
+use crate::state::SocketState;
 use crate::system::{Instant, now};
+use crate::visible_states::VisibleStates;
 
 /// The assumed memory of a push besides its event and payload, in bytes.
 const OVERHEAD_BYTES: usize = 128;
@@ -26,7 +32,6 @@ pub(crate) enum DriverCommand {
         channel: ChannelId,
         topic: Topic,
         payload: ParamSource<Payload>,
-        state: StateCell,
     },
     /// Requests the messages that the channel misses, from its next join on.
     RequestHistory {
@@ -75,6 +80,22 @@ pub(crate) enum DriverCommand {
 }
 
 impl DriverCommand {
+    /// Whether the task must call [`VisibleStates::finish_call`] for this command.
+    pub(crate) const fn is_state_call(&self) -> bool {
+        matches!(self, Self::Join { .. } | Self::Leave { .. } | Self::Connect | Self::Disconnect { .. })
+    }
+
+    fn show_in(&self, states: &mut VisibleStates) {
+        match self {
+            Self::Add { channel, topic, .. } => states.add(*channel, topic.clone()),
+            Self::Join { channel, .. } => states.join(*channel),
+            Self::Leave { channel, .. } => states.leave(*channel),
+            Self::Connect => states.connect(),
+            Self::Disconnect { .. } => states.disconnect(),
+            _ => debug_assert!(!self.is_state_call()),
+        }
+    }
+
     const fn overflowed(&self) -> Option<ChannelId> {
         if let Self::Overflow(channel) = self { Some(*channel) } else { None }
     }
@@ -105,21 +126,26 @@ impl Responder {
 /// Commands that wait for the socket's task, and their size.
 pub(crate) struct Inbox {
     waiting: Mutex<WaitingCommands>,
+    /// Whether a command or the close has come since the last `take`. It changes only while `waiting` is locked, and
+    /// spares the task that lock for each received message.
+    has_news: AtomicBool,
     arrived: Notify,
     max_bytes: usize,
 }
 
-#[derive(Default)]
 struct WaitingCommands {
     commands: Vec<DriverCommand>,
     bytes: usize,
     /// Whether all handles are dropped or the task has ended. New commands are refused.
     is_closed: bool,
+    states: VisibleStates,
 }
 
 impl Inbox {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { waiting: Mutex::default(), arrived: Notify::new(), max_bytes }
+        let states = VisibleStates::new(SocketState::Connecting);
+        let waiting = Mutex::new(WaitingCommands { commands: Vec::new(), bytes: 0, is_closed: false, states });
+        Self { waiting, has_news: AtomicBool::new(false), arrived: Notify::new(), max_bytes }
     }
 
     /// Sends a command to the task. Fails pushes at once if `max_bytes` of pushes are waiting, and all pushes and joins
@@ -143,7 +169,9 @@ impl Inbox {
                 }
                 waiting.bytes += bytes;
             }
+            command.show_in(&mut waiting.states);
             waiting.commands.push(command);
+            self.has_news.store(true, Ordering::Release);
             None
         });
         match refused {
@@ -160,25 +188,56 @@ impl Inbox {
     /// Call this when all handles are dropped, or when the task ends. A running task still carries out the commands
     /// that are waiting.
     pub(crate) fn close(&self) {
-        self.with(|waiting| waiting.is_closed = true);
+        self.with(|waiting| {
+            waiting.is_closed = true;
+            self.has_news.store(true, Ordering::Release);
+        });
         self.arrived.notify_one();
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
-        self.with(|waiting| waiting.is_closed)
+    /// Whether there is something to [take](Self::take).
+    #[inline]
+    pub(crate) fn has_news(&self) -> bool {
+        self.has_news.load(Ordering::Acquire)
     }
 
-    /// Waits until there may be commands to [take](Self::take). Cancel-safe.
+    /// Waits until there is something to [take](Self::take). Cancel-safe.
     pub(crate) async fn arrived(&self) {
-        self.arrived.notified().await;
+        while !self.has_news() {
+            self.arrived.notified().await;
+        }
     }
 
-    /// Takes all waiting commands. `emptied` is the emptied list of the previous call, whose memory is reused.
-    pub(crate) fn take(&self, emptied: Vec<DriverCommand>) -> Vec<DriverCommand> {
+    /// Moves all waiting commands into the empty list `commands`, and keeps the memory of that list. Returns whether
+    /// the inbox is closed, so that these commands are the last.
+    pub(crate) fn take(&self, commands: &mut Vec<DriverCommand>) -> bool {
         self.with(|waiting| {
+            self.has_news.store(false, Ordering::Release);
             waiting.bytes = 0;
-            std::mem::replace(&mut waiting.commands, emptied)
+            std::mem::swap(&mut waiting.commands, commands);
+            waiting.is_closed
         })
+    }
+
+    /// Whether a waiting command removes a callback of `channel`, or of the socket. `is_named` gets the `callback` and
+    /// the `event` of each such command.
+    #[inline]
+    pub(crate) fn removes(
+        &self,
+        channel: Option<ChannelId>,
+        is_named: impl Fn(Option<u64>, Option<&str>) -> bool,
+    ) -> bool {
+        let removes = |command: &DriverCommand| match command {
+            DriverCommand::Forget { channel: of, callback, event } => {
+                *of == channel && is_named(*callback, event.as_deref())
+            }
+            _ => false,
+        };
+        self.has_news() && self.with(|waiting| waiting.commands.iter().any(removes))
+    }
+
+    pub(crate) fn with_states<T>(&self, access: impl FnOnce(&mut VisibleStates) -> T) -> T {
+        self.with(|waiting| access(&mut waiting.states))
     }
 
     /// `change` must not run callbacks or destructors of the application: if they send a command, they wait for this

@@ -16,6 +16,9 @@
 //! ```
 //!
 //! - **The client reconnects and rejoins automatically**, with growing delays and jitter.
+//! - **Each call sees the effect of the calls before it**, even without an `await` between them. For example,
+//!   [`Socket::opened`] right after [`Socket::reconnect`] waits for the new connection. An `async` method counts as
+//!   called when you first poll its future.
 //! - **Callbacks borrow payloads from the received frame.** A payload is parsed or copied only if you ask for it.
 //! - **Every queue has a limit.** When one is full, pushes fail. An event stream slows the connection down, and
 //!   reports how many events were lost if its reader does not keep up.
@@ -67,6 +70,7 @@ mod socket;
 mod socket_inner;
 mod state;
 mod system;
+mod visible_states;
 
 pub use bytes::Bytes;
 pub use channel::Channel;

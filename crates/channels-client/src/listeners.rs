@@ -7,8 +7,10 @@ use wingbeat_phoenix::{Incoming, Payload, RawPayload};
 use crate::callback::call;
 use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
+use crate::inbox::Inbox;
 use crate::questions::QuestionHandler;
 use crate::queue::{EventStreamQueue, QueueWriter, ReceivedEvent};
+use crate::session::ChannelId;
 use crate::state::ConnectionEnd;
 
 /// Identifies a callback, to remove it with [`Channel::off`](crate::Channel::off) or
@@ -32,6 +34,21 @@ pub(crate) enum ChannelListener {
     Hook(Hook),
 }
 
+impl ChannelListener {
+    /// Whether this is the callback whose `CallbackRef` is `callback`, or a callback of `event`.
+    fn is_named(&self, callback: Option<u64>, event: Option<&str>) -> bool {
+        match self {
+            Self::Event(CallbackRef(id), name, _) => callback == Some(*id) || event == Some(&**name),
+            Self::Question(CallbackRef(id), ..)
+            | Self::Join(CallbackRef(id), _)
+            | Self::Error(CallbackRef(id), _)
+            | Self::History(CallbackRef(id), _)
+            | Self::Close(CallbackRef(id), _) => callback == Some(*id),
+            Self::Queue(_) | Self::Hook(_) => false,
+        }
+    }
+}
+
 /// One callback of the socket.
 pub(crate) enum SocketListener {
     Open(CallbackRef, Box<dyn FnMut() + Send>),
@@ -40,14 +57,36 @@ pub(crate) enum SocketListener {
     Message(CallbackRef, Box<dyn FnMut(&Incoming<'_>) + Send>),
 }
 
+impl SocketListener {
+    fn is_named(&self, callback: Option<u64>) -> bool {
+        let (Self::Open(CallbackRef(id), _)
+        | Self::Close(CallbackRef(id), _)
+        | Self::Error(CallbackRef(id), _)
+        | Self::Message(CallbackRef(id), _)) = self;
+        callback == Some(*id)
+    }
+}
+
 /// All callbacks and event queues of one channel, in the order in which they were added.
-#[derive(Default)]
 pub(crate) struct ChannelListeners {
+    channel: ChannelId,
+    inbox: Arc<Inbox>,
     listeners: Vec<ChannelListener>,
     hook: Option<Hook>,
 }
 
 impl ChannelListeners {
+    pub(crate) const fn new(channel: ChannelId, inbox: Arc<Inbox>) -> Self {
+        Self { channel, inbox, listeners: Vec::new(), hook: None }
+    }
+
+    /// The listeners to call. The iterator checks each one at its turn, because an earlier callback may remove it.
+    fn current(&mut self) -> impl Iterator<Item = &mut ChannelListener> {
+        self.listeners.iter_mut().filter(|listener| {
+            !self.inbox.removes(Some(self.channel), |callback, event| listener.is_named(callback, event))
+        })
+    }
+
     pub(crate) fn add(&mut self, listener: ChannelListener) {
         match listener {
             ChannelListener::Hook(hook) => self.hook = Some(hook),
@@ -63,15 +102,7 @@ impl ChannelListeners {
 
     /// Removes the callback whose `CallbackRef` is `callback`, or all callbacks of `event`.
     pub(crate) fn forget(&mut self, callback: Option<u64>, event: Option<&str>) {
-        self.listeners.retain(|listener| match listener {
-            ChannelListener::Event(CallbackRef(id), name, _) => callback != Some(*id) && event != Some(&**name),
-            ChannelListener::Question(CallbackRef(id), ..)
-            | ChannelListener::Join(CallbackRef(id), _)
-            | ChannelListener::Error(CallbackRef(id), _)
-            | ChannelListener::History(CallbackRef(id), _)
-            | ChannelListener::Close(CallbackRef(id), _) => callback != Some(*id),
-            ChannelListener::Queue(_) | ChannelListener::Hook(_) => true,
-        });
+        self.listeners.retain(|listener| !listener.is_named(callback, event));
     }
 
     /// The handler that `Channel::answer` has set for the server's question `event`.
@@ -104,7 +135,7 @@ impl ChannelListeners {
     pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<EventStreamQueue>>) {
         // A queue is abandoned when the application has dropped its `Events` stream.
         let mut has_abandoned_queue = false;
-        for listener in &mut self.listeners {
+        for listener in self.current() {
             match listener {
                 ChannelListener::Event(_, event, callback) if **event == *received.event => call(|| callback(received)),
                 ChannelListener::Queue(queue) if queue.is_abandoned() => has_abandoned_queue = true,
@@ -125,7 +156,7 @@ impl ChannelListeners {
     }
 
     pub(crate) fn handle_joined(&mut self, answer: &Result<Payload, PushError>) {
-        for listener in &mut self.listeners {
+        for listener in self.current() {
             if let ChannelListener::Join(_, callback) = listener {
                 call(|| callback(answer));
             }
@@ -133,7 +164,7 @@ impl ChannelListeners {
     }
 
     pub(crate) fn handle_error(&mut self, error: &ChannelError) {
-        for listener in &mut self.listeners {
+        for listener in self.current() {
             if let ChannelListener::Error(_, callback) = listener {
                 call(|| callback(error));
             }
@@ -148,7 +179,7 @@ impl ChannelListeners {
         state: Option<HistoryState>,
         full: &mut Vec<Arc<EventStreamQueue>>,
     ) {
-        for listener in &mut self.listeners {
+        for listener in self.current() {
             match (listener, state) {
                 (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),
                 (ChannelListener::Queue(queue), _) => {
@@ -163,7 +194,7 @@ impl ChannelListeners {
     }
 
     pub(crate) fn handle_close(&mut self) {
-        for listener in &mut self.listeners {
+        for listener in self.current() {
             match listener {
                 ChannelListener::Close(_, callback) => call(callback),
                 ChannelListener::Queue(queue) => queue.close(),
@@ -174,26 +205,33 @@ impl ChannelListeners {
 }
 
 /// All callbacks of the socket.
-#[derive(Default)]
-pub(crate) struct SocketListeners(Vec<SocketListener>);
+pub(crate) struct SocketListeners {
+    inbox: Arc<Inbox>,
+    listeners: Vec<SocketListener>,
+}
 
 impl SocketListeners {
+    pub(crate) const fn new(inbox: Arc<Inbox>) -> Self {
+        Self { inbox, listeners: Vec::new() }
+    }
+
+    /// See [`ChannelListeners::current`].
+    fn current(&mut self) -> impl Iterator<Item = &mut SocketListener> {
+        self.listeners
+            .iter_mut()
+            .filter(|listener| !self.inbox.removes(None, |callback, _| listener.is_named(callback)))
+    }
+
     pub(crate) fn add(&mut self, listener: SocketListener) {
-        self.0.push(listener);
+        self.listeners.push(listener);
     }
 
     pub(crate) fn forget(&mut self, callback: Option<u64>) {
-        self.0.retain(|listener| {
-            let (SocketListener::Open(CallbackRef(id), _)
-            | SocketListener::Close(CallbackRef(id), _)
-            | SocketListener::Error(CallbackRef(id), _)
-            | SocketListener::Message(CallbackRef(id), _)) = listener;
-            callback != Some(*id)
-        });
+        self.listeners.retain(|listener| !listener.is_named(callback));
     }
 
     pub(crate) fn handle_open(&mut self) {
-        for listener in &mut self.0 {
+        for listener in self.current() {
             if let SocketListener::Open(_, callback) = listener {
                 call(callback);
             }
@@ -201,7 +239,7 @@ impl SocketListeners {
     }
 
     pub(crate) fn handle_close(&mut self, closed: &ConnectionEnd) {
-        for listener in &mut self.0 {
+        for listener in self.current() {
             if let SocketListener::Close(_, callback) = listener {
                 call(|| callback(closed));
             }
@@ -209,7 +247,7 @@ impl SocketListeners {
     }
 
     pub(crate) fn handle_error(&mut self, error: &SocketError) {
-        for listener in &mut self.0 {
+        for listener in self.current() {
             if let SocketListener::Error(_, callback) = listener {
                 call(|| callback(error));
             }
@@ -218,11 +256,11 @@ impl SocketListeners {
 
     /// Whether the application has set a callback with `Socket::on_message`, which must get every received message.
     pub(crate) fn want_messages(&self) -> bool {
-        self.0.iter().any(|listener| matches!(listener, SocketListener::Message(..)))
+        self.listeners.iter().any(|listener| matches!(listener, SocketListener::Message(..)))
     }
 
     pub(crate) fn handle_message(&mut self, message: &Incoming<'_>) {
-        for listener in &mut self.0 {
+        for listener in self.current() {
             if let SocketListener::Message(_, callback) = listener {
                 call(|| callback(message));
             }

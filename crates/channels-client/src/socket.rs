@@ -57,10 +57,10 @@ impl Socket {
     pub fn connect(url: &str, mut options: ClientSocketOptions) -> Result<Self, InvalidSocket> {
         let address = SocketUrl::parse(&options.take_url(url)?)?;
         let inbox = Arc::new(Inbox::new(options.max_buffered_bytes));
-        let (states, state) = watch::channel(SocketState::Connecting);
+        let (announcements, announced) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
-        system::spawn(SocketDriver::new(address, options, inbox.clone(), states).run())?;
-        Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
+        system::spawn(SocketDriver::new(address, options, inbox.clone(), announcements).run())?;
+        Ok(Self(Arc::new(SocketInner::new(inbox, timeout, announced))))
     }
 
     /// Creates a channel for `topic`. Call [`join`](Channel::join) to join it; the server's `join` callback receives
@@ -117,15 +117,25 @@ impl Socket {
     /// Waits until the socket is connected or disconnected, and returns whether it is connected. While attempts to
     /// connect fail, it keeps waiting. Cancel-safe.
     pub async fn opened(&self) -> bool {
-        let mut state = self.0.state.clone();
-        let settled = state.wait_for(|state| *state != SocketState::Connecting).await;
-        settled.is_ok_and(|state| *state == SocketState::Open)
+        let mut announced = self.0.announced.clone();
+        loop {
+            let has_announced_open = *announced.borrow_and_update() == SocketState::Open;
+            match self.state() {
+                SocketState::Disconnected => return false,
+                SocketState::Open if has_announced_open => return true,
+                SocketState::Open | SocketState::Connecting => {}
+            }
+            if announced.changed().await.is_err() {
+                return false;
+            }
+        }
     }
 
-    /// Returns the current state.
+    /// Returns the current state, which shows a [`disconnect`](Self::disconnect) or a [`reconnect`](Self::reconnect) at
+    /// once.
     #[must_use]
     pub fn state(&self) -> SocketState {
-        *self.0.state.borrow()
+        self.0.inbox.with_states(|states| states.socket())
     }
 
     /// Sends a heartbeat and returns the time until the server's reply. Cancel-safe.
@@ -246,7 +256,7 @@ impl Socket {
         self.add(|id| SocketListener::Message(id, Box::new(move |message| callback(message))))
     }
 
-    /// Removes a callback of the socket.
+    /// Removes a callback of the socket. A call of it that another thread has begun still finishes.
     pub fn off(&self, callback: CallbackRef) {
         self.0.inbox.send(DriverCommand::Forget { channel: None, callback: Some(callback.0), event: None });
     }

@@ -15,12 +15,13 @@ pub(crate) struct SocketInner {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) timeout: Duration,
     ids: AtomicU64,
-    pub(crate) state: watch::Receiver<SocketState>,
+    /// The socket's state as of the last change whose callbacks have all run.
+    pub(crate) announced: watch::Receiver<SocketState>,
 }
 
 impl SocketInner {
-    pub(crate) const fn new(inbox: Arc<Inbox>, timeout: Duration, state: watch::Receiver<SocketState>) -> Self {
-        Self { inbox, timeout, ids: AtomicU64::new(1), state }
+    pub(crate) const fn new(inbox: Arc<Inbox>, timeout: Duration, announced: watch::Receiver<SocketState>) -> Self {
+        Self { inbox, timeout, ids: AtomicU64::new(1), announced }
     }
 
     /// Returns a new id for a channel or a callback.

@@ -1,8 +1,4 @@
-//! The states of sockets and channels. [`ChannelState::ALL`] must have the order of the declaration, because the state
-//! of a channel is shared between threads as a number.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+//! The states of sockets and channels.
 
 use wingbeat_websocket::CloseCode;
 
@@ -42,23 +38,4 @@ pub enum ChannelState {
     Errored,
     /// The channel waits for the server to confirm that it left.
     Leaving,
-}
-
-impl ChannelState {
-    /// All states in the order of the declaration. [`StateCell`] stores a state as its index in this array.
-    const ALL: [Self; 5] = [Self::Closed, Self::Joining, Self::Joined, Self::Errored, Self::Leaving];
-}
-
-/// The channel's state, which the socket's task writes and the handles read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct StateCell(Arc<AtomicU8>);
-
-impl StateCell {
-    pub(crate) fn set(&self, state: ChannelState) {
-        self.0.store(state as u8, Ordering::Relaxed);
-    }
-
-    pub(crate) fn get(&self) -> ChannelState {
-        ChannelState::ALL[usize::from(self.0.load(Ordering::Relaxed)) % ChannelState::ALL.len()]
-    }
 }

@@ -2,6 +2,7 @@
 //! here does not run.
 
 mod bursts;
+mod call_pairs;
 mod demand;
 mod flapping;
 mod history;

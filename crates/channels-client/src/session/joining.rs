@@ -232,7 +232,7 @@ impl<A> ProtocolSession<A> {
         }
         self.fail_all(channel, &PushError::Closed);
         self.answer_waiters(record.joiners, &Err(PushError::Closed));
-        self.actions.push_back(SessionAction::StateChanged(channel, ChannelState::Closed));
+        self.state_changes.push((channel, ChannelState::Closed));
         self.actions.push_back(SessionAction::Closed(channel));
         for leaver in record.leavers {
             self.actions.push_back(SessionAction::Answer(leaver, Ok(Payload::empty())));

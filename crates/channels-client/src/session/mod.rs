@@ -107,7 +107,6 @@ pub(crate) enum SessionAction<A> {
     RequestRenewal(ChannelRenewal),
     Report(SocketError),
     Answer(A, Result<Payload, PushError>),
-    StateChanged(ChannelId, ChannelState),
     /// A join was answered, failed or timed out.
     Joined(ChannelId, Result<Payload, PushError>),
     Errored(ChannelId, ChannelError),
@@ -192,6 +191,8 @@ pub(crate) struct ProtocolSession<A> {
     messages: BTreeMap<u64, PendingMessage<A>>,
     timers: Timers<Deadline>,
     actions: VecDeque<SessionAction<A>>,
+    /// The new states of channels, in the order of the changes.
+    state_changes: Vec<(ChannelId, ChannelState)>,
 }
 
 /// The state of the connection, as the session knows it.
@@ -339,6 +340,7 @@ impl<A> ProtocolSession<A> {
             topics: BTreeMap::new(),
             messages: BTreeMap::new(),
             actions: VecDeque::new(),
+            state_changes: Vec::new(),
         }
     }
 
@@ -350,6 +352,11 @@ impl<A> ProtocolSession<A> {
     /// Whether [`take_action`](Self::take_action) will return an action.
     pub(crate) fn has_actions(&self) -> bool {
         !self.actions.is_empty()
+    }
+
+    /// Returns the new states of channels. Publish them before the next action, which may report their cause.
+    pub(crate) fn take_state_changes(&mut self) -> Vec<(ChannelId, ChannelState)> {
+        std::mem::take(&mut self.state_changes)
     }
 
     /// When to call [`handle_due`](Self::handle_due) next.
@@ -474,7 +481,7 @@ impl<A> ProtocolSession<A> {
             && record.state != state
         {
             record.state = state;
-            self.actions.push_back(SessionAction::StateChanged(channel, state));
+            self.state_changes.push((channel, state));
         }
     }
 

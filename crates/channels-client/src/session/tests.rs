@@ -122,7 +122,7 @@ impl TestClient {
                     format!("{channel} {state:?} at {at}")
                 }
                 SessionAction::HistoryMoved { channel, at, state: None } => format!("{channel} at {at}"),
-                SessionAction::StateChanged(..) | SessionAction::Joined(..) | SessionAction::CancelCredentials => {
+                SessionAction::Joined(..) | SessionAction::CancelCredentials => {
                     continue;
                 }
             };

@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
-use wingbeat_channels_client::{Channel, ClientSocketOptions, PushError, Socket, SocketState};
+use wingbeat_channels_client::ChannelState::{Closed, Errored, Joining, Leaving};
+use wingbeat_channels_client::{
+    CallbackRef, Channel, ChannelState, ClientSocketOptions, PushError, Socket, SocketState,
+};
 
 use super::step::Action;
 use super::world::{BOB, CLEO, Rule, User, World};
@@ -28,9 +31,15 @@ pub(super) struct Application {
     served: watch::Sender<Option<User>>,
     switch: Option<JoinHandle<()>>,
     is_connection_wanted: bool,
-    /// Each channel, and a value that lives until the application leaves it.
-    channels: [Option<(Channel, watch::Sender<()>)>; 2],
+    channels: [Option<Member>; 2],
     futures: Vec<(&'static str, JoinHandle<()>)>,
+}
+
+struct Member {
+    channel: Channel,
+    callback: CallbackRef,
+    /// Lives until the application removes the callback or leaves the channel.
+    _listening: watch::Sender<()>,
 }
 
 impl Application {
@@ -60,6 +69,9 @@ impl Application {
             Action::JoinSlowly(topic) if is_serving => self.join(topic, Duration::from_millis(590)),
             Action::Push(topic) if is_serving => self.push(topic),
             Action::Leave(topic) => self.leave(topic),
+            Action::JoinTwice(topic) if is_serving => self.join_twice(topic),
+            Action::Relisten(topic) => self.relisten(topic),
+            Action::AwaitOpen => self.await_open(),
             Action::Reauth if is_logged_in => self.reauth(),
             Action::Disconnect => self.disconnect(),
             Action::Reconnect if is_logged_in => self.reconnect(),
@@ -86,6 +98,10 @@ impl Application {
                 self.switch();
             }
             _ => {}
+        }
+        let state = self.socket.state();
+        if (state == SocketState::Disconnected) == self.is_connection_wanted {
+            self.world.report(Rule::CallSeesEarlierCalls, format!("the socket is {state:?} after {action:?}"));
         }
     }
 
@@ -115,34 +131,57 @@ impl Application {
         } else {
             self.socket.channel_with(&name, move || sleep(delay).map(|()| Ok::<_, Infallible>(json!({}))))
         };
-        let (membership, member) = watch::channel(());
+        self.expect_state(&channel, "its creation", &[Closed]);
+        let member = self.listen(channel.clone());
+        self.await_in_time("join", channel.join());
+        self.expect_state(&channel, "a join", &[Joining]);
+        self.channels[topic] = Some(member);
+    }
+
+    fn join_twice(&mut self, topic: usize) {
+        let older = self.channels[topic].take();
+        self.join(topic, Duration::ZERO);
+        if let Some(older) = older {
+            self.expect_state(&older.channel, "another join of its topic", &[Leaving, Closed]);
+        }
+    }
+
+    fn listen(&self, channel: Channel) -> Member {
+        let (listening, listener) = watch::channel(());
         let (world, served) = (self.world.clone(), self.served.subscribe());
-        channel.on("note", move |payload| {
+        let callback = channel.on("note", move |payload| {
             let note: Value = payload.parse().unwrap();
-            // A callback can run between the call of `leave` and the next turn of the socket's task.
-            let has_left = member.has_changed().is_err();
-            if !has_left
-                && let Some(user) = *served.borrow()
+            if listener.has_changed().is_err() {
+                world.report(Rule::CallSeesEarlierCalls, "a callback has run after `off` or `leave`".into());
+            }
+            if let Some(user) = *served.borrow()
                 && note["for"] != user
             {
                 world.report(Rule::MessageForTheUser, format!("{user} has got a note for {}", note["for"]));
             }
         });
-        self.await_in_time("join", channel.join());
-        self.channels[topic] = Some((channel, membership));
+        Member { channel, callback, _listening: listening }
+    }
+
+    fn relisten(&mut self, topic: usize) {
+        if let Some(Member { channel, callback, .. }) = self.channels[topic].take() {
+            channel.off(callback);
+            self.channels[topic] = Some(self.listen(channel));
+        }
     }
 
     fn push(&mut self, topic: usize) {
         if self.channels[topic].is_none() {
             self.join(topic, Duration::ZERO);
         }
-        let (channel, _) = self.channels[topic].as_ref().unwrap();
+        let Member { channel, .. } = self.channels[topic].as_ref().unwrap();
         self.await_in_time("push", channel.push("say", json!({ "by": self.user })));
     }
 
     fn leave(&mut self, topic: usize) {
-        if let Some((channel, _)) = self.channels[topic].take() {
+        if let Some(Member { channel, .. }) = self.channels[topic].take() {
             self.await_in_time("leave", channel.leave());
+            self.expect_state(&channel, "a leave", &[Leaving, Closed]);
         }
     }
 
@@ -164,8 +203,34 @@ impl Application {
     }
 
     fn reconnect(&mut self) {
-        self.is_connection_wanted = true;
+        let was_wanted = std::mem::replace(&mut self.is_connection_wanted, true);
         self.socket.reconnect();
+        if !was_wanted {
+            for Member { channel, .. } in self.channels.iter().flatten() {
+                self.expect_state(channel, "a disconnect and a reconnect", &[Joining, Errored]);
+            }
+        }
+    }
+
+    fn await_open(&mut self) {
+        let (socket, world) = (self.socket.clone(), self.world.clone());
+        let expected = match socket.state() {
+            _ if !self.is_connection_wanted => Some(false),
+            SocketState::Open => Some(true),
+            _ => None,
+        };
+        let at_once = socket.opened().now_or_never();
+        if at_once != expected {
+            world.report(Rule::CallSeesEarlierCalls, format!("`opened` gives {at_once:?} at once"));
+        }
+        self.await_future("opened", async move { _ = socket.opened().await });
+    }
+
+    fn expect_state(&self, channel: &Channel, after: &str, expected: &[ChannelState]) {
+        let state = channel.state();
+        if !expected.contains(&state) {
+            self.world.report(Rule::CallSeesEarlierCalls, format!("a channel is {state:?} after {after}"));
+        }
     }
 
     fn log_in_other_user(&mut self) {

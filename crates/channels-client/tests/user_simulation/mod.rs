@@ -4,6 +4,7 @@
 //! - No push goes out as another user than the one who made it.
 //! - No message for the former user arrives.
 //! - Every future settles, and those of joins, pushes and leaves do so within their timeout.
+//! - Each call sees the effect of the calls before it, although the socket's task has not run since.
 //! - When all faults are over, the socket is connected as the current user, unless the application has disconnected it.
 //!
 //! A failure prints its seed, and the steps that are needed for it. `USERS_SEED=n` runs only the schedule with this

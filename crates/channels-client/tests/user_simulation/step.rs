@@ -21,6 +21,12 @@ pub(super) enum Action {
     /// Joins first, if necessary.
     Push(usize),
     Leave(usize),
+    /// Joins with a second channel, without leaving the first.
+    JoinTwice(usize),
+    /// Replaces the channel's callback with a new one.
+    Relisten(usize),
+    /// Waits until the socket is open or disconnected.
+    AwaitOpen,
     Reauth,
     Disconnect,
     Reconnect,
@@ -80,7 +86,7 @@ impl Step {
 impl Action {
     fn random(random: &mut SeededRandom) -> Self {
         let topic = random.index(2);
-        match random.index(20) {
+        match random.index(24) {
             0 => Self::Join(topic),
             1..3 => Self::JoinSlowly(topic),
             3..8 => Self::Push(topic),
@@ -91,7 +97,10 @@ impl Action {
             12..14 => Self::LogOut,
             14..18 => Self::LogIn,
             18 => Self::Switch,
-            _ => Self::SwitchAndKeepChannels,
+            19 => Self::SwitchAndKeepChannels,
+            20 => Self::JoinTwice(topic),
+            21 => Self::Relisten(topic),
+            _ => Self::AwaitOpen,
         }
     }
 }

@@ -19,6 +19,7 @@ pub(super) enum Rule {
     MessageForTheUser,
     FutureSettles,
     SocketFollowsTheUser,
+    CallSeesEarlierCalls,
 }
 
 #[derive(Clone)]

@@ -1,0 +1,222 @@
+//! Each call sees the effect of the calls before it, whether or not the socket's task has run between them. Each test
+//! runs many times on both kinds of runtime, because the task chooses at random among events that are ready.
+
+use std::future::ready;
+use std::sync::{Arc, OnceLock};
+
+use futures_util::FutureExt as _;
+use serde_json::json;
+use tokio::runtime::Builder;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::time::timeout;
+use wingbeat_channels_client::ChannelState::{Closed, Errored, Joined, Joining, Leaving};
+use wingbeat_channels_client::{Channel, PushError, Socket, SocketState};
+use wingbeat_testkit::PATIENCE;
+
+use crate::support::{Client, Server, connect};
+
+const ROUNDS: usize = 50;
+
+fn on_both_runtimes(test: impl AsyncFn()) {
+    repeat(&mut Builder::new_current_thread(), &test);
+    repeat(Builder::new_multi_thread().worker_threads(2), &test);
+}
+
+fn repeat(builder: &mut Builder, test: &impl AsyncFn()) {
+    let runtime = builder.enable_time().build().unwrap();
+    for _ in 0..ROUNDS {
+        runtime.block_on(async { timeout(PATIENCE, test()).await }).expect("the test hangs");
+    }
+}
+
+async fn joined(socket: &Socket, client: &mut Client) -> Channel {
+    let room = socket.channel("room:1", json!({}));
+    let join = room.join();
+    client.accept_join().await;
+    join.await.unwrap();
+    room
+}
+
+/// Sends these events, and returns when the socket has handled them.
+async fn deliver(socket: &Socket, client: &mut Client, events: &[&str]) {
+    let (handled, mut is_handled) = unbounded_channel();
+    let callback = socket.on_message(move |message| {
+        if message.event == "end" {
+            handled.send(()).unwrap();
+        }
+    });
+    for event in events.iter().chain(&["end"]) {
+        client.send(json!([null, null, "room:1", event, {}])).await;
+    }
+    is_handled.recv().await.unwrap();
+    socket.off(callback);
+}
+
+fn calls_of(room: &Channel, event: &str) -> UnboundedReceiver<()> {
+    let (called, calls) = unbounded_channel();
+    room.on(event, move |_| called.send(()).unwrap());
+    calls
+}
+
+#[test]
+fn opened_waits_for_the_connection_of_a_reconnect() {
+    on_both_runtimes(async || {
+        let (mut server, client, socket) = Server::with_client().await;
+        assert!(socket.opened().await);
+        let mut disconnect = Box::pin(socket.disconnect());
+        assert_eq!((&mut disconnect).now_or_never(), None);
+        assert_eq!(socket.state(), SocketState::Disconnected);
+        assert_eq!(socket.opened().now_or_never(), Some(false));
+        let (report, opens) = unbounded_channel();
+        socket.on_open(move || _ = report.send(()));
+        drop(client);
+        disconnect.await;
+
+        socket.reconnect();
+        assert_eq!(socket.state(), SocketState::Connecting);
+        assert_eq!(socket.opened().now_or_never(), None);
+        let _client = server.accept().await;
+        assert!(socket.opened().await);
+        assert_eq!(opens.len(), 1, "a connection that is closing is not open");
+        socket.reconnect();
+        assert_eq!(socket.opened().now_or_never(), Some(true));
+    });
+}
+
+#[test]
+fn a_disconnect_and_a_reconnect_end_the_connection_and_its_joins() {
+    on_both_runtimes(async || {
+        let (mut server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        socket.disconnect().now_or_never();
+        socket.reconnect();
+        assert_eq!((socket.state(), room.state()), (SocketState::Connecting, Errored));
+        assert_eq!(socket.opened().now_or_never(), None);
+        let join = room.join();
+        let mut client = server.accept().await;
+        client.accept_join().await;
+        join.await.unwrap();
+        assert_eq!((socket.state(), room.state()), (SocketState::Open, Joined));
+    });
+}
+
+#[test]
+fn the_state_of_a_channel_follows_joins_and_leaves() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let older = joined(&socket, &mut client).await;
+        older.join();
+        assert_eq!(older.state(), Joined);
+
+        let newer = socket.channel("room:1", json!({}));
+        assert_eq!((older.state(), newer.state()), (Joined, Closed));
+        newer.join();
+        assert_eq!((older.state(), newer.state()), (Leaving, Joining));
+        older.join();
+        assert_eq!((older.state(), newer.state()), (Leaving, Joining));
+        newer.leave();
+        assert_eq!(newer.state(), Leaving);
+        assert!(matches!(newer.push("say", json!({})).await, Err(PushError::Closed)));
+
+        let unjoined = socket.channel("room:2", json!({}));
+        unjoined.leave();
+        unjoined.join();
+        assert_eq!(unjoined.state(), Closed);
+    });
+}
+
+#[test]
+fn a_result_comes_after_the_states_that_go_with_it() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        let push = room.push("say", json!({}));
+        client.expect("say").await;
+        drop(client);
+        assert!(matches!(push.await, Err(PushError::Lost)));
+        assert_eq!((socket.state(), room.state()), (SocketState::Connecting, Errored));
+    });
+}
+
+#[test]
+fn callbacks_see_the_states_that_they_report() {
+    on_both_runtimes(async || {
+        let (mut server, options) = Server::start();
+        let socket = connect(options);
+        let (report, mut states) = unbounded_channel();
+        let (for_open, report_open, for_close) = (socket.clone(), report.clone(), socket.clone());
+        socket.on_open(move || _ = report_open.send(for_open.state()));
+        socket.on_close(move |_| _ = report.send(for_close.state()));
+        let client = server.accept().await;
+        assert!(socket.opened().await);
+        assert_eq!(states.try_recv(), Ok(SocketState::Open));
+        drop(client);
+        assert_eq!(states.recv().await, Some(SocketState::Connecting));
+    });
+}
+
+#[test]
+fn a_callback_gets_the_next_message_and_none_after_off_or_leave() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        let (first, second) = (calls_of(&room, "first"), calls_of(&room, "second"));
+        deliver(&socket, &mut client, &["first", "second"]).await;
+        room.off_event("first");
+        deliver(&socket, &mut client, &["first", "second"]).await;
+        room.leave();
+        deliver(&socket, &mut client, &["first", "second"]).await;
+        assert_eq!((first.len(), second.len()), (1, 2));
+    });
+}
+
+#[test]
+fn the_calls_of_a_callback_apply_to_the_rest_of_a_burst() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        let (called, mut calls) = unbounded_channel();
+        let removed = Arc::new(OnceLock::new());
+        let (handle, to_remove, report) = (room.clone(), removed.clone(), called.clone());
+        room.on("swap", move |_| {
+            handle.off(*to_remove.get().unwrap());
+            let (leaving, report) = (handle.clone(), report.clone());
+            handle.on("tick", move |_| {
+                report.send("added").unwrap();
+                leaving.leave();
+            });
+        });
+        removed.set(room.on("swap", move |_| called.send("removed").unwrap())).unwrap();
+        deliver(&socket, &mut client, &["swap", "tick", "tick"]).await;
+        assert_eq!(calls.try_recv(), Ok("added"));
+        assert!(calls.is_empty());
+    });
+}
+
+/// On another thread, the first attempt may fail before the callback is set.
+#[test]
+fn a_callback_that_is_set_before_the_task_runs_gets_the_first_error() {
+    repeat(&mut Builder::new_current_thread(), &async || {
+        let (_server, options) = Server::start();
+        let socket = connect(options.with_params_from(|| ready(Err("no token"))));
+        let (report, errors) = unbounded_channel();
+        socket.on_error(move |_| _ = report.send(()));
+        assert!(matches!(socket.ping().await, Err(PushError::Disconnected)));
+        assert!(!errors.is_empty());
+    });
+}
+
+#[test]
+fn the_drop_of_the_last_handle_comes_after_all_calls() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        assert!(socket.opened().await);
+        let room = socket.channel("room:1", json!({}));
+        room.join();
+        room.push("say", json!({}));
+        drop((room, socket));
+        for event in ["phx_join", "say", "phx_leave"] {
+            client.expect(event).await;
+        }
+    });
+}
