@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 
+use super::life::Backlog;
 use super::timer::Instant;
 use crate::dial::Io;
 
@@ -32,8 +33,7 @@ pub(crate) struct InputBuffer {
     pub(super) processed: usize,
     /// The index at which the received bytes end.
     pub(super) filled: usize,
-    /// Whether the parser needs more bytes before it can return a message or a control frame.
-    pub(super) needs_more: bool,
+    pub(super) backlog: Backlog,
 }
 
 impl InputBuffer {
@@ -41,7 +41,8 @@ impl InputBuffer {
     pub(super) fn new(early: &[u8]) -> Self {
         let mut bytes = early.to_vec();
         bytes.resize(early.len().max(MIN_READ_BYTES), 0);
-        Self { bytes, processed: 0, filled: early.len(), needs_more: early.is_empty() }
+        let backlog = if early.is_empty() { Backlog::Empty } else { Backlog::Unparsed };
+        Self { bytes, processed: 0, filled: early.len(), backlog }
     }
 
     /// Reads from `stream` into the buffer, behind the unprocessed bytes, which are at most a frame header or a control
@@ -55,7 +56,7 @@ impl InputBuffer {
         let count = buffer.filled().len();
         let is_full = buffer.remaining() == 0;
         self.filled += count;
-        self.needs_more = count == 0;
+        self.backlog = if count == 0 { Backlog::Empty } else { Backlog::Unparsed };
         // The read has filled the buffer, so more input probably waits: double the buffer. The unprocessed bytes keep
         // their indices.
         if is_full && self.bytes.len() < MAX_READ_BYTES {

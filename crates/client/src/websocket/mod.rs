@@ -28,7 +28,7 @@ use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received,
 use self::buffer::{InputBuffer, OutputBuffer};
 pub use self::connecting::ConnectEvent;
 use self::end::WebSocketEnd;
-use self::life::{CloseAnswer, Deadlines, InputUse, Phase};
+use self::life::{CloseAnswer, Deadlines, Goal, Phase, Reader};
 use self::options::WebSocketOptions;
 use self::protocol_state::ProtocolState;
 use self::shared_connection::SharedConnection;
@@ -89,11 +89,7 @@ pub struct WebSocket {
     tcp: Option<TcpAddresses>,
     pub(crate) input: InputBuffer,
     unread: UnreadMessages,
-    /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
-    /// Pings. If not, the next flush also reads the waiting input, to answer them.
-    is_reading: bool,
-    /// `Discarded` only while [`closed`](Self::closed) is being polled.
-    input_use: InputUse,
+    reader: Reader,
     pub(crate) state: ProtocolState,
     timer: DeadlineTimer,
     subprotocol: Option<String>,
@@ -137,8 +133,7 @@ impl WebSocket {
             tcp: None,
             input: InputBuffer::new(early),
             unread: UnreadMessages::default(),
-            is_reading: false,
-            input_use: InputUse::Received,
+            reader: Reader::Flush,
             state,
             timer: DeadlineTimer::default(),
             subprotocol: accepted.subprotocol,
@@ -216,7 +211,7 @@ impl WebSocket {
     /// When this returns a Ping or a Close frame, the answer to that frame is already queued.
     #[inline]
     pub fn take_received(&mut self) -> Option<Received<'_>> {
-        self.is_reading = true;
+        self.reader = Reader::Application;
         let received = self.unread.pop().or_else(|| self.state.take(&mut self.input))?;
         self.state.phase.handle_received();
         Some(received)
@@ -339,7 +334,8 @@ impl WebSocket {
         if !self.unread.is_empty() {
             return Progress::Received;
         }
-        poll_fn(|cx| self.poll_progress(cx, until)).await
+        let goal = until.map_or(Goal::Input, |until| Goal::Written { until });
+        poll_fn(|cx| self.poll_progress(cx, goal)).await
     }
 }
 

@@ -1,8 +1,34 @@
 //! Moves the bytes of a [`WebSocket`] while its owner awaits one of its methods: writes, reads, and acts on deadlines.
 //!
-//! `poll_progress` is the central loop. `poll_recv` runs it until a message arrives, and `poll_flush` until the output
-//! is written up to a position, `until`. The link is the network path to the server; a link check asks the kernel
-//! whether the server's system still acknowledges TCP segments.
+//! Each call runs one loop, `poll_progress`, with a [`Goal`]. Between two calls nothing happens: the client sends no
+//! Ping and no Pong, and notices no timeout. [`life`](super::life) has the states and the deadlines.
+//!
+//! | call            | goal                        | input that arrives meanwhile                          |
+//! |-----------------|-----------------------------|-------------------------------------------------------|
+//! | `recv`, `ready` | `Input`                     | goes to the application; `recv` skips control frames  |
+//! | `progress`      | `Written`, if output waits  | goes to the application                               |
+//! | `send`, `flush` | `Written`                   | moves to the queue `unread`, and the flush continues  |
+//! | `closed`        | `End`                       | is discarded                                          |
+//!
+//! Each pass of the loop writes, returns if it has reached its goal or has input, reads, and then waits for the stream
+//! or the next deadline. The Pong for a Ping is queued when the Ping is taken from the input buffer, so the next write
+//! sends it.
+//!
+//! A flush whose output the stream accepts at once reads only in two cases:
+//!
+//! - A Ping, its answer or a link check is due. So a program that only sends notices a dead server.
+//! - The application has not asked for input since the last flush; see [`Reader`](super::life::Reader). The flush then
+//!   takes what has arrived, and writes the Pongs without waiting for the stream.
+//!
+//! A flush stops taking input in two cases. It still succeeds as soon as its output is written:
+//!
+//! - `unread` has 16 MiB. The server does not count as silent then, but the write timeout and the link checks go on.
+//! - The server's Close frame is next, and the application has received something or has a message to receive. It may
+//!   want to answer first, so it can still send. If it only sends for 1 s, a flush answers the Close frame, and later
+//!   sends fail. Any other flush answers a Close frame at once.
+//!
+//! The link is the network path to the server. A link check asks the kernel whether the server's system still
+//! acknowledges TCP segments.
 
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -15,7 +41,7 @@ use tokio::time::Instant;
 use wingbeat_base::link;
 use wingbeat_websocket::{CloseCode, CloseFrame, OwnedMessage, Received};
 
-use super::life::{Due, Ending, InputUse, OutputState, Timeout};
+use super::life::{Backlog, Due, Ending, Goal, InputUse, OutputState, Timeout};
 use super::protocol_state::ProtocolState;
 use super::unread::UnreadMessages;
 use super::{Progress, WebSocket};
@@ -46,8 +72,7 @@ impl WebSocket {
         let ProtocolState { deadlines, phase, .. } = &self.state;
         if deadlines.may_ping(phase) && deadlines.has_been_silent(phase, Instant::now()) {
             self.state.ping();
-            self.write(cx);
-            self.leave_flush();
+            let _ = self.poll_progress(cx, Goal::OneWrite);
         }
         loop {
             while let Some(received) = self.take_received() {
@@ -57,7 +82,7 @@ impl WebSocket {
                     Received::Ping(_) | Received::Pong(_) | Received::Close(_) => {}
                 }
             }
-            if ready!(self.poll_progress(cx, None)) == Progress::Closed {
+            if ready!(self.poll_progress(cx, Goal::Input)) == Progress::Closed {
                 return Poll::Ready(None);
             }
         }
@@ -67,37 +92,37 @@ impl WebSocket {
     pub(super) fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             while self.take_received().is_some() {}
-            self.input_use = InputUse::Discarded;
-            let progress = self.poll_progress(cx, None);
-            self.input_use = InputUse::Received;
-            if ready!(progress) == Progress::Closed {
+            if ready!(self.poll_progress(cx, Goal::End)) == Progress::Closed {
                 return Poll::Ready(());
             }
         }
     }
 
-    /// Writes, reads and handles deadlines until there is input to take, the output is written up to the position
-    /// `until`, or the connection has ended.
-    pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, until: Option<u64>) -> Poll<Progress> {
+    /// Writes, reads and handles deadlines until `goal` is reached, there is input to take, or the connection has
+    /// ended.
+    pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, goal: Goal) -> Poll<Progress> {
         loop {
             if self.state.phase.has_ended() {
-                return Poll::Ready(if self.input.needs_more { Progress::Closed } else { Progress::Received });
+                return Poll::Ready(match self.input.backlog {
+                    Backlog::Empty => Progress::Closed,
+                    Backlog::Unparsed => Progress::Received,
+                });
             }
             self.write(cx);
             self.shrink_unused_output(cx);
-            if until.is_some_and(|until| self.state.output.has_written(until)) && !self.must_check_server() {
-                self.leave_flush();
-                return Poll::Ready(Progress::Written);
-            }
-            if !self.input.needs_more {
-                self.leave_flush();
-                return Poll::Ready(Progress::Received);
+            if let Some(progress) = self.progress_towards(goal) {
+                // The application may not call again for a long time, and the client cannot notice meanwhile that the
+                // stream has finished its flush. So Pings and Pongs alone must not keep the write timeout running.
+                if self.state.output.has_written_messages() {
+                    self.state.deadlines.forget_flush(&self.state.phase);
+                }
+                return Poll::Ready(progress);
             }
             if self.is_shutdown_due() && self.poll_shutdown(cx).is_ready() && self.state.phase.has_input_ended() {
                 self.end(Ending::EndOfStream);
                 continue;
             }
-            if !self.state.phase.has_input_ended() && self.read(cx) == ReadOutcome::Advanced {
+            if !self.state.phase.has_input_ended() && self.read(cx, goal.input_use()) == ReadOutcome::Advanced {
                 continue;
             }
             if self.poll_connection_closing(cx).is_ready() {
@@ -105,6 +130,19 @@ impl WebSocket {
                 continue;
             }
             ready!(self.poll_deadlines(cx));
+        }
+    }
+
+    /// What the caller has got after a write; `None` if it must go on to read and to wait.
+    #[inline]
+    fn progress_towards(&self, goal: Goal) -> Option<Progress> {
+        match goal {
+            Goal::OneWrite => Some(Progress::Written),
+            Goal::Written { until } if self.state.output.has_written(until) && !self.must_check_server() => {
+                Some(Progress::Written)
+            }
+            _ if self.input.backlog == Backlog::Unparsed => Some(Progress::Received),
+            _ => None,
         }
     }
 
@@ -126,7 +164,7 @@ impl WebSocket {
     /// cannot read the answer to a Ping then, and so cannot tell whether the server is silent.
     fn must_check_server(&self) -> bool {
         let ProtocolState { deadlines, phase, .. } = &self.state;
-        self.input.needs_more
+        self.input.backlog == Backlog::Empty
             && deadlines.may_ping(phase)
             && deadlines.next(phase).is_some_and(|deadline| deadline.at <= Instant::now())
     }
@@ -143,13 +181,13 @@ impl WebSocket {
             self.check_link();
         }
         loop {
-            let progress = self.poll_progress(cx, Some(until));
+            let progress = self.poll_progress(cx, Goal::Written { until });
             if self.state.output.write_error().is_some() || self.state.phase.has_ended() {
                 return Poll::Ready(Err(ClientSendError::Lost));
             }
             match ready!(progress) {
                 Progress::Written => {
-                    if !std::mem::take(&mut self.is_reading) {
+                    if self.reader.handle_flushed() {
                         self.read_ahead(cx);
                     }
                     return Poll::Ready(Ok(()));
@@ -174,8 +212,8 @@ impl WebSocket {
         for _ in 0..MAX_READS_AHEAD {
             // Stop reading once the closing handshake has begun. A later call, such as `recv`, then finds the end of
             // the stream and reports it.
-            let may_read = self.input.needs_more && self.state.can_send();
-            if !may_read || self.read(cx) == ReadOutcome::Waiting {
+            let may_read = self.input.backlog == Backlog::Empty && self.state.can_send();
+            if !may_read || self.read(cx, InputUse::Received) == ReadOutcome::Waiting {
                 break;
             }
             self.keep_input();
@@ -184,9 +222,8 @@ impl WebSocket {
             self.state.phase.handle_held_close(Instant::now());
             self.keep_input();
         }
-        if !self.state.phase.has_ended() && self.waiting_bytes() > 0 {
-            self.write(cx);
-            self.leave_flush();
+        if self.waiting_bytes() > 0 {
+            let _ = self.poll_progress(cx, Goal::OneWrite);
         }
     }
 
@@ -209,14 +246,14 @@ impl WebSocket {
     }
 
     /// Reads once, and handles the input or its end.
-    fn read(&mut self, cx: &mut Context<'_>) -> ReadOutcome {
+    fn read(&mut self, cx: &mut Context<'_>, usage: InputUse) -> ReadOutcome {
         if self.state.output.answer_bytes > MAX_ANSWER_BYTES {
             return ReadOutcome::Waiting;
         }
         let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return ReadOutcome::Waiting };
         match read {
             Ok(0) => self.handle_end_of_input(),
-            Ok(_) => self.handle_input(),
+            Ok(_) => self.handle_input(usage),
             // Some servers close the TCP connection without a TLS close_notify. Handle this like an ordinary end of the
             // stream.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.handle_end_of_input(),
@@ -225,10 +262,10 @@ impl WebSocket {
         ReadOutcome::Advanced
     }
 
-    fn handle_input(&mut self) {
+    fn handle_input(&mut self, usage: InputUse) {
         let now = Instant::now();
         let ProtocolState { deadlines, phase, .. } = &mut self.state;
-        deadlines.handle_input(phase, self.input_use, now);
+        deadlines.handle_input(phase, usage, now);
         // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
         if let Some(deadline) = deadlines.write_or_close_deadline(phase)
             && self.timer.has_passed(deadline, now)
@@ -303,15 +340,6 @@ impl WebSocket {
         self.end(Ending::Timeout(timeout));
     }
 
-    /// Stops the write timeout if the stream is still flushing, but only Pings and Pongs are left in it. Call this
-    /// before returning to the application. The application may not poll the WebSocket for a long time, and the timeout
-    /// would expire because the client cannot notice that the flush has ended.
-    fn leave_flush(&mut self) {
-        if self.state.output.has_written_messages() {
-            self.state.deadlines.forget_flush(&self.state.phase);
-        }
-    }
-
     /// Writes as much output as the socket accepts.
     fn write(&mut self, cx: &mut Context<'_>) {
         let ProtocolState { output, deadlines, phase, .. } = &mut self.state;
@@ -353,7 +381,7 @@ impl WebSocket {
     /// that the application has not received yet.
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
         self.unread = UnreadMessages::default();
-        self.input.needs_more = true;
+        self.input.backlog = Backlog::Empty;
         if !self.state.phase.has_ended() {
             self.close_without_waiting(code, reason);
             self.end(Ending::Abandoned);

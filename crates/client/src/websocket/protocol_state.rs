@@ -12,7 +12,7 @@ use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Message, Received};
 
 use super::buffer::{InputBuffer, OutputBuffer};
 use super::deflate_pools::with_pool;
-use super::life::{Deadlines, Phase};
+use super::life::{Backlog, Deadlines, Phase};
 use super::timer::Instant;
 use crate::error::ClientSendError;
 
@@ -33,8 +33,8 @@ impl ProtocolState {
     #[inline]
     pub(crate) fn take<'a>(&mut self, input: &'a mut InputBuffer) -> Option<Received<'a>> {
         // Borrow the fields separately: the return value keeps borrowing `bytes` while the other fields change.
-        let InputBuffer { bytes, processed, filled, needs_more } = input;
-        if *needs_more {
+        let InputBuffer { bytes, processed, filled, backlog } = input;
+        if *backlog == Backlog::Empty {
             return None;
         }
         let unread = &mut bytes[*processed..*filled];
@@ -52,7 +52,7 @@ impl ProtocolState {
                     tracing::trace!(kind = received.name(), "received");
                 }
                 match &received {
-                    None => *needs_more = true,
+                    None => *backlog = Backlog::Empty,
                     Some(Received::Pong(payload)) => self.deadlines.handle_pong(payload),
                     Some(Received::Close(frame)) => {
                         let is_clean = !self.output.has_waiting_messages();
@@ -67,7 +67,7 @@ impl ProtocolState {
                 self.phase.handle_protocol_error(error, Instant::now());
                 // Bytes after a protocol error are ignored (§7.1.7).
                 *processed = *filled;
-                *needs_more = true;
+                *backlog = Backlog::Empty;
                 None
             }
         }
