@@ -10,6 +10,20 @@
 //! When neither holds, the workers stop and drop their runtimes, and the application's thread waits for the
 //! destructors, as if the callbacks had run on its own runtime. Only `Running::drain`, `Running::shutdown` and a second
 //! signal end the runtimes sooner.
+//!
+//! The application waits for a blocked callback or a task of `spawn_blocking` without a limit, as tokio does for its
+//! own. In these cases, the wait has a limit:
+//!
+//! | if | the application waits |
+//! |---|---|
+//! | a drain or shutdown has begun | for the rest of its time, and 2 s more; not at all after a second signal |
+//! | a handle outlives the runtime | 3 s, when it drops the last handle or the process exits |
+//! | a current-thread runtime ends by `shutdown_timeout` or `shutdown_background` | 3 s, whatever the timeout is |
+//! | a multi-thread runtime has only one worker thread | 3 s, and 3 s more when the process exits |
+//!
+//! In the last three cases, the waiting thread may hold something that the blocked work needs, so a wait without a
+//! limit could be a deadlock. [`EndWait`] tells the last two apart by the order in which tokio shuts a runtime down.
+//! `tests/program_ends.rs` compares the ends of programs with those on axum.
 
 use std::future::pending;
 use std::sync::{Arc, Once, Weak};
