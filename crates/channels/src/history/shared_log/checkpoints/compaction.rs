@@ -60,6 +60,23 @@ pub(in crate::history) struct KeptContent {
     pub(in crate::history) kind: HistoryKind,
 }
 
+/// What this node has done about the size of the log, and what the broker has answered.
+#[derive(Debug)]
+pub(super) struct LogSpace {
+    /// The size limit that the node has last chosen for the log.
+    max_bytes: Option<usize>,
+    /// The offset before which the node has last trimmed the log.
+    trimmed: u64,
+    /// Until when the broker counts as full.
+    full_until: Instant,
+}
+
+impl LogSpace {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { max_bytes: None, trimmed: 0, full_until: now }
+    }
+}
+
 impl CheckpointKeeper {
     /// The limits with which the log has space for the histories of all nodes, however full these are.
     pub(in crate::history) fn needed(&self) -> LogLimits {
@@ -105,8 +122,8 @@ impl CheckpointKeeper {
         // Lower the limit only when that drops nothing that the histories need, and leaves space for a checkpoint.
         let three_segments = wanted as u64 / SEGMENTS_IN_LOG * 3;
         let fits = self.extent.bytes_from(self.needed_from(contents)) <= three_segments;
-        let max_bytes = if fits { wanted } else { wanted.max(self.max_bytes.unwrap_or(needed.max_bytes)) };
-        self.max_bytes = Some(max_bytes);
+        let max_bytes = if fits { wanted } else { wanted.max(self.space.max_bytes.unwrap_or(needed.max_bytes)) };
+        self.space.max_bytes = Some(max_bytes);
         LogLimits { max_bytes: self.share.granted(max_bytes), keep_from: self.keep_from(contents), ..needed }
     }
 
@@ -118,21 +135,21 @@ impl CheckpointKeeper {
 
     /// The broker has refused an entry for lack of space.
     pub(in crate::history) fn handle_full(&mut self, now: Instant) {
-        self.full_until = now + FULL_FOR;
+        self.space.full_until = now + FULL_FOR;
     }
 
     fn is_full(&self, now: Instant) -> bool {
-        now < self.full_until
+        now < self.space.full_until
     }
 
     /// Whether broadcasts must wait for a checkpoint that is being written, because they would soon push the previous
     /// one out of the log.
     pub(in crate::history) fn is_overdue(&self, now: Instant) -> bool {
         let exceeds_one_and_a_half_segments = |history: &CheckpointedHistory| {
-            let uncovered_bytes = self.written - history.covered_at.written;
+            let uncovered_bytes = self.growth.written - history.covered_at.written;
             uncovered_bytes / 3 > self.segment() / 2
         };
-        now < self.heard_at + MAX_PAUSE && self.histories.iter().any(exceeds_one_and_a_half_segments)
+        now < self.newest_part.read_at + MAX_PAUSE && self.histories.iter().any(exceeds_one_and_a_half_segments)
     }
 
     /// Schedules a new copy of each revocation whose last copy in the log is lost, or lies too far back. Returns
@@ -152,13 +169,13 @@ impl CheckpointKeeper {
         let quarter = self.largest_segment();
         // Seven eighths of the share.
         let seven_eighths = 7 * quarter / 2;
-        let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.largest_entry_bytes));
+        let in_flight_bytes = nodes * (batch_bytes + batch_bytes.max(self.growth.largest_entry_bytes));
         // With a shorter distance, nodes would write nothing but copies.
         let min_distance = quarter.max(2 * revocation_bytes);
         let safe_distance = seven_eighths.saturating_sub(revocation_bytes + in_flight_bytes).max(min_distance);
 
         // A full broker may accept a new copy only after a trim, so the last copy stays in the newer half of the log.
-        let half_of_log = self.extent.bytes_from(self.trimmed) / 2;
+        let half_of_log = self.extent.bytes_from(self.space.trimmed) / 2;
         let early_distance = half_of_log.max(MIN_BYTES_PER_COPIED_BYTE * nodes * revocation_bytes);
         let wanted_distance = safe_distance.min(early_distance).max(self.min_trim_bytes());
 
@@ -229,8 +246,8 @@ impl CheckpointKeeper {
         // Count the expired messages, so that the node waits until a history that is expiring has become empty. A
         // checkpoint of its remaining messages would stay in the log for slow nodes.
         let expired_bytes: u64 = contents.iter().map(|content| content.expired_bytes).sum();
-        // Entries before the first control message between nodes do not count; see `first_control`.
-        let from = covered.offset.max(self.first_control.unwrap_or(u64::MAX));
+        // Entries before the first control message between nodes do not count; see `LogGrowth`.
+        let from = covered.offset.max(self.growth.first_control.unwrap_or(u64::MAX));
         let min_gain = (GAIN * (kept_bytes + expired_bytes)).max(self.share.min_segment / 4);
         // The first comparison is cheap, and nearly always decides.
         let frees_enough = self.extent.bytes_from(from) >= min_gain
@@ -239,7 +256,7 @@ impl CheckpointKeeper {
             return true;
         }
 
-        let is_segment_full = self.written - covered.written >= self.segment();
+        let is_segment_full = self.growth.written - covered.written >= self.segment();
         // `wanted_after` is 0 if no node has asked, which `max(1)` rules out.
         let is_wanted_by_other_node = history.wanted_after >= covered.offset.max(1);
         let needs_repair = history.is_lost && may_retry;
@@ -250,7 +267,7 @@ impl CheckpointKeeper {
     /// the log nor in a whole checkpoint. After the last check before a shutdown, each gets one more attempt at once.
     pub(in crate::history) fn handle_first(&mut self, first: u64, is_last_check: bool, contents: &[KeptContent]) {
         self.extent.set_first(first);
-        let has_dropped_control = self.first_control.is_some_and(|offset| offset < first);
+        let has_dropped_control = self.growth.first_control.is_some_and(|offset| offset < first);
         for (history, content) in self.histories.iter_mut().zip(contents) {
             history.is_lost = match content.kind {
                 HistoryKind::Messages => has_dropped_control && history.needed_from(content) < first,
@@ -295,13 +312,13 @@ impl CheckpointKeeper {
         // Some brokers cannot spare the revocations when they drop entries for size, so their adapter leaves the size
         // limit to this trim. Trim at least down to that limit, but never beyond the oldest copy of a revocation.
         if let Some(keep_from) = self.keep_from(contents)
-            && let Some(max_bytes) = self.max_bytes
+            && let Some(max_bytes) = self.space.max_bytes
         {
             let within_limit = self.extent.before_newest(Duration::MAX, max_bytes as u64, now);
             offset = offset.max(keep_from.min(within_limit));
         }
 
-        let first = self.extent.first().max(self.trimmed);
+        let first = self.extent.first().max(self.space.trimmed);
         let is_worth_a_call = offset > first && self.bytes_between(first, offset) >= self.min_trim_bytes();
         // Without a history, the node cannot tell what the nodes of a release without announcements need.
         if is_worth_a_call && !self.histories.is_empty() { Some(offset) } else { None }
@@ -310,7 +327,7 @@ impl CheckpointKeeper {
     /// The broker has answered the call to trim. It may lack the means or the right, so the node does not ask again.
     pub(in crate::history) fn handle_trimmed(&mut self, offset: u64) {
         if offset <= self.extent.last() {
-            self.trimmed = offset;
+            self.space.trimmed = offset;
         }
     }
 

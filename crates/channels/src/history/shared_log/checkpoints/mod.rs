@@ -17,7 +17,11 @@
 //! The module [`compaction`] decides when a checkpoint is due. Only one is written at a time. A node that finds a
 //! checkpoint due appends a *bid*. The bid wins only if the log has no other winning bid, and no part of a
 //! checkpoint, after the last entry that the bidding node had read. All nodes read the same log, so they agree on the
-//! winner without a lock or a leader. If the winner stops, another node bids after [`STALL`].
+//! winner without a lock or a leader. If the winner stops, another node bids after the 15 s of [`STALL`].
+//!
+//! A new node that lacks messages asks for a checkpoint, and [`wait`]s for it: for 2 s in which no checkpoint is under
+//! way, and for at most 30 s in all. A node loads each checkpoint that would improve one of its histories, even if it
+//! is ready by then. It must have read the winning bid and all parts, and the messages count only after the last part.
 //!
 //! The *share* is the number of bytes that the log may take in the broker, and a *segment* is at most a quarter of it
 //! (see `share.rs`). This file follows the bids and parts that the node reads. `writer` and `loader` encode and
@@ -30,6 +34,7 @@ mod format;
 mod loader;
 mod needs;
 mod share;
+mod wait;
 mod writer;
 
 use std::cmp::Reverse;
@@ -40,11 +45,13 @@ use wingbeat_base::warn_throttled;
 use self::CheckpointPhase::{Bidding, Following, Idle, Missed};
 use self::attempts::CheckpointAttempts;
 pub(in crate::history) use self::compaction::KeptContent;
+use self::compaction::LogSpace;
 pub(crate) use self::compaction::WritePermit;
 use self::extent::LogExtent;
 use self::loader::{CheckpointLoader, RevocationLoader};
 use self::needs::LogNeeds;
 pub(crate) use self::share::LogShare;
+use self::wait::CheckpointWait;
 use self::writer::CheckpointWriter;
 use super::broker::max_quiet;
 use super::control::{CheckpointPart, ControlMessage, HeldHistory};
@@ -62,13 +69,6 @@ pub(in crate::history) const ENTRY_OVERHEAD: usize = 192;
 /// link to the broker that the outbox allows for.
 const STALL: Duration = Duration::from_secs(15);
 
-/// How long a new node that lacks messages waits for another node to begin a checkpoint that it can use. Other
-/// checkpoints pause this time, because only one is written at once.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The longest time for which a new node waits for checkpoints.
-const MAX_WAIT: Duration = Duration::from_secs(30);
-
 /// The rate at which a node writes a checkpoint. The rate is limited, because the messages of nodes with slow links
 /// wait behind the checkpoint's parts. It is higher for a history whose checkpoint would take longer than
 /// [`MAX_SPREAD`].
@@ -85,34 +85,39 @@ pub(in crate::history) struct CheckpointKeeper {
     histories: Box<[CheckpointedHistory]>,
     /// The node has read the log itself only after this offset.
     start: u64,
+    /// How much the log must keep, and how much it may.
     needs: LogNeeds,
     pub(in crate::history) share: LogShare,
+    /// What the log has now, and how much was written to it.
     extent: LogExtent,
-    /// The size limit that the node has last chosen for the log.
-    max_bytes: Option<usize>,
-    /// The offset before which the node has last trimmed the log.
-    trimmed: u64,
-    /// Until when the broker counts as full.
-    full_until: Instant,
+    growth: LogGrowth,
+    space: LogSpace,
+    phase: CheckpointPhase,
     /// The bids that seem to have lost. Their rivals may have lost against a bid or a part from before the log's
     /// oldest entry, so the first part of any of them decides.
     doubtful: Vec<CheckpointBid>,
-    /// The bytes of all log entries that the node has read since the first [`ControlMessage`], without
-    /// the checkpoints.
+    newest_part: NewestPart,
+    wait: CheckpointWait,
+}
+
+/// How much the log has grown, which makes checkpoints due.
+#[derive(Debug, Default)]
+struct LogGrowth {
+    /// The offset of the first [`ControlMessage`]. Only later entries count. The first builds of 0.1.0 write no control
+    /// messages, and may have written all before it. They keep the log short, so a checkpoint would push out messages
+    /// that their nodes need after a rollback.
+    first_control: Option<u64>,
+    /// The bytes of the entries that the node has read since then, without the checkpoints.
     written: u64,
     largest_entry_bytes: u64,
-    /// The offset of the first [`ControlMessage`]. The first builds of 0.1.0 write no control messages, and
-    /// may have written all before it. They keep the log short, so a checkpoint would push out messages that their
-    /// nodes need after a rollback.
-    first_control: Option<u64>,
-    phase: CheckpointPhase,
-    /// The offset of the newest part or winning bid, and when the node has read it.
-    last_part: u64,
-    heard_at: Instant,
-    /// When the node had its one chance to ask the other nodes for the messages that it lacks.
-    asked_at: Option<Instant>,
-    /// How much of the [`ANSWER_TIMEOUT`] had passed at `heard_at`.
-    waited: Duration,
+}
+
+/// The newest part or winning bid that the node has read. A bid wins only if its node had read this entry.
+#[derive(Debug)]
+struct NewestPart {
+    /// 0 if there was none. `read_at` is then the time at which the node began to read the log.
+    offset: u64,
+    read_at: Instant,
 }
 
 /// The state of the current checkpoint. Unless its writer makes progress by `stalls_at`, any node may bid for the next.
@@ -124,7 +129,12 @@ pub(in crate::history) struct CheckpointKeeper {
 /// | a bid of any node wins                                 | any         | `Following` |
 /// | a part comes while the node follows no checkpoint      | the others  | `Missed`    |
 /// | a part is missing or repeated                          | `Following` | `Idle`      |
-/// | the last part comes, or `stalls_at` has passed         | any         | `Idle`      |
+/// | a part of another checkpoint comes                     | `Following` | the same    |
+/// | the last part comes                                    | any         | `Idle`      |
+/// | `stalls_at` has passed, and this node may bid          | any         | `Idle`      |
+///
+/// Each part sets `stalls_at` anew, including one that the node ignores. Only a checkpoint that the node follows to its
+/// last part is loaded, and counts as whole.
 #[derive(Debug)]
 enum CheckpointPhase {
     /// The last checkpoint is whole, or was given up.
@@ -175,7 +185,7 @@ struct CheckpointBid {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct BidPosition {
     offset: u64,
-    /// The value of `CheckpointKeeper::written` at `offset`.
+    /// The value of [`LogGrowth::written`] at `offset`.
     written: u64,
 }
 
@@ -235,18 +245,12 @@ impl CheckpointKeeper {
             needs: LogNeeds::new(histories, share.min_segment),
             share,
             extent: LogExtent::new(start, share.min_segment / 64, now),
-            max_bytes: None,
-            trimmed: 0,
-            full_until: now,
-            doubtful: Vec::new(),
-            written: 0,
-            largest_entry_bytes: 0,
-            first_control: None,
+            growth: LogGrowth::default(),
+            space: LogSpace::new(now),
             phase: Idle,
-            last_part: 0,
-            heard_at: now,
-            asked_at: None,
-            waited: Duration::ZERO,
+            doubtful: Vec::new(),
+            newest_part: NewestPart { offset: 0, read_at: now },
+            wait: CheckpointWait::Unasked,
         }
     }
 
@@ -254,10 +258,10 @@ impl CheckpointKeeper {
     pub(in crate::history) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
         let bytes = (bytes + ENTRY_OVERHEAD) as u64;
         self.extent.push(bytes, age, now);
-        // If `last_part` is this entry, it belongs to a checkpoint, and does not count.
-        if self.first_control.is_some() && self.last_part != self.extent.last() {
-            self.written += bytes;
-            self.largest_entry_bytes = self.largest_entry_bytes.max(bytes);
+        // If `newest_part` is this entry, it belongs to a checkpoint, and does not count.
+        if self.growth.first_control.is_some() && self.newest_part.offset != self.extent.last() {
+            self.growth.written += bytes;
+            self.growth.largest_entry_bytes = self.growth.largest_entry_bytes.max(bytes);
         }
     }
 
@@ -289,10 +293,13 @@ impl CheckpointKeeper {
     /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node began
     /// this wait.
     pub(in crate::history) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
-        let time_left = ANSWER_TIMEOUT.saturating_sub(self.waited);
-        // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
-        let idle_from = self.busy_until().unwrap_or(self.heard_at).max(since);
-        self.lacks_messages() && now < idle_from + time_left && now < since + MAX_WAIT
+        self.lacks_messages() && now < self.wait.ends_at(since, self.idle_since())
+    }
+
+    /// The time from which no checkpoint is under way. During one, this is when its writer counts as stalled.
+    fn idle_since(&self) -> Instant {
+        let read_at = self.newest_part.read_at;
+        self.busy_until().map_or(read_at, |until| until.max(read_at))
     }
 
     /// Whether a checkpoint could add old messages to any history of this node.
@@ -324,11 +331,7 @@ impl CheckpointKeeper {
     /// is getting old, or this node is new and lacks messages.
     pub(in crate::history) fn poll_histories(&mut self, now: Instant) -> Option<ControlMessage> {
         // The announcement also asks the other nodes for lacking messages, but only the first call may ask.
-        let mut asks = false;
-        if self.asked_at.is_none() {
-            self.asked_at = Some(now);
-            asks = self.lacks_messages();
-        }
+        let asks = self.wait.take_chance(now) && self.lacks_messages();
         let is_due = |history: &CheckpointedHistory| history.announce_at.is_none_or(|at| at <= now);
         let must_announce = asks || self.histories.iter().any(is_due);
         if !must_announce {
@@ -361,7 +364,7 @@ impl CheckpointKeeper {
         };
         // Exceed the rate limit if needed to write twice as fast as new messages arrive. The checkpoint must be
         // complete before the next one is due.
-        let allowed_by_growth = 2 * (self.written - bid.at.written);
+        let allowed_by_growth = 2 * (self.growth.written - bid.at.written);
         if writer.taken_bytes > allowed_by_rate.max(allowed_by_growth) {
             return None;
         }
@@ -378,7 +381,7 @@ impl CheckpointKeeper {
         holdings: &[HeldHistory],
         ReadContext { place, age, now }: ReadContext,
     ) {
-        self.first_control.get_or_insert(place.offset);
+        self.growth.first_control.get_or_insert(place.offset);
         for HeldHistory { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
@@ -405,13 +408,13 @@ impl CheckpointKeeper {
         kept: &[Kept],
         reading: ReadContext,
     ) {
-        self.first_control.get_or_insert(reading.place.offset);
+        self.growth.first_control.get_or_insert(reading.place.offset);
         self.needs.add(&of.history, reading.age, reading.now.instant);
-        let at = BidPosition { offset: reading.place.offset, written: self.written };
+        let at = BidPosition { offset: reading.place.offset, written: self.growth.written };
         let bid = CheckpointBid { id, of, at };
 
         // The bid wins if its node had read the newest part or winning bid.
-        let has_won = (self.last_part..reading.place.offset).contains(&seen);
+        let has_won = (self.newest_part.offset..reading.place.offset).contains(&seen);
         if has_won {
             self.begin(bid, kept, reading);
         } else if matches!(self.phase, Bidding { id: own, .. } if own == id) {
@@ -443,7 +446,7 @@ impl CheckpointKeeper {
 
         let stalls_at = self.handle_progress(reading);
         if !checkpoint.loaders.is_empty() {
-            self.waited = Duration::ZERO;
+            self.wait.handle_usable_checkpoint();
         }
         self.phase = Following { checkpoint, stalls_at };
     }
@@ -522,13 +525,8 @@ impl CheckpointKeeper {
 
     /// Records a part or a winning bid. Returns when its writer counts as stalled.
     fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) -> Instant {
-        // The time in which no checkpoint was under way counts towards `ANSWER_TIMEOUT`.
-        if let Some(asked_at) = self.asked_at {
-            let idle_since = self.busy_until().unwrap_or(asked_at).max(self.heard_at).max(asked_at);
-            self.waited += now.instant.saturating_duration_since(idle_since);
-        }
-        self.last_part = place.offset;
-        self.heard_at = now.instant;
+        self.wait.handle_progress(self.idle_since(), now.instant);
+        self.newest_part = NewestPart { offset: place.offset, read_at: now.instant };
         now.instant + STALL.saturating_sub(age)
     }
 
