@@ -27,12 +27,33 @@ impl Socket for TokenUser {
     }
 }
 
-fn with_revocations(broker: &Broker) -> Node {
+fn start_with_revocations(broker: &Broker) -> Node {
     let api = ApiOptions::new().with_key(KEY).with_revocations(Duration::from_secs(3_600));
-    let node =
-        Node::start(without_api(config()).socket::<TokenUser>("/user").with_api(api).with_adapter(broker.clone()));
+    Node::start(without_api(config()).socket::<TokenUser>("/user").with_api(api).with_adapter(broker.clone()))
+}
+
+fn with_revocations(broker: &Broker) -> Node {
+    let node = start_with_revocations(broker);
     block_on(node.handle.ready());
     node
+}
+
+#[test]
+fn a_login_is_refused_after_3_s_while_the_broker_is_away_from_the_start() {
+    let broker = Broker::default();
+    broker.change(|state| state.is_away = true);
+    let node = start_with_revocations(&broker);
+    let paused = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    paused.block_on(async {
+        let begun = tokio::time::Instant::now();
+        let refusal = node.handle.check_revocation("ann", None).await.unwrap_err();
+        assert_eq!(refusal.status(), 503);
+        assert_eq!(begun.elapsed().as_secs(), 3);
+    });
+
+    broker.change(|state| state.is_away = false);
+    block_on(node.handle.ready());
+    block_on(node.handle.check_revocation("ann", None)).unwrap();
 }
 
 #[test]

@@ -208,6 +208,35 @@ fn work_until_the_first_is_ready(cluster: &mut DeployCluster, world: &mut Histor
     }
 }
 
+/// Plays a row of the table `LATE_CHECKPOINT` in `shared_log/node/tests.rs`.
+pub(in crate::history) fn answer_new_node(other_node: &str, pause: &str) -> [String; 3] {
+    let world = &mut HistoryWorld::new(0, None, connection());
+    world.has_faults = false;
+    let mut cluster = with_short_log(4, world);
+    if other_node == "is gone" {
+        cluster.nodes.truncate(1);
+    }
+    let begun = world.now;
+    let step = |cluster: &mut DeployCluster, world: &mut HistoryWorld| {
+        world.now += Duration::from_millis(10);
+        let running = if world.now < begun + scene::seconds(pause) { 1 } else { 2 };
+        for node in cluster.nodes.iter_mut().take(running) {
+            node.work(Some(&mut cluster.broker), world);
+        }
+    };
+    let answer = |cluster: &DeployCluster, world: &HistoryWorld| {
+        if cluster.check(world).is_ok() { "messages" } else { "gap" }.to_owned()
+    };
+
+    while !cluster.nodes[0].is_ready() {
+        step(&mut cluster, world);
+    }
+    let ready_after = format!("{} s", (world.now - begun).as_secs());
+    let at_first = answer(&cluster, world);
+    (0..2_000).for_each(|_| step(&mut cluster, world));
+    [ready_after, at_first, answer(&cluster, world)]
+}
+
 #[test]
 fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
     let world = &mut HistoryWorld::new(0, None, connection());

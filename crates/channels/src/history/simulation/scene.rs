@@ -1,6 +1,7 @@
 //! Brings one node into a chosen state, and describes what follows an event. The tables of `shared_log/node/tests.rs`
 //! use this, and explain the words.
 
+pub(in crate::history) use super::deploys::answer_new_node;
 use super::*;
 
 /// How long a scene runs after its event.
@@ -23,7 +24,9 @@ impl Scene {
             "RereadsBeforeReady" => scene.lose_newest_entries_in("AwaitsCheckpoint"),
             _ => {}
         }
-        scene.run_until(state);
+        if state != "New" {
+            scene.run_until(state);
+        }
 
         events.split(", ").for_each(|event| scene.apply(event));
         scene
@@ -44,9 +47,15 @@ impl Scene {
                 broker.refuses_control = event == "jammed";
             }
             "away" => broker.go_away(),
+            "back" => broker.recover(),
             "sends" => node.broadcast(0, None, world),
             "closed" => node.log.outbox().lock().close(),
-            _ => panic!("unknown event: {event}"),
+            time => {
+                let end = world.now + seconds(time);
+                while world.now < end {
+                    node.take_any_step(broker, world);
+                }
+            }
         }
     }
 
@@ -54,6 +63,7 @@ impl Scene {
     pub(in crate::history) fn watch(mut self) -> [String; 3] {
         let begun = self.world.now;
         self.node.broadcast(0, None, &mut self.world);
+        let was_revoked = self.is_revoked();
         let mut states = Vec::new();
         while self.world.now < begun + WATCH_FOR {
             let former = self.node.log.readiness();
@@ -62,9 +72,22 @@ impl Scene {
                 states.push(self.state());
             }
         }
-        assert!(self.is_revoked(), "a running node never forgets a revocation");
+        assert!(self.is_revoked() || !was_revoked, "a running node never forgets a revocation");
         let broadcast = if self.node.unconfirmed() == 0 { "sent" } else { "waits" };
         [states.join(", "), broadcast.into(), self.revocation()]
+    }
+
+    /// Sends a broadcast, and returns how long it waits in whole seconds, its fate, and the node's state by then.
+    pub(in crate::history) fn await_broadcast(mut self) -> [String; 3] {
+        let begun = self.world.now;
+        let confirmed = self.node.confirmed.len();
+        self.node.broadcast(0, None, &mut self.world);
+        while self.node.unconfirmed() > 0 {
+            assert!(self.world.now < begun + 10 * WATCH_FOR, "the broadcast waits for ever");
+            self.node.take_any_step(&mut self.broker, &mut self.world);
+        }
+        let broadcast = if self.node.confirmed.len() > confirmed { "sent" } else { "given up" };
+        [format!("{} s", (self.world.now - begun).as_secs()), broadcast.into(), self.state()]
     }
 
     /// Stops the node, and returns how long that takes in whole seconds, its warning, and the fate of the revocation.
@@ -127,4 +150,10 @@ impl Scene {
         let is_stored = self.broker.bytes() > 0 && crashes::check_stored(&self.broker, &self.world).is_ok();
         if is_stored { "stored" } else { "lost" }.into()
     }
+}
+
+/// Parses a time of the tables, such as `5 s`.
+pub(super) fn seconds(cell: &str) -> Duration {
+    let number = cell.strip_suffix(" s").and_then(|number| number.parse().ok());
+    Duration::from_secs(number.unwrap_or_else(|| panic!("neither an event nor a time: {cell}")))
 }

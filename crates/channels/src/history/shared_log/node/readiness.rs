@@ -9,13 +9,18 @@
 //!
 //! A node skips each wait that it does not need. It gives an empty log its first entry in any state.
 //!
+//! `ReadingOld` has no time limit, so a node whose broker is away from the start does not get ready. The other two
+//! waits end even during an outage. The wait for a checkpoint takes 2 s if no node answers, and at most 30 s. The node
+//! still loads a checkpoint that comes later. Until then, it tells clients with older positions of a gap.
+//!
 //! A node reads the log from its start again if the log was replaced, or has dropped entries that the node had not
-//! read. It then forgets its histories, and keeps its revocations. An outage or a full broker takes no node back to an
-//! earlier state.
+//! read. It then forgets its histories, and keeps its revocations. That happens for each replacement, even during such
+//! a reading, and the node writes back the revocations that the new log lacks. An outage or a full broker takes no node
+//! back to an earlier state.
 //!
 //! | the node                                              | in these states                            |
 //! |-------------------------------------------------------|--------------------------------------------|
-//! | checks logins, which otherwise wait                   | `Ready`                                    |
+//! | checks logins for revocations                         | `Ready`                                    |
 //! | tells a load balancer that it is ready                | `Ready`, `Rereads`                         |
 //! | appends broadcasts, if it keeps no revocations        | all                                        |
 //! | appends broadcasts, if it keeps revocations           | `AwaitsNodes`, `AwaitsCheckpoint`, `Ready` |
@@ -23,7 +28,9 @@
 //! | does so while it stops with revocations               | also `AwaitsNodes`                         |
 //! | bids for a checkpoint, and trims the log              | `Ready`                                    |
 //!
-//! In the other states, a broadcast waits in the [outbox](crate::history::shared_log::outbox), until that gives it up.
+//! In the other states, a login waits for up to 3 s, and is then refused as `unavailable` (`check_revocation`). A
+//! broadcast waits in the [outbox](crate::history::shared_log::outbox), as it does while the broker is away or full.
+//! After 45 s the node gives it up, and its sender gets an error.
 
 use std::time::Instant;
 

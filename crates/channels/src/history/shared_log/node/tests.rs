@@ -2,7 +2,7 @@
 //!
 //! An earlier node has written messages and one revocation, and is gone. The log has dropped its first entry, so the
 //! node of the tables waits 2 s for a checkpoint, which nobody writes. Before that, it waits 2 s for the other nodes.
-//! In each row, it has read the revocation and has just entered the state.
+//! In each row, it has read the revocation and has just entered the state. Only a `New` node has read nothing yet.
 //!
 //! | event      | the broker                                                                                    |
 //! |------------|-----------------------------------------------------------------------------------------------|
@@ -11,15 +11,19 @@
 //! | `full`     | refuses broadcasts, and takes the entries for other nodes, as Redis does                      |
 //! | `jammed`   | is full and refuses all entries, as NATS does                                                 |
 //! | `away`     | cannot be reached                                                                             |
+//! | `back`     | can be reached again                                                                          |
 //!
 //! With `sends`, a broadcast waits in the outbox. With `closed`, the application has closed the adapter. The last
-//! column says whether the log has the revocation in the end.
+//! column says whether the log has the revocation in the end. An event such as `5 s` lets the node run for that long.
 
-use crate::history::simulation::scene::Scene;
+use crate::history::simulation::scene::{Scene, answer_new_node};
 
-/// The application sends a broadcast just after the event, and the node runs for 10 s.
+/// The application sends a broadcast just after the last event, and the node runs for 10 s.
 const RUNNING: &str = "\
 state              | event            | next states                                      | broadcast | revocation
+New                | nothing          | AwaitsNodes, AwaitsCheckpoint, Ready             | sent      | stored
+New                | away             |                                                  | waits     | stored
+New                | away, 60 s, back | AwaitsCheckpoint, Ready                          | sent      | stored
 ReadingOld         | nothing          | AwaitsNodes, AwaitsCheckpoint, Ready             | sent      | stored
 ReadingOld         | emptied          | Ready                                            | sent      | stored
 ReadingOld         | restored         | AwaitsNodes, AwaitsCheckpoint, Ready             | sent      | stored
@@ -57,6 +61,36 @@ Rereads            | full             | Ready                                   
 Rereads            | restored, jammed | Ready                                            | waits     | lost
 Rereads            | away             |                                                  | waits     | stored";
 
+/// The same for a log that is replaced twice. After 5 s, the node has written the revocation back once. After 1 s, it
+/// has not noticed yet that the log is empty.
+const REPLACED_TWICE: &str = "\
+state   | event                           | next states    | broadcast | revocation
+Ready   | emptied, 5 s, emptied           | Rereads, Ready | sent      | stored
+Ready   | emptied, 5 s, restored          | Rereads, Ready | sent      | stored
+Ready   | emptied, 1 s, restored          | Rereads, Ready | sent      | stored
+Ready   | restored, 5 s, restored         | Rereads, Ready | sent      | stored
+Ready   | restored, 5 s, emptied          | Rereads, Ready | sent      | stored
+Ready   | restored, 5 s, restored, jammed | Rereads, Ready | waits     | lost
+Rereads | emptied, 5 s, emptied           | Rereads, Ready | sent      | stored";
+
+/// The application sends a broadcast just after the last event, and the node runs until the broadcast has ended.
+const LONG_WAITS: &str = "\
+state   | event   | takes | broadcast | last state
+New     | away    | 45 s  | given up  | ReadingOld
+Ready   | nothing | 0 s   | sent      | Ready
+Ready   | away    | 45 s  | given up  | Ready
+Ready   | full    | 45 s  | given up  | Ready
+Rereads | away    | 45 s  | given up  | Rereads";
+
+/// In this table, a new node lacks messages that only one other node has. That node is paused for a while. The last two
+/// columns say what a client with an old position gets, when the new node has become ready, and 20 s later.
+const LATE_CHECKPOINT: &str = "\
+the other node | pause | ready after | at first | later
+answers        | 0 s   | 0 s         | messages | messages
+answers        | 1 s   | 1 s         | messages | messages
+answers        | 5 s   | 2 s         | gap      | messages
+is gone        | 0 s   | 2 s         | gap      | gap";
+
 /// The node begins to stop just after the event, and has 10 s for that. Times are rounded down.
 ///
 /// The last check interrupts a read only if the reader is in step. So a node that still reads old entries notices an
@@ -64,6 +98,7 @@ Rereads            | away             |                                         
 /// reading also counts towards the second for which it waits for a broker that is away.
 const STOPPING: &str = "\
 state              | event            | takes | warning      | revocation
+New                | away             | 0 s   |              | stored
 ReadingOld         | nothing          | 0 s   |              | stored
 ReadingOld         | emptied          | 3 s   |              | stored
 ReadingOld         | restored         | 0 s   |              | stored
@@ -105,11 +140,11 @@ Rereads            | full             | 0 s   |              | stored
 Rereads            | restored, jammed | 10 s  | Lost(1)      | lost
 Rereads            | away             | 10 s  | Lost(1)      | stored";
 
-fn check(table: &str, play: fn(Scene) -> [String; 3]) {
+fn check(table: &str, play: impl Fn(&str, &str) -> [String; 3]) {
     let mut wrong = Vec::new();
     for row in table.lines().skip(1) {
         let cells = Vec::from_iter(row.split('|').map(str::trim));
-        let result = play(Scene::new(cells[0], cells[1]));
+        let result = play(cells[0], cells[1]);
         if result != cells[2..] {
             wrong.push(format!("expected {cells:?}, got {result:?}"));
         }
@@ -119,10 +154,25 @@ fn check(table: &str, play: fn(Scene) -> [String; 3]) {
 
 #[test]
 fn a_running_node_follows_the_table() {
-    check(RUNNING, Scene::watch);
+    check(RUNNING, |state, events| Scene::new(state, events).watch());
+}
+
+#[test]
+fn a_node_whose_log_is_replaced_twice_follows_the_table() {
+    check(REPLACED_TWICE, |state, events| Scene::new(state, events).watch());
+}
+
+#[test]
+fn a_broadcast_that_waits_follows_the_table() {
+    check(LONG_WAITS, |state, events| Scene::new(state, events).await_broadcast());
+}
+
+#[test]
+fn a_node_that_lacks_messages_follows_the_table() {
+    check(LATE_CHECKPOINT, answer_new_node);
 }
 
 #[test]
 fn a_node_that_stops_follows_the_table() {
-    check(STOPPING, Scene::stop);
+    check(STOPPING, |state, events| Scene::new(state, events).stop());
 }
