@@ -103,7 +103,7 @@ pub(in crate::history) struct CheckpointKeeper {
 /// How much the log has grown, which makes checkpoints due.
 #[derive(Debug, Default)]
 struct LogGrowth {
-    /// The offset of the first [`ControlMessage`]. Only later entries count. The first builds of 0.1.0 write no control
+    /// The offset of the first [`ControlMessage`]. Only later entries count. Nodes up to `2dd2c2ec` write no control
     /// messages, and may have written all before it. They keep the log short, so a checkpoint would push out messages
     /// that their nodes need after a rollback.
     first_control: Option<u64>,
