@@ -220,6 +220,7 @@ impl WebSocket {
         }
         if self.holds_close() {
             self.state.phase.handle_held_close(Instant::now());
+            // If the frame has now waited for long enough, this takes and answers it.
             self.keep_input();
         }
         if self.waiting_bytes() > 0 {

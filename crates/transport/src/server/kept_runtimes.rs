@@ -11,6 +11,9 @@
 //! destructors, as if the callbacks had run on its own runtime. Only `Running::drain`, `Running::shutdown` and a second
 //! signal end the runtimes sooner.
 //!
+//! A worker takes a plain TCP socket over at the upgrade, so it keeps serving that connection after the application's
+//! runtime has ended. A connection for which the application's server speaks TLS or HTTP/2 ends with that runtime.
+//!
 //! The application waits for a blocked callback or a task of `spawn_blocking` without a limit, as tokio does for its
 //! own. In these cases, the wait has a limit:
 //!

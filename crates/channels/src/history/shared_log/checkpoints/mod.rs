@@ -19,9 +19,11 @@
 //! checkpoint, after the last entry that the bidding node had read. All nodes read the same log, so they agree on the
 //! winner without a lock or a leader. If the winner stops, another node bids after the 15 s of [`STALL`].
 //!
-//! A new node that lacks messages asks for a checkpoint, and [`wait`]s for it: for 2 s in which no checkpoint is under
-//! way, and for at most 30 s in all. A node loads each checkpoint that would improve one of its histories, even if it
-//! is ready by then. It must have read the winning bid and all parts, and the messages count only after the last part.
+//! A new node that lacks messages asks for a checkpoint, and [`wait`]s for 2 s. That time pauses while any checkpoint
+//! is under way, and starts again with one that the node can use. The wait takes at most 30 s in all.
+//!
+//! A node loads each checkpoint that would improve one of its histories, even if it is ready by then. It must have read
+//! the winning bid and all parts, and the messages count only after the last part.
 //!
 //! The *share* is the number of bytes that the log may take in the broker, and a *segment* is at most a quarter of it
 //! (see `share.rs`). This file follows the bids and parts that the node reads. `writer` and `loader` encode and
