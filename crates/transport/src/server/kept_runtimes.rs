@@ -26,6 +26,7 @@
 //!
 //! In the last three cases, the waiting thread may hold something that the blocked work needs, so a wait without a
 //! limit could be a deadlock. [`EndWait`] tells the last two apart by the order in which tokio shuts a runtime down.
+//! It may wait twice, so with less than 3 s of a drain left, the 2 s can become 4 s.
 //! `tests/program_ends.rs` compares the ends of programs with those on axum.
 
 use std::future::pending;
