@@ -90,17 +90,9 @@ impl ConnectionHandle {
     /// # Errors
     /// As [`send`](Self::send), and [`SendError::Closed`] if the connection is closed.
     pub async fn send_and_wait(&self, message: EncodedMessage) -> Result<(), SendError> {
-        self.begin_send(message)?.await.unwrap_or(Err(SendError::Closed)).inspect_err(note_send_error)
-    }
-
-    /// Sends a message. The receiver gets the result once the output queue has space for another message.
-    pub(crate) fn begin_send(
-        &self,
-        message: EncodedMessage,
-    ) -> Result<oneshot::Receiver<Result<(), SendError>>, SendError> {
         let (written, answer) = oneshot::channel();
         self.inbox.post(Command::Send { to: self.id, message, written: Some(written) })?;
-        Ok(answer)
+        answer.await.unwrap_or(Err(SendError::Closed)).inspect_err(note_send_error)
     }
 
     /// Sends several messages, with no other message between them.
@@ -201,12 +193,15 @@ impl ConnectionHandle {
     /// # Errors
     /// As [`send`](Self::send).
     pub fn close(&self, code: CloseCode, reason: &str) -> Result<(), SendError> {
-        self.inbox.post(Command::Close { to: self.id, code, reason: reason.into() })
+        self.inbox.post(Command::Close { to: self.id, code, reason: reason.into() })?;
+        self.inbox.credits().close(self.id);
+        Ok(())
     }
 
     /// As [`close`](Self::close), but also works if the worker's inbox is full.
     pub(crate) fn close_always(&self, code: CloseCode, reason: &str) {
         let _ = self.inbox.post_even_if_full(Command::Close { to: self.id, code, reason: reason.into() });
+        self.inbox.credits().close(self.id);
     }
 
     pub(crate) fn run(&self, job: impl FnOnce(&mut Turn, ConnectionId) + Send + 'static) -> Result<(), SendError> {

@@ -31,6 +31,8 @@ mod input_budget;
 mod keep_alive;
 mod lanes;
 mod last_messages;
+#[cfg(unix)]
+mod last_sends;
 mod loop_endings;
 mod loop_sending;
 mod memory;
@@ -48,6 +50,8 @@ mod rfc8441;
 mod secrets;
 mod security_endings;
 mod security_handshake;
+#[cfg(unix)]
+mod shared_sinks;
 mod shutdown;
 mod slow_readers;
 mod spin;

@@ -105,20 +105,20 @@ fn a_flush_and_a_close_write_before_they_return() {
 }
 
 #[test]
-fn a_flush_on_another_thread_returns_after_the_write() {
+fn a_message_from_another_thread_is_written_before_the_next_job() {
     let (server, sockets) = sockets(options());
     let mut peer = server.open("/");
     let mut socket = next(&sockets);
     let worker = socket.handle().id().worker();
     let held = hold(server.workers());
     let mut sending = pin!(SinkExt::send(&mut socket, "last words".into()));
-    assert_eq!(poll_once(sending.as_mut()), None);
+    let sent = poll_once(sending.as_mut());
     // This job keeps the worker from reaching the end of the turn that takes the message.
     let (sender, blocks) = channel();
     server.workers().run(worker, move |_| block(&sender)).expect("a worker");
     drop(held);
     let _blocked = next(&blocks);
-    block_on(sending).expect("open");
+    sent.unwrap_or_else(|| block_on(sending)).expect("open");
     assert_eq!(peer.recv_text(), "last words");
 }
 
@@ -146,19 +146,4 @@ fn answers_to_waiting_messages_share_a_write() {
         assert_eq!([peer.recv_text(), peer.recv_text()], ["hi", "hi"]);
         is_shared
     });
-}
-
-#[test]
-fn a_sink_that_flushes_leaves_budget_for_the_other_futures_of_its_task() {
-    let (sender, results) = channel();
-    let server = serve_with(options(), move |mut socket| {
-        let sender = sender.clone();
-        async move {
-            let stream = async { while SinkExt::send(&mut socket, "part".into()).await.is_ok() {} };
-            assert_eq!(poll_once(pin!(stream)), None);
-            sender.send(tokio::task::coop::has_budget_remaining()).expect("the test waits");
-        }
-    });
-    let _peer = server.open("/");
-    assert!(next(&results));
 }

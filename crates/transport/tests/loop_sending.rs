@@ -11,6 +11,7 @@ use wingbeat_testkit::upgrade;
 use wingbeat_transport::{CloseCode, MemoryLimits, Message, MessageKind, OwnedMessage, SendError, Server, WebSocket};
 use wingbeat_websocket::handshake::{HeadLimits, parse_head};
 
+use crate::duplex::block;
 use crate::support::clock::{block_for, poll_once};
 use crate::support::{config, options};
 use crate::websocket_loop::{next, serve_with};
@@ -68,7 +69,7 @@ fn a_send_overtakes_no_command_job_or_unfinished_message() {
         socket.send("1".into()).await.expect("open");
         handle.send_many(["2".into()]).expect("a worker");
         handle.reply("3".into()).expect("a worker");
-        assert_eq!(poll_once(pin!(socket.send("4".into()))), None, "it waits behind the job");
+        assert_eq!(poll_once(pin!(socket.send("4".into()))), cfg!(unix).then_some(Ok(())));
         socket.send("5".into()).await.expect("open");
         let mut stream = socket.stream(MessageKind::Text);
         stream.send("6").await.expect("open");
@@ -96,7 +97,7 @@ fn what_a_spawned_task_sends_is_written() {
 
 #[test]
 fn a_loop_that_only_sends_lets_other_tasks_run() {
-    for (bytes, uses_sink, most) in [(1, false, 200), (1, true, 200), (100_000, false, 2), (100_000, true, 2)] {
+    for (bytes, uses_sink, most) in [(1, false, 200), (1, true, 200), (100_000, false, 20), (100_000, true, 20)] {
         let (sender, counts) = channel();
         let server = serve_with(options(), move |mut socket| {
             let sender = sender.clone();
@@ -125,26 +126,58 @@ fn a_loop_that_only_sends_lets_other_tasks_run() {
 }
 
 #[test]
-fn a_sender_leaves_budget_for_the_other_futures_of_its_task() {
-    let (sender, results) = channel();
+fn an_endless_sender_leaves_budget_for_the_other_futures_of_its_task() {
+    for uses_sink in [false, true] {
+        let (sender, results) = channel();
+        let server = serve_with(options(), move |mut socket| {
+            let sender = sender.clone();
+            async move {
+                let endless = async {
+                    for _ in 0..200 {
+                        let sent = match uses_sink {
+                            true => SinkExt::send(&mut socket, "part".into()).await,
+                            false => WebSocket::send(&socket, "part".into()).await,
+                        };
+                        sent.expect("open");
+                    }
+                };
+                let has_starved = tokio::select! {
+                    biased;
+                    () = endless => true,
+                    () = tokio::task::coop::consume_budget() => false,
+                };
+                sender.send(has_starved).expect("the test waits");
+            }
+        });
+        let _peer = server.open("/");
+        assert!(!next(&results), "with the sink: {uses_sink}");
+    }
+}
+
+#[test]
+fn a_loop_that_computes_between_its_sends_does_not_hold_them_back() {
+    let (sender, blocks) = channel();
     let server = serve_with(options(), move |socket| {
         let sender = sender.clone();
         async move {
-            let stream = async { while socket.send("part".into()).await.is_ok() {} };
-            assert_eq!(poll_once(pin!(stream)), None);
-            sender.send(tokio::task::coop::has_budget_remaining()).expect("the test waits");
+            socket.send("first".into()).await.expect("open");
+            block_for(Duration::from_millis(30));
+            assert_eq!(poll_once(pin!(socket.send("second".into()))), Some(Ok(())));
+            block(&sender);
         }
     });
-    let _peer = server.open("/");
-    assert!(next(&results));
+    let mut peer = server.open("/");
+    let _blocked = next(&blocks);
+    assert_eq!(peer.recv_text(), "first");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loop_that_computes_between_its_sends_does_not_hold_them_back() {
+async fn a_loop_that_computes_between_its_sends_soon_lets_the_worker_run() {
     let texts = texts_of(|socket| async move {
-        socket.send("first".into()).await.expect("open");
-        block_for(Duration::from_millis(30));
-        assert_eq!(poll_once(pin!(socket.send("second".into()))), None, "it waits for the write");
+        while poll_once(pin!(socket.send("step".into()))).is_some() {
+            block_for(Duration::from_millis(20));
+        }
     });
-    assert_eq!(texts.await, ["first", "second"]);
+    let count = texts.await.len();
+    assert!((2..=5).contains(&count), "{count} sends");
 }

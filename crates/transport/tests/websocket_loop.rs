@@ -230,7 +230,7 @@ fn send_ends_when_the_connection_does() {
     let mut peer = server.open("/");
     let socket = next(&sockets);
     block_on(async {
-        socket.send(Message::Binary(&large)).await.expect("nothing waits before it");
+        assert_eq!(poll_once(pin!(socket.send(Message::Binary(&large)))), None, "it is sent all the same");
         peer.peek_frame();
         let mut waiting = pin!(socket.send(Message::Text("behind it")));
         assert!(poll_once(waiting.as_mut()).is_none());

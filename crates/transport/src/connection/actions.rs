@@ -5,13 +5,14 @@
 
 use crate::clock;
 use crate::connection::ConnectionMut;
-use crate::connection::life::{Action, LifeMut, PING_PAYLOAD};
+use crate::connection::life::{Action, LifeMut, PING_PAYLOAD, Recipient};
 use crate::connection::turn_state::DeferredEvent;
 
 impl ConnectionMut<'_> {
     /// Calls `change` with the connection's `Life`, carries out the actions that it asks for, and plans the next check.
     pub(crate) fn change_life<R>(&mut self, change: impl FnOnce(&mut LifeMut<'_>) -> R) -> R {
         let was_paused = self.life.is_paused();
+        let was_open = self.life.is_open();
         let mut life = LifeMut {
             life: &mut self.connection.life,
             options: &self.connection.options,
@@ -21,6 +22,9 @@ impl ConnectionMut<'_> {
         };
         let result = change(&mut life);
         let actions = life.actions;
+        if was_open && !self.life.is_open() && self.life.recipient() != Recipient::Callbacks {
+            self.turn.credits.close(self.id());
+        }
         self.finish_change(actions, was_paused);
         result
     }

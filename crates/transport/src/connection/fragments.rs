@@ -53,6 +53,7 @@ impl ConnectionMut<'_> {
         if !connection.is_streaming {
             connection.is_streaming = true;
             connection.rare_mut().unfinished = Some(UnfinishedMessage { by, ..UnfinishedMessage::default() });
+            self.update_credit();
         }
         // The message counts as one queued message, with its last fragment.
         self.take_corked(start, u32::from(is_final));
@@ -107,6 +108,7 @@ impl ConnectionMut<'_> {
         for (frame, sender) in message.held {
             let _ = self.send_frame(&frame, sender, &mut None);
         }
+        self.update_credit();
         if self.connection.has_space() {
             self.connection.settle_waiting(Ok(()));
         }

@@ -18,6 +18,7 @@ pub(crate) mod pending_line;
 pub(crate) mod quota;
 pub(crate) mod rare;
 pub(crate) mod reading;
+pub(crate) mod send_credit;
 pub(crate) mod sending;
 pub(crate) mod slow_reader;
 pub(crate) mod timers;

@@ -13,6 +13,7 @@ use crate::connection::deadlines::DeadlineQueue;
 use crate::connection::deflate_pools::DeflatePools;
 use crate::connection::large_buffers::LargeBuffers;
 use crate::connection::pending_line::PendingLine;
+use crate::connection::send_credit::SendCredits;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::Observer;
 use crate::observer::redaction::Redaction;
@@ -32,6 +33,8 @@ pub(crate) struct TurnState {
     pub(crate) store: OutputStore,
     pub(crate) output_budget: OutputBudget,
     pub(crate) input_budget: Arc<InputBudget>,
+    /// What other threads may send to the connections of loops without waiting.
+    pub(crate) credits: Arc<SendCredits>,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
     /// Connections with a large write that waits for a later turn. Their output is in `store`, not in `cork`.
@@ -83,6 +86,7 @@ impl TurnState {
         redaction: Redaction,
         output_budget: OutputBudget,
         input_budget: Arc<InputBudget>,
+        credits: Arc<SendCredits>,
     ) -> Self {
         Self {
             worker,
@@ -92,6 +96,7 @@ impl TurnState {
             store: OutputStore::new(output_budget.max_bytes().min(output_budget.min_bytes.saturating_mul(2))),
             output_budget,
             input_budget,
+            credits,
             touched: VecDeque::new(),
             postponed: VecDeque::new(),
             postpones_from: ALLOWANCE_BYTES,

@@ -246,6 +246,7 @@ impl ConnectionMut<'_> {
             self.read_again();
         }
         self.note_congestion();
+        self.update_credit();
     }
 
     /// Does what had to wait for a write: wakes waiting senders, ends a congestion, or sends the FIN of a closed
@@ -288,10 +289,16 @@ impl ConnectionMut<'_> {
         }
     }
 
+    /// Writes output that has had to wait.
+    fn write_again(&mut self) {
+        self.write();
+        self.update_credit();
+    }
+
     /// Handles the event that the socket is writable again: writes the queued output, and resumes reading.
     pub(crate) fn handle_writable(&mut self) {
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.stream.has_unsent() {
-            self.write();
+            self.write_again();
             self.note_progress();
             self.read_again();
         }
@@ -304,7 +311,7 @@ impl ConnectionMut<'_> {
         connection.readable = true;
         if std::mem::take(&mut connection.output.is_blocked) || connection.stream.has_unsent() {
             let before = connection.output.len();
-            self.write();
+            self.write_again();
             if self.connection.output.len() < before {
                 self.note_progress();
             }
@@ -318,7 +325,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn writes_more(&mut self) -> bool {
         let before = self.connection.output.len();
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.is_postponed {
-            self.write();
+            self.write_again();
         }
         self.connection.output.len() < before && !self.connection.life.is_output_lost()
     }

@@ -39,7 +39,8 @@ use crate::event_loop::publisher::StatsPublisher;
 use crate::event_loop::read_queues::{CostlyInput, ReadQueues};
 use crate::event_loop::spin::Spin;
 use crate::id::WorkerId;
-use crate::recv_loop::direct_send::{RestingWorker, share_with_tasks};
+use crate::recv_loop::direct_send::{RestingWorker, SharedWorker};
+use crate::recv_loop::last_writes::write_at_exit;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::shutdown::{Shutdown, ShutdownOrder};
 use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
@@ -91,6 +92,8 @@ pub(crate) struct EventLoop {
     /// Ends the wait for the next turn. A task that needs a turn also sets `is_woken`.
     waker: Waker,
     is_woken: bool,
+    /// The tick in which a task has first demanded the next turn.
+    demanded_at: Option<Tick>,
     /// Detects times in which the worker did not run. `None` for the worker of a test, whose clock jumps.
     pub(crate) pauses: Option<Pauses>,
 }
@@ -120,6 +123,7 @@ impl EventLoop {
             config.redaction.clone(),
             config.output_budget(server.workers.memory()),
             server.workers.budgets().clients.clone(),
+            server.workers.inbox(id).credits().clone(),
         );
         let mut turn = Turn::new(state, server.workers.clone(), inbox, watchdog)?;
         Ok(Self {
@@ -135,6 +139,7 @@ impl EventLoop {
             publisher: StatsPublisher::default(),
             waker: Waker::noop().clone(),
             is_woken: false,
+            demanded_at: None,
             pauses: Some(Pauses::new(clock::now())),
         })
     }
@@ -147,8 +152,9 @@ impl EventLoop {
         let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
         // Publish once before the first event, so that all metrics exist.
         self.publisher.publish(&mut self.turn);
+        write_at_exit(&self.inbox);
         let worker = Rc::new(RefCell::new(self));
-        share_with_tasks(&worker);
+        let _shared = SharedWorker::new(&worker);
         while !worker.borrow().is_done() {
             events.clear();
             if worker.borrow().has_work() {
@@ -272,6 +278,13 @@ impl RestingWorker for EventLoop {
             self.waker.wake_by_ref();
         }
     }
+
+    fn demand_turn(&mut self) -> bool {
+        self.is_woken = true;
+        self.waker.wake_by_ref();
+        let now = self.turn.state.deadlines.now;
+        now > self.demanded_at.get_or_insert(now).saturating_add(1)
+    }
 }
 
 /// Reports the worker's connections as closed, so that a failed worker does not keep the other workers from ending.
@@ -286,6 +299,7 @@ impl EventLoop {
     fn run_turn(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.is_woken = false;
+        self.demanded_at = None;
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
         let begun = clock::now();

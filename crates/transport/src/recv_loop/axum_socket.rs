@@ -14,8 +14,7 @@ use http::HeaderValue;
 use wingbeat_websocket::{CloseCode, Message, Opcode, OwnedMessage};
 
 use crate::closed::{Cause, Closed};
-use crate::recv_loop::direct_send::NO_MESSAGE_BYTES;
-use crate::recv_loop::duplex::PendingSend;
+use crate::connection::sending::MAX_CONTROL_BYTES;
 use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::WebSocket;
 use crate::send_error::SendError;
@@ -77,7 +76,7 @@ impl AxumSocket {
     }
 
     /// Waits until the output queue has space, sends the message, and flushes. If the future is dropped during that
-    /// first wait, nothing is sent.
+    /// first wait, nothing is sent. [`WebSocket::send`] says when a send suspends its task.
     ///
     /// A Close with a code that RFC 6455 §7.4 forbids is sent with 1011.
     ///
@@ -110,11 +109,12 @@ impl AxumSocket {
     }
 
     fn start_control(&mut self, opcode: Opcode, payload: Bytes) -> Result<(), SendError> {
-        let sent = self
-            .socket
-            .handle
-            .write_in_turn(NO_MESSAGE_BYTES, move |connection| connection.send_control(opcode, &payload));
-        self.socket.wait_for(sent.map(PendingSend::Message))
+        let bytes = payload.len();
+        if bytes > MAX_CONTROL_BYTES {
+            return Err(SendError::ControlTooLong);
+        }
+        let sent = self.socket.handle.send_control(move |connection| connection.send_control(opcode, &payload));
+        self.socket.note_sent(sent, bytes)
     }
 
     /// Returns the item after the last message: the client's Close or an error, and from then on `None`.

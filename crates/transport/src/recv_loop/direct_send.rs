@@ -3,11 +3,12 @@
 //! does.
 //!
 //! The worker shares itself with these tasks through the thread-local `WORKER`. On any other thread, a send falls back to
-//! a command in the worker's inbox.
+//! `posted_send.rs`.
 //!
 //! A *loop* is such a task: the application's async function that receives from a `WebSocket` and sends to it.
 
 use std::cell::{Cell, RefCell};
+use std::mem::ManuallyDrop;
 use std::rc::{Rc, Weak};
 
 use tokio::sync::oneshot;
@@ -15,20 +16,14 @@ use wingbeat_websocket::Message;
 
 use crate::clock;
 use crate::connection::ConnectionMut;
-use crate::connection::sending::{CorkedFrames, SenderKind};
+use crate::connection::sending::{CorkedFrames, MAX_CONTROL_BYTES, SenderKind};
 use crate::handle::ConnectionHandle;
 use crate::message::EncodedMessage;
 use crate::output::PAUSE_OUTPUT_BYTES;
+use crate::recv_loop::fair_share::use_up_budget;
 use crate::send_error::SendError;
-use crate::worker::inbox::Command;
+use crate::worker::inbox::Inbox;
 use crate::worker::turn::Turn;
-
-/// After this many unwritten messages, a sender waits for a turn. It must do so before tokio's budget of 128 operations
-/// is used up, because the other futures of its task, such as a `recv`, need some of that budget.
-pub(crate) const MAX_BATCH: usize = 48;
-
-/// The `bytes` of `write_in_turn` for a Close, Ping or Pong, which are too small to count in the inbox's memory.
-pub(crate) const NO_MESSAGE_BYTES: usize = 0;
 
 /// A worker between two turns.
 pub(crate) trait RestingWorker {
@@ -36,6 +31,9 @@ pub(crate) trait RestingWorker {
 
     /// Causes a turn, unless one comes soon enough for what a task has done.
     fn wake_if_needed(&mut self);
+
+    /// Causes a turn. Returns whether the worker has already waited for it for a whole tick.
+    fn demand_turn(&mut self) -> bool;
 }
 
 /// The result of a send. If it has a receiver, the sender must wait for that before it sends again.
@@ -53,20 +51,45 @@ enum Writer {
     Task(Option<u32>),
 }
 
+type WeakWorker = Weak<RefCell<dyn RestingWorker>>;
+
 thread_local! {
-    static WORKER: RefCell<Option<Weak<RefCell<dyn RestingWorker>>>> = const { RefCell::new(None) };
+    /// It has no destructor, because those of the exiting thread run before `last_writes.rs` needs the worker.
+    static WORKER: RefCell<Option<ManuallyDrop<WeakWorker>>> = const { RefCell::new(None) };
     static WRITER: Cell<Writer> = const { Cell::new(Writer::Worker) };
 }
 
-/// Makes `worker` available to the tasks of this thread, whenever it is not borrowed.
-pub(crate) fn share_with_tasks(worker: &Rc<RefCell<impl RestingWorker + 'static>>) {
-    WORKER.set(Some(Rc::downgrade(worker) as _));
+/// Makes a worker available to the tasks of this thread, whenever it is not borrowed.
+pub(crate) struct SharedWorker(WeakWorker);
+
+impl SharedWorker {
+    pub(crate) fn new(worker: &Rc<RefCell<impl RestingWorker + 'static>>) -> Self {
+        let worker: WeakWorker = Rc::downgrade(worker) as _;
+        let previous = WORKER.replace(Some(ManuallyDrop::new(worker.clone())));
+        drop(previous.map(ManuallyDrop::into_inner));
+        Self(worker)
+    }
+}
+
+impl Drop for SharedWorker {
+    fn drop(&mut self) {
+        // A test may have started another worker on this thread since.
+        let own = WORKER.with_borrow_mut(|worker| worker.take_if(|worker| worker.ptr_eq(&self.0)));
+        drop(own.map(ManuallyDrop::into_inner));
+    }
 }
 
 /// Calls `act` with the worker of this thread. Returns `None` if there is no such worker, or it is in a turn.
-fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
-    let worker = WORKER.try_with(|worker| worker.borrow().as_ref()?.upgrade()).ok()??;
+pub(crate) fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
+    let worker = WORKER.with_borrow(|worker| worker.as_ref()?.upgrade())?;
     act(&mut *worker.try_borrow_mut().ok()?)
+}
+
+impl Inbox {
+    /// Whether the caller is a task on the thread of this inbox's worker.
+    pub(crate) fn is_between_turns(&self) -> bool {
+        with_worker(|worker| Some(worker.turn().inbox.belongs_to(self))).unwrap_or(false)
+    }
 }
 
 /// Call this when a loop has probably just dropped a large message. The worker takes that memory for the next one,
@@ -96,11 +119,7 @@ impl Drop for PendingWrite {
     fn drop(&mut self) {
         let Writer::Task(Some(index)) = WRITER.replace(Writer::Worker) else { return };
         with_worker(|worker| {
-            let turn = worker.turn();
-            // A sender that waits must not continue before the worker has had a turn.
-            if turn.connection(index).is_some_and(|connection| !connection.output.is_waited_for) {
-                turn.flush_one(index);
-            }
+            worker.turn().flush_one(index);
             worker.wake_if_needed();
             Some(())
         });
@@ -108,53 +127,33 @@ impl Drop for PendingWrite {
 }
 
 impl ConnectionHandle {
-    /// Sends for a task that waits for space. Falls back to a command if the task runs on another thread, or if a job
-    /// in the inbox must run first.
-    pub(crate) fn send_directly(&self, message: Message<'_>) -> Sent {
-        let must_yield = false;
-        with_worker(|worker| self.send_on(worker, message, must_yield))
-            .unwrap_or_else(|| self.begin_send(EncodedMessage::new(message)).map(Some))
-    }
-
-    /// As [`send_directly`](Self::send_directly), but a sender that has to wait continues only after a write. With
-    /// `must_yield`, it waits for the worker's next turn.
-    pub(crate) fn send_for_sink(&self, message: Message<'_>, must_yield: bool) -> Sent {
-        with_worker(|worker| self.send_on(worker, message, must_yield)).unwrap_or_else(|| {
+    /// Sends for a task that waits for space. With `is_refusable`, it fails if it needs the inbox and that is full.
+    pub(crate) fn send_message(&self, message: Message<'_>, is_refusable: bool) -> Sent {
+        let sent = self.with_connection(|connection| send(connection, message));
+        sent.unwrap_or_else(|| {
             let message = EncodedMessage::new(message);
-            let sent = self.write_in_turn(message.share_bytes(), move |connection| {
+            let bytes = message.share_bytes();
+            if is_refusable && self.inbox.is_overfull_for(bytes) {
+                return Err(SendError::Busy);
+            }
+            self.post_frame(bytes, move |connection| {
                 connection.send_encoded(&message, SenderKind::Waiting, &mut CorkedFrames::default())
-            });
-            sent.map(Some)
+            })
         })
     }
 
-    /// Makes the worker call `send`, which holds `bytes` of memory, and then write. A full inbox does not refuse this,
-    /// so the caller must await the outcome before its next call.
-    pub(crate) fn write_in_turn(
+    /// Calls `send`, which adds a Close, a Ping or a Pong to the output, and writes.
+    pub(crate) fn send_control(
         &self,
-        bytes: usize,
-        send: impl FnOnce(&mut ConnectionMut<'_>) -> Result<(), SendError> + Send + 'static,
-    ) -> Result<SendOutcome, SendError> {
-        let (notifier, outcome) = oneshot::channel();
-        let id = self.id;
-        let job = Box::new(move |turn: &mut Turn| {
-            turn.relieve_cork();
-            let Some(mut connection) = turn.find(id) else { return };
-            let sent = send(&mut connection).and_then(|()| write(&mut connection));
-            if connection.check_open().is_ok() {
-                connection.tell_when_written(notifier, sent);
-            } else {
-                // No message follows a Close, so the sender needs no space.
-                let _ = notifier.send(sent);
-            }
+        send: impl Fn(&mut ConnectionMut<'_>) -> Result<(), SendError> + Send + 'static,
+    ) -> Sent {
+        let sent = self.with_connection(|mut connection| {
+            send(&mut connection)?;
+            write(&mut connection)?;
+            // No message follows a Close, so its sender needs no space.
+            Ok(if connection.check_open().is_ok() { wait_if_behind(&mut connection) } else { None })
         });
-        if bytes == 0 {
-            self.inbox.post_even_if_full(Command::Run(job))?;
-        } else {
-            let is_refusable = false;
-            self.inbox.post_in_order(job, bytes, is_refusable)?;
-        }
-        Ok(outcome)
+        sent.unwrap_or_else(|| self.post_frame(MAX_CONTROL_BYTES, send))
     }
 
     /// Writes what tasks have sent without a command. Does nothing on another thread.
@@ -171,30 +170,36 @@ impl ConnectionHandle {
         written.unwrap_or(Ok(()))
     }
 
-    /// Whether the caller is a task on the thread of the connection's worker.
-    pub(crate) fn is_between_turns(&self) -> bool {
-        with_worker(|worker| Some(worker.turn().inbox.belongs_to(&self.inbox))).unwrap_or(false)
+    /// Calls `send` between two turns of the connection's worker. Returns `None` if the frame must be posted instead.
+    #[inline]
+    fn with_connection(&self, send: impl FnOnce(ConnectionMut<'_>) -> Sent) -> Option<Sent> {
+        with_worker(|worker| {
+            let turn = worker.turn();
+            if !turn.inbox.belongs_to(&self.inbox) {
+                return None;
+            }
+            if turn.state.deadlines.advance(clock::now()) {
+                self.handle_new_tick(worker);
+            }
+            let turn = worker.turn();
+            if !turn.apply_earlier_commands() {
+                return None;
+            }
+            turn.relieve_cork();
+            let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(send);
+            self.leave_rest_to_writer(worker);
+            Some(sent)
+        })
     }
 
-    /// Sends between two turns of `worker`. Returns `None` if the message needs a command instead.
-    fn send_on(&self, worker: &mut dyn RestingWorker, message: Message<'_>, must_yield: bool) -> Option<Sent> {
-        let turn = worker.turn();
-        if !turn.inbox.belongs_to(&self.inbox) {
-            return None;
+    /// The clock has advanced since the last turn or send, so the task may be computing between its sends. That must
+    /// hold back neither its earlier messages, nor the worker.
+    #[cold]
+    fn handle_new_tick(&self, worker: &mut dyn RestingWorker) {
+        worker.turn().flush_one(self.id.index);
+        if worker.demand_turn() {
+            use_up_budget();
         }
-        let is_new_tick = turn.state.deadlines.advance(clock::now());
-        if !turn.apply_earlier_commands() {
-            return None;
-        }
-        turn.relieve_cork();
-        let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| {
-            // If the clock has advanced since the last send, the task may be computing between its sends. Make it
-            // yield, so that its earlier messages are written.
-            let is_overdue = is_new_tick && !connection.output.is_empty();
-            send(connection, message, must_yield || is_overdue)
-        });
-        self.leave_rest_to_writer(worker);
-        Some(sent)
     }
 
     /// Call this after a task has changed the connection's output. Enforces the output budget, and sees to it that the
@@ -210,14 +215,14 @@ impl ConnectionHandle {
 }
 
 /// Writes the output. Fails if that write ends an open connection.
-fn write(connection: &mut ConnectionMut<'_>) -> Result<(), SendError> {
+pub(crate) fn write(connection: &mut ConnectionMut<'_>) -> Result<(), SendError> {
     let was_open = connection.check_open().is_ok();
     connection.write();
     if was_open { connection.check_open() } else { Ok(()) }
 }
 
 /// Adds `message` to the output, and decides whether its sender must wait before it sends the next one.
-fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: bool) -> Sent {
+fn send(mut connection: ConnectionMut<'_>, message: Message<'_>) -> Sent {
     // Only an encoded frame can wait for the end of a fragmented message. A connection with compression, which has a
     // `pool`, takes this path, too.
     if connection.is_streaming || connection.pool.is_some() {
@@ -226,23 +231,20 @@ fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, must_yield: boo
         connection.send(message, SenderKind::Waiting)?;
     }
     connection.check_open()?;
-
-    let is_full = connection.is_streaming || !connection.has_space();
-    let bytes = connection.output.len().max(message.as_bytes().len());
-    let max_batch_bytes = PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes);
-    let is_batch_complete = bytes > max_batch_bytes || connection.output.messages() >= MAX_BATCH;
-    let needs_turn = !connection.output.is_blocked && (is_batch_complete || must_yield);
-    if !is_full && !needs_turn {
-        return Ok(None);
+    // Only a write shows whether there is space for another message.
+    if connection.output.len() > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes) {
+        write(&mut connection)?;
     }
+    Ok(wait_if_behind(&mut connection))
+}
 
+/// Returns what a sender must wait for if the output has no space for another message.
+#[inline]
+fn wait_if_behind(connection: &mut ConnectionMut<'_>) -> Option<SendOutcome> {
+    if !connection.is_streaming && connection.has_space() {
+        return None;
+    }
     let (notifier, space) = oneshot::channel();
-    if is_full {
-        connection.tell_when_written(notifier, Ok(()));
-    } else {
-        // The worker's next write shows whether there is space, and the other connections are served meanwhile.
-        connection.wait([notifier]);
-        connection.touch();
-    }
-    Ok(Some(space))
+    connection.tell_when_written(notifier, Ok(()));
+    Some(space)
 }

@@ -6,8 +6,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::{Sink, Stream};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
-use crate::output::PAUSE_OUTPUT_BYTES;
-use crate::recv_loop::direct_send::{MAX_BATCH, NO_MESSAGE_BYTES, SendOutcome};
+use crate::recv_loop::direct_send::{SendOutcome, Sent};
 use crate::recv_loop::queue::Incoming;
 use crate::recv_loop::websocket::{WebSocket, WebSocketState};
 use crate::send_error::SendError;
@@ -47,6 +46,9 @@ impl Stream for WebSocket {
 /// A flush offers the output to the operating system, and so does a close. But if further received messages wait, the
 /// first flush after a `recv` may leave the write to a later one, or to the task's next wait. So the answers to a batch
 /// of messages share one write. Over HTTP/2, a flush only passes the output to the task of the shared connection.
+///
+/// On another thread than the connection's worker, or if that worker has other work to do first, a flush leaves the
+/// write to the worker. See [`WebSocket::send`] for when the task is suspended, and for the end of the program.
 impl Sink<OwnedMessage> for WebSocket {
     type Error = SendError;
 
@@ -69,34 +71,20 @@ impl Sink<OwnedMessage> for WebSocket {
 
 #[derive(Debug, Default)]
 pub(crate) struct SinkState {
-    pending: PendingSend,
-    /// The "streak": the bytes that the sink has sent since it last waited or the socket last received. After a long
-    /// streak, the sender must let the worker run. The size of the output cannot tell that, because each flush empties it.
-    streak_bytes: u32,
+    /// The send for which the sink waits before it takes the next message.
+    pending: Option<SendOutcome>,
+    /// Whether the sink has sent its Close.
+    is_closing: bool,
+    /// Whether the sink has done the first of two yields; see `WebSocket::must_yield`.
+    has_yielded: bool,
     /// Whether the next flush may leave the write to a later answer.
     has_more_to_answer: bool,
-}
-
-/// The send for which the sink waits before it takes the next message.
-#[derive(Debug, Default)]
-pub(crate) enum PendingSend {
-    #[default]
-    Nothing,
-    Message(SendOutcome),
-    Close(SendOutcome),
 }
 
 impl SinkState {
     #[inline]
     pub(crate) fn note_receive(&mut self, has_more: bool) {
-        self.streak_bytes = 0;
         self.has_more_to_answer = has_more;
-    }
-
-    /// The streak after a message of `bytes`. Small messages count more, so that [`MAX_BATCH`] of them fill it.
-    #[inline]
-    fn streak_with(&self, bytes: usize) -> usize {
-        self.streak_bytes as usize + bytes.max(PAUSE_OUTPUT_BYTES.div_ceil(MAX_BATCH))
     }
 }
 
@@ -104,33 +92,46 @@ impl SinkState {
 impl WebSocket {
     #[inline]
     pub(crate) fn poll_space(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
+        let must_yield = self.must_yield();
+        if let WebSocketState::Open(sink) = &mut self.stage {
+            if std::mem::take(&mut sink.has_yielded) {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            sink.has_yielded = must_yield;
+        }
+        if must_yield {
+            // The budget is empty, so this yields.
+            ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
+        }
         self.poll_sent(cx)
     }
 
     pub(crate) fn start_message(&mut self, message: Message<'_>) -> Result<(), SendError> {
-        let WebSocketState::Open(sink) = &mut self.stage else { return Err(SendError::Closed) };
-        let streak_bytes = sink.streak_with(message.as_bytes().len());
-        let must_yield = streak_bytes > PAUSE_OUTPUT_BYTES;
-        sink.streak_bytes = if must_yield { 0 } else { streak_bytes as u32 };
-        match self.handle.send_for_sink(message, must_yield).transpose() {
-            Some(outcome) => self.wait_for(outcome.map(PendingSend::Message)),
-            None => Ok(()),
-        }
+        let is_refusable = false;
+        let sent = self.handle.send_message(message, is_refusable);
+        self.note_sent(sent, message.as_bytes().len())
     }
 
     pub(crate) fn start_close(&mut self, code: CloseCode, reason: &str) -> Result<(), SendError> {
         self.queue.lock().note_known_end();
-        let outcome = self.handle.write_in_turn(NO_MESSAGE_BYTES, self.closer(code, reason));
-        self.wait_for(outcome.map(PendingSend::Close))
+        if let WebSocketState::Open(sink) = &mut self.stage {
+            sink.is_closing = true;
+        }
+        let sent = self.send_close(code, reason);
+        self.note_sent(sent, reason.len())
     }
 
-    /// Records a send that the next `poll_sent` must wait for, or returns its error. This does not wait itself.
-    pub(crate) fn wait_for(&mut self, started: Result<PendingSend, SendError>) -> Result<(), SendError> {
-        let pending = started.map_err(|error| self.note_error(error))?;
-        let WebSocketState::Open(sink) = &mut self.stage else { return Err(SendError::Closed) };
-        sink.pending = pending;
-        sink.streak_bytes = 0;
+    /// Records a send of `bytes` for the next `poll_sent`, or returns its error. This does not wait itself.
+    #[inline]
+    pub(crate) fn note_sent(&mut self, sent: Sent, bytes: usize) -> Result<(), SendError> {
+        self.count_send(bytes);
+        let outcome = sent.map_err(|error| self.note_error(error))?;
+        if let WebSocketState::Open(sink) = &mut self.stage
+            && outcome.is_some()
+        {
+            sink.pending = outcome;
+        }
         Ok(())
     }
 
@@ -148,8 +149,7 @@ impl WebSocket {
 
     /// Closing a connection that is closed already is no error.
     pub(crate) fn poll_close_with(&mut self, code: CloseCode, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let is_closing = matches!(self.stage, WebSocketState::Open(SinkState { pending: PendingSend::Close(_), .. }));
-        if !is_closing {
+        if !matches!(self.stage, WebSocketState::Open(SinkState { is_closing: true, .. })) {
             ready!(self.poll_sent(cx))?;
             let _ = self.start_close(code, "");
         }
@@ -160,11 +160,9 @@ impl WebSocket {
     #[inline]
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         let WebSocketState::Open(sink) = &mut self.stage else { return Poll::Ready(Ok(())) };
-        let (PendingSend::Message(outcome) | PendingSend::Close(outcome)) = &mut sink.pending else {
-            return Poll::Ready(Ok(()));
-        };
+        let Some(outcome) = &mut sink.pending else { return Poll::Ready(Ok(())) };
         let sent = ready!(Pin::new(outcome).poll(cx)).unwrap_or(Err(SendError::Closed));
-        sink.pending = PendingSend::Nothing;
+        sink.pending = None;
         Poll::Ready(sent.map_err(|error| self.note_error(error)))
     }
 }

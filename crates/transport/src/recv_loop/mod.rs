@@ -30,6 +30,9 @@
 //! - `websocket.rs`: the public `WebSocket`, and its handler `Accepted`.
 //! - `queue.rs`: the queue, and the handler's end of it, `Feeder`. A full queue pauses reading.
 //! - `direct_send.rs`: adds the loop's messages to the output without a command.
+//! - `posted_send.rs`: passes them to the worker from another thread, usually without waiting.
+//! - `last_writes.rs`: writes those messages before the program ends.
+//! - `fair_share.rs`: when a task that sends must let other tasks run.
 //! - `duplex.rs`: `Stream` and `Sink` for a `WebSocket`.
 //! - `task.rs`: the loop's task, and the rule for when a shutdown waits for it.
 //! - `axum_socket.rs`: a `WebSocket` with the methods and messages of axum's.
@@ -38,6 +41,9 @@
 pub(crate) mod axum_socket;
 pub(crate) mod direct_send;
 mod duplex;
+mod fair_share;
+pub(crate) mod last_writes;
+mod posted_send;
 pub(crate) mod queue;
 pub(crate) mod task;
 pub(crate) mod websocket;

@@ -19,6 +19,7 @@ use crate::connection::deadlines::Tick;
 use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
+use crate::recv_loop::fair_share::OverdraftId;
 use crate::recv_loop::task::{CallbackState, SocketUse};
 
 /// How many received messages may wait for the task of a `WebSocket`. The docs of `WebSocket::waiting_messages` and
@@ -106,6 +107,8 @@ pub(crate) struct LoopQueue {
     waker: Option<Waker>,
     /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
     control_frames: Option<u8>,
+    /// The last overdraft in which a task has sent to this connection; see `fair_share.rs`.
+    pub(crate) overdraft: Option<OverdraftId>,
     /// The connection, once it is open. This field and the next two belong to `task.rs`.
     pub(crate) handle: Option<ConnectionHandle>,
     pub(crate) callback: CallbackState,

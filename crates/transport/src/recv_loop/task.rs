@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn a_loop_is_small() {
         assert!(size_of::<LoopTask>() <= 24, "{} bytes", size_of::<LoopTask>());
-        assert!(size_of::<LoopQueue>() <= 120, "{} bytes", size_of::<LoopQueue>());
+        assert!(size_of::<LoopQueue>() <= 128, "{} bytes", size_of::<LoopQueue>());
         assert!(size_of::<WebSocket>() <= 80, "{} bytes", size_of::<WebSocket>());
     }
 }

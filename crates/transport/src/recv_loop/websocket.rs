@@ -9,16 +9,16 @@ use std::task::{Context as TaskContext, Poll, ready};
 
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use tokio::task::coop;
+use tokio::task::{coop, yield_now};
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
 use crate::closed::{Cause, Closed};
-use crate::connection::{ConnectionMut, large_buffers};
+use crate::connection::large_buffers;
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
 use crate::message_stream::MessageStream;
-use crate::recv_loop::direct_send::{NO_MESSAGE_BYTES, replace_buffer};
+use crate::recv_loop::direct_send::{Sent, replace_buffer};
 use crate::recv_loop::duplex::SinkState;
 use crate::recv_loop::queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
 use crate::recv_loop::task::{CallbackState, SocketUse, spawn_loop, watch_for_dormancy};
@@ -140,19 +140,31 @@ impl WebSocket {
     /// first poll, the whole message is still sent. If it was never polled, nothing is sent.
     ///
     /// Messages that you send without another wait in between usually share one write. This method is fastest in the
-    /// loop's own task and in tasks that it has spawned. On another runtime, each call waits for the worker.
+    /// loop's own task and in tasks that it has spawned.
+    ///
+    /// On any thread, a send suspends its task in only two cases. The first is that more than 64 KiB wait for the
+    /// connection. The second is that the task has kept its thread for too long: it has used up tokio's cooperative
+    /// budget, and sends to the same socket again. So one broadcast to any number of sockets runs without a break.
+    ///
+    /// On another thread than the connection's worker, a send returns before the worker has written the message. The
+    /// end of the program waits for that write, including `process::exit`, unless the worker is blocked for 5 s. An
+    /// abort does not wait. On Windows, and while the worker's inbox is half full, such a send waits for the worker.
     ///
     /// # Errors
     /// [`SendError::Closed`] when the connection is closed, [`SendError::Busy`] when the worker's inbox is full.
     pub async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
-        let sent = self.handle.send_directly(message);
-        if let Ok(Some(space)) = sent {
-            return space.await.unwrap_or(Err(SendError::Closed)).map_err(|error| self.note_error(error));
+        let is_refusable = true;
+        let sent = self.handle.send_message(message, is_refusable);
+        if self.must_yield() {
+            yield_now().await;
+            yield_now().await;
         }
-        // This send has not waited. Use up some of tokio's cooperative budget, also after an error, so that a loop that
-        // only sends still lets the worker and other tasks run.
-        coop::consume_budget().await;
-        sent.map(drop).map_err(|error| self.note_error(error))
+        self.count_send(message.as_bytes().len());
+        let sent = match sent {
+            Ok(Some(space)) => space.await.unwrap_or(Err(SendError::Closed)),
+            sent => sent.map(drop),
+        };
+        sent.map_err(|error| self.note_error(error))
     }
 
     /// Call this with each error that a send returns to the application.
@@ -193,23 +205,20 @@ impl WebSocket {
         self.handle.close_always(code, reason);
     }
 
-    /// Returns a function with which the worker closes the connection. It replaces `code` with 1011 if the callback has
-    /// panicked. The worker must decide that: another thread may call this while the panic is still unwinding, before
-    /// it is recorded.
-    pub(crate) fn closer(
-        &self,
-        code: CloseCode,
-        reason: &str,
-    ) -> impl FnOnce(&mut ConnectionMut<'_>) -> Result<(), SendError> + use<> {
+    /// Sends a Close, and writes it. The worker replaces `code` with 1011 if the callback has panicked. It must decide
+    /// that itself: another thread may call this while the panic is still unwinding, before it is recorded.
+    pub(crate) fn send_close(&self, code: CloseCode, reason: &str) -> Sent {
         let queue = self.queue.clone();
         let reason = reason.to_owned();
-        move |connection| {
+        let sent = self.handle.send_control(move |connection| {
             let was_open = connection.check_open();
             let has_panicked = queue.lock().callback == CallbackState::Panicked;
             let code = if has_panicked { CloseCode::INTERNAL_ERROR } else { code };
             connection.close(Cause::Local, code, &reason);
             was_open
-        }
+        });
+        self.handle.inbox.credits().close(self.handle.id);
+        sent
     }
 
     /// Waits until the connection has ended, and returns how. Messages that arrive after this call are dropped.
@@ -268,11 +277,11 @@ impl WebSocket {
 impl Drop for WebSocket {
     fn drop(&mut self) {
         let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::NORMAL };
-        // On another thread, leave the choice of the code to the worker; see `closer`.
-        if self.handle.is_between_turns() {
+        // On another thread, leave the choice of the code to the worker; see `send_close`.
+        if self.handle.inbox.is_between_turns() {
             self.close(code, "");
         } else {
-            let _ = self.handle.write_in_turn(NO_MESSAGE_BYTES, self.closer(code, ""));
+            let _ = self.send_close(code, "");
         }
         self.stop_receiving();
         let mut queue = self.queue.lock();
@@ -295,7 +304,11 @@ where
 {
     fn handle_open(&mut self, cx: &mut Context<'_>) {
         let Some(serve) = self.serve.take() else { return };
-        cx.connection().life.begin_loop();
+        let mut connection = cx.connection();
+        connection.life.begin_loop();
+        if connection.life.is_open() {
+            connection.turn.credits.open(connection.id(), connection.space_bytes());
+        }
         let queue = self.feeder.queue.clone();
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
@@ -339,7 +352,8 @@ where
         self.feeder.check_queue(cx);
     }
 
-    fn handle_close(&mut self, closed: Closed, _: &mut Context<'_>) {
+    fn handle_close(&mut self, closed: Closed, cx: &mut Context<'_>) {
+        cx.turn.state.credits.close(cx.id());
         self.feeder.end(closed);
         watch_for_dormancy(&self.feeder.queue);
     }

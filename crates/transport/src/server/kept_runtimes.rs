@@ -38,6 +38,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::runtime::{self, Handle, RuntimeFlavor};
 use tokio::sync::watch;
 
+use crate::recv_loop::last_writes::wait_for_posted;
 use crate::server::abandon::{TIME_TO_SAVE, abandon};
 use crate::server::running::END_TIME;
 use crate::server::state::ServerState;
@@ -239,6 +240,10 @@ struct ApplicationEnd {
 
 impl Drop for ApplicationEnd {
     fn drop(&mut self) {
+        let server = self.runtimes.state.lock().server.upgrade();
+        if let Some(server) = server {
+            wait_for_posted(server.workers.ids().map(|worker| server.workers.inbox(worker).clone()));
+        }
         let mut state = self.runtimes.state.lock();
         state.applications.retain(|id| *id != self.application.id());
         if self.runtimes.end_if_unused(state) {

@@ -8,6 +8,7 @@
 //! | tells a lost link from a slow reader | `sock_diag` | no | no |
 //! | limits the unsent bytes of a socket | yes | no | no |
 //! | limits the time for an acknowledgement | yes | no | no |
+//! | calls handlers at `process::exit` | yes | yes | no |
 
 mod exit;
 mod input;
@@ -23,6 +24,7 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 
 pub(crate) use wingbeat_base::link::DeliveryProgress;
 
+pub(crate) use self::exit::EXIT_CALLS_HANDLERS;
 pub use self::exit::at_exit;
 pub(crate) use self::input::ReadOutcome;
 pub(crate) use self::memory_limit::{machine_memory, memory_limit};

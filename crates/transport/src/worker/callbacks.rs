@@ -109,7 +109,7 @@ impl Turn {
                     connection.handle_wake();
                 }
             }
-            Command::Run(job) => self.run_job(job),
+            Command::Run(job) | Command::RunAnytime(job) => self.run_job(job),
             Command::RunLater(job) => self.deferred_commands.push_back(Command::Run(job)),
             Command::Mark | Command::Barrier => {}
         }

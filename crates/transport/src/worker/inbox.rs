@@ -13,8 +13,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake};
 
 use parking_lot::Mutex;
@@ -24,6 +24,7 @@ use wingbeat_websocket::CloseCode;
 use crate::budget::{QueueAccount, ServerMemory};
 use crate::connection::SpaceNotifier;
 use crate::connection::life::Recipient;
+use crate::connection::send_credit::SendCredits;
 use crate::handler::Info;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
@@ -72,6 +73,8 @@ pub(crate) enum Command {
     Run(Job),
     /// A job that calls handlers, so it must wait until the current callback has returned.
     RunLater(Job),
+    /// A job that runs no code of the application, so it may also run between two turns, inside a task's `send`.
+    RunAnytime(Job),
     /// A marker in the inbox. `catch_up` executes all commands before it, and then stops.
     Mark,
     /// Once this is among the commands of a turn, the worker executes those before it however long they take.
@@ -194,6 +197,15 @@ fn post_to_own_worker(command: Command) {
 #[derive(Clone, Debug)]
 pub(crate) struct Inbox(Arc<InboxState>);
 
+/// Does not keep the memory of an inbox whose server is gone.
+pub(crate) struct WeakInbox(Weak<InboxState>);
+
+impl WeakInbox {
+    pub(crate) fn upgrade(&self) -> Option<Inbox> {
+        self.0.upgrade().map(Inbox)
+    }
+}
+
 #[derive(Debug)]
 struct InboxState {
     sender: mpsc::UnboundedSender<PostedCommand>,
@@ -202,6 +214,7 @@ struct InboxState {
     large: QueueAccount,
     waiting: AtomicUsize,
     max_waiting: usize,
+    credits: Arc<SendCredits>,
     tasks: Arc<TaskCounts>,
     http: HttpCount,
     observed: Arc<WorkerStatus>,
@@ -238,6 +251,7 @@ impl Inbox {
             large: memory.queue(),
             waiting: AtomicUsize::new(0),
             max_waiting,
+            credits: Arc::default(),
             tasks: Arc::default(),
             http: HttpCount::default(),
             observed: Arc::default(),
@@ -253,6 +267,14 @@ impl Inbox {
     /// The number of commands in the inbox.
     pub(crate) fn waiting(&self) -> usize {
         self.0.waiting.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakInbox {
+        WeakInbox(Arc::downgrade(&self.0))
+    }
+
+    pub(crate) fn credits(&self) -> &Arc<SendCredits> {
+        &self.0.credits
     }
 
     pub(crate) fn tasks(&self) -> &Arc<TaskCounts> {
@@ -291,7 +313,7 @@ impl Inbox {
     }
 
     /// Whether the caller runs in a turn of this inbox's worker.
-    fn is_current(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         CURRENT_INBOX.get() == self.identity()
     }
 }
@@ -303,6 +325,7 @@ impl Inbox {
 /// | `post`              | overtakes the inbox          | fails with `Busy`               |
 /// | `post_even_if_full` | overtakes the inbox          | succeeds                        |
 /// | `post_in_order`     | runs after the inbox         | fails if `is_refusable` is set  |
+/// | `post_anytime_job`  | runs after the inbox         | succeeds                        |
 /// | `post_always`       | goes to the inbox            | succeeds                        |
 impl Inbox {
     /// Posts a command, unless the inbox is full. This is the usual way.
@@ -342,6 +365,14 @@ impl Inbox {
             return Err(SendError::Busy);
         }
         self.enqueue(Command::Run(job), bytes)
+    }
+
+    /// As [`post_in_order`](Self::post_in_order), for the job of a [`Command::RunAnytime`].
+    pub(crate) fn post_anytime_job(&self, job: Job, bytes: usize) -> Result<(), SendError> {
+        if self.is_current() {
+            return self.run_after_inbox(job, bytes);
+        }
+        self.enqueue(Command::RunAnytime(job), bytes)
     }
 
     /// Adds a command to the inbox, even if it is full. Use this only for commands that must not be lost and whose
@@ -393,6 +424,11 @@ impl Inbox {
         }
     }
 
+    /// Whether senders that can wait should do so, to leave space for those that would be refused.
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.waiting() >= self.0.max_waiting / 2 || self.0.small.bytes() >= self.0.small.max_bytes() / 2
+    }
+
     /// Whether the inbox refuses a job with messages of this size, such as a broadcast.
     fn is_full_for(&self, message_bytes: usize) -> bool {
         self.waiting() >= self.0.max_waiting || self.0.account(COMMAND_BYTES + message_bytes).is_full()
@@ -401,7 +437,7 @@ impl Inbox {
     /// As `is_full_for`, but the account may grow to twice its size. `post` uses this limit, so that a flood of
     /// broadcasts does not keep out the reply to an unrelated client.
     #[inline]
-    fn is_overfull_for(&self, message_bytes: usize) -> bool {
+    pub(crate) fn is_overfull_for(&self, message_bytes: usize) -> bool {
         let account = self.0.account(COMMAND_BYTES + message_bytes);
         self.waiting() >= self.0.max_waiting || (account.is_full() && account.bytes() / 2 >= account.max_bytes())
     }
@@ -494,6 +530,18 @@ impl Turn {
             self.apply(command);
         }
         true
+    }
+
+    /// Executes the commands in the inbox when a task exits the process. It leaves out the jobs that may use anything,
+    /// such as a lock which that task holds, and does not even drop them.
+    pub(crate) fn apply_last_commands(&mut self) {
+        for _ in 0..self.inbox.taken.len() + self.inbox.state.waiting.load(Ordering::Relaxed) {
+            match self.inbox.take() {
+                Some(job @ Command::Run(_)) => std::mem::forget(job),
+                Some(command) => self.apply(command),
+                None => break,
+            }
+        }
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub(crate) mod log;
 mod server;
 pub(crate) mod wire;
+pub(crate) mod wrapping;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};

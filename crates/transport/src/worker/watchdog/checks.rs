@@ -22,7 +22,7 @@ const MAX_IDLE_CHECKS: u32 = 50;
 const BLOCKING_CHECKS: u32 = 3;
 /// A worker is stuck if it stays in one `WorkerActivity`, such as one callback, for this time. The callbacks for all
 /// messages of one read count as one.
-const STUCK: Duration = Duration::from_secs(5);
+pub(crate) const STUCK: Duration = Duration::from_secs(5);
 
 /// Starts the watchdog thread, and returns a [`Watchdog`] for each of the `workers`. If the thread cannot start, the
 /// server runs on, but does not report the code that blocks a worker.
@@ -104,10 +104,11 @@ fn report(finding: Finding, workers: &Workers, id: WorkerId) {
         // Post an empty job. If the tasks are short, the worker runs the job between them, and that turn counts as
         // progress.
         Finding::InTasks => {
-            let _ = workers.run_always(id, |_| {});
+            let _ = workers.inbox(id).post_anytime_job(Box::new(|_| {}), 0);
         }
         Finding::TaskWasSlow(doing, spent) => {
-            let _ = workers.run_always(id, move |turn| turn.note_slow(Some(Suspect { doing, blocks: true }), spent));
+            let warn = move |turn: &mut Turn| turn.note_slow(Some(Suspect { doing, blocks: true }), spent);
+            let _ = workers.inbox(id).post_anytime_job(Box::new(warn), 0);
         }
         Finding::Stuck(doing) => tracing::error!(
             worker = id.index(),
