@@ -50,6 +50,16 @@ impl Comparison {
         Ok(Self { programs, judge: loops::goals, markdown: markdown::print_channels, ..raw }.with_lean_peers())
     }
 
+    /// Compares one program that broadcasts over a `Mutex` of sinks, on Wingbeat and on axum.
+    pub(super) fn sinks(suite: &Suite) -> io::Result<Self> {
+        let ours = Program::new(Kind::Ours, OURS, programs::build("sinks", &["wingbeat-bench/servers"])?);
+        let axum = Program { kind: Kind::Peer, ..ours.with("axum", &["--axum"]) };
+        let mut programs = vec![ours, axum];
+        programs.extend(programs::baseline(suite, "sinks").filter(|program| program.path.exists()));
+        let cells = loops::broadcast_cells(suite.duration);
+        Ok(Self { name: "sinks", programs, cells, judge: loops::goals, markdown: markdown::print_channels })
+    }
+
     /// Compares servers with channels: the floor, the reference app, and servers from the command line.
     pub(super) fn channels(name: &'static str, suite: &Suite, cells: Vec<Cell>) -> io::Result<Self> {
         let mut programs = vec![Program::new(Kind::Ours, OURS, programs::reference_app(suite)?)];

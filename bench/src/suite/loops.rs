@@ -1,17 +1,31 @@
-//! An echo in a loop of `recv` and `send`, compared with our callback and with the loops of other crates.
+//! An echo in a loop of `recv` and `send`, compared with our callback and with the loops of other crates. Also a
+//! broadcast over a `Mutex` of sinks, compared with the same program on axum.
 
 use std::time::Duration;
 
 use super::cells::{Cell, Criteria, Outcome};
 use super::measurements::CellResult;
 use super::programs::{Kind, Program};
-use super::raw::{name, raw_echo};
+use super::raw::{name, raw_echo, raw_fanout};
 use super::verdict::Goal;
+use crate::load::fanout::FanoutLoad;
 use crate::load::payload::Payload;
 
 /// Message size, connections and window.
 const CELLS: [(usize, usize, usize); 5] =
     [(128, 1, 1), (128, 100, 1), (128, 100, 16), (16_384, 100, 1), (1 << 20, 4, 1)];
+
+/// The clients of a broadcast.
+const SINKS: usize = 300;
+
+pub(super) fn broadcast_cells(duration: Duration) -> Vec<Cell> {
+    let cell = |sender| {
+        let load = FanoutLoad { publish_path: format!("/{sender}"), ..raw_fanout(128, SINKS, 1, duration) };
+        Cell::new(format!("{SINKS} sinks, from a {sender}"), move |target| load.run(target).map(Outcome::Load))
+            .with_criteria(Criteria { has_peers: true, ..Criteria::default() })
+    };
+    ["callback", "task"].map(cell).into()
+}
 
 pub(super) fn cells(duration: Duration) -> Vec<Cell> {
     let cell = |(size, connections, window)| {
@@ -36,7 +50,12 @@ pub(super) fn styles(program: &Program) -> Vec<Program> {
                 beside("callback", &[]),
             ]
         }
-        (Kind::Baseline, _) => vec![beside("old loop", &["--lane", "loop"]), beside("old callback", &[])],
+        (Kind::Baseline, _) => vec![
+            beside("old loop", &["--lane", "loop"]),
+            beside("old split", &["--lane", "split"]),
+            beside("old AxumSocket", &["--lane", "axum-socket"]),
+            beside("old callback", &[]),
+        ],
         (Kind::Peer, name @ ("axum" | "tungstenite")) => {
             vec![program.with(name, &["--plain"]), program.with(format!("{name} feed"), &[])]
         }
@@ -49,9 +68,13 @@ pub(super) fn goals(measured: &[CellResult]) -> Vec<Goal> {
     let mut goals = Vec::new();
     for cell in measured {
         let server = |name| cell.servers.iter().find(|result| result.server == name);
-        let is_batch = cell.cell.ends_with(" x 16");
-        let limits: &[_] =
-            if is_batch { &[("loop", "axum", 1.0 / 3.0), ("loop", "callback", 2.0)] } else { &[("loop", "axum", 1.0)] };
+        let limits: &[_] = if cell.cell.contains("sinks") {
+            &[("wingbeat", "axum", 1.5)]
+        } else if cell.cell.ends_with(" x 16") {
+            &[("loop", "axum", 1.0 / 3.0), ("loop", "callback", 2.0)]
+        } else {
+            &[("loop", "axum", 1.0)]
+        };
         goals.extend(limits.iter().chain(&[("AxumSocket", "loop", 1.15)]).filter_map(|&(ours, other, most)| {
             let ratio = cell.ratio(server(ours)?, server(other)?, |round| round.cpu_ns)?;
             let what = format!("{}: {ours} takes at most {most:.2} of the CPU of {other}", cell.cell);

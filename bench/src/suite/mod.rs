@@ -39,8 +39,10 @@ use crate::process::raise_open_files;
 /// A benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
-    /// Echoed messages, without channels: with callbacks, and in a loop.
+    /// Echoed messages, without channels, with callbacks.
     Echo,
+    /// Programs as people write them for axum: an echo in a loop, and a broadcast over a `Mutex` of sinks.
+    Loops,
     /// Memory per idle connection.
     Idle,
     /// Ten times the load that fits into the server's memory: finished work, peak memory, and the delay of other clients.
@@ -134,8 +136,11 @@ impl Suite {
         match name {
             Name::Echo => {
                 let callbacks = Comparison::raw("echo", self, raw::echo(self.duration))?.with_lean_peers();
-                let has_succeeded = callbacks.judged_by(verdict::echo).run(self, placement)?;
-                Ok(Comparison::loops(self)?.run(self, placement)? && has_succeeded)
+                callbacks.judged_by(verdict::echo).run(self, placement)
+            }
+            Name::Loops => {
+                let has_succeeded = Comparison::loops(self)?.run(self, placement)?;
+                Ok(Comparison::sinks(self)?.run(self, placement)? && has_succeeded)
             }
             Name::Idle => {
                 let comparison = Comparison::raw("idle", self, raw::idle())?;
