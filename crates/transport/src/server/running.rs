@@ -167,6 +167,9 @@ impl Running {
     /// that they have started with `tokio::spawn`, keep working after this drain, until your own runtime ends. If
     /// Wingbeat listens, they end with the drain.
     ///
+    /// The drain closes quiet connections at once. So if your callbacks say goodbye in a shutdown of your own, let
+    /// `trigger` cancel your token, and then await them with a timeout. Otherwise their last sends fail.
+    ///
     /// ```no_run
     /// use tokio::{net::TcpListener, sync::oneshot};
     /// use wingbeat_transport::{Drain, Server};

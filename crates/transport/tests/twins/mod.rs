@@ -2,6 +2,7 @@
 //! the differences that the manual lists.
 
 mod app;
+mod differences;
 mod on_axum;
 mod on_wingbeat;
 
