@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use crate::on_wingbeat::manual_drain;
-use crate::plan::{Answer, CHANNEL, CROWD_MEMORY_BYTES, End, Leaving, Plan, Reading, SMALL, Shape, StreamKind};
+use crate::plan::{
+    Answer, CHANNEL, CROWD_MEMORY_BYTES, Elsewhere, End, GOODBYE_TIME, Leaving, Plan, Reading, SMALL, Shape, StreamKind,
+};
 use crate::run::{HORIZON, KILL_TIME, Outcome};
-use crate::session::{Output, Record, Session};
+use crate::session::{GOODBYE_CODE, Output, Record, Session};
 use crate::{PAGE, millis, seconds};
 
 /// What axum's twin does less than this before a cut or a stop need not happen on Wingbeat.
@@ -23,6 +25,8 @@ pub(crate) fn find_faults(plan: &Plan, axum: &Outcome, ours: &Outcome) -> Vec<St
         Case::check_kept,
         Case::check_limit,
         Case::check_close,
+        Case::check_goodbye,
+        Case::check_suspension,
         Case::check_drops,
     ] {
         let cases = axum.records.iter().zip(&ours.records).map(|(axum, ours)| Case { plan, axum, ours });
@@ -43,9 +47,11 @@ pub(crate) fn find_faults(plan: &Plan, axum: &Outcome, ours: &Outcome) -> Vec<St
     faults
 }
 
+/// When the drain begins at the latest.
 fn drain_time(plan: &Plan) -> Option<Duration> {
     match plan.end {
         End::Signal(at) | End::OwnFuture(at) => Some(at),
+        End::OwnShutdown(at) => Some(at + GOODBYE_TIME),
         End::Never | End::Return(_) => None,
     }
 }
@@ -81,6 +87,12 @@ impl Case<'_> {
     }
 
     fn check_delivered(&self) -> Option<String> {
+        // Two tasks share the sink, in any order. A slow reader never gets what comes after a few large echoes.
+        let Plan { callback, clients, .. } = self.plan;
+        let has_two_senders = callback.shape == Shape::SharedSinks && callback.events > 0;
+        if has_two_senders && clients.reading == Reading::Slow && self.echoes_much() {
+            return None;
+        }
         let is_delivered = |output: &Output| self.ours.delivered.iter().any(|(ours, _)| ours == output);
         let in_time = self.axum.delivered.iter().filter(|(_, at)| *at <= self.delivery_deadline());
         let expected = in_time.map(|(output, _)| *output).filter(|output| self.must_deliver(*output));
@@ -96,7 +108,7 @@ impl Case<'_> {
         let stop = if let End::Return(at) = self.plan.end { Some(at) } else { drain_time(self.plan) };
         let has_left = has_cause(self.ours.left_at) && self.ours.end.is_some_and(|(_, code)| code != 1013);
         let is_kept = self.axum.end.is_none_or(|(axum_at, _)| axum_at > at + seconds(1));
-        let is_fault = is_kept && at <= HORIZON && !has_left && !has_cause(stop);
+        let is_fault = is_kept && at <= HORIZON && !has_left && !has_cause(stop) && !has_cause(self.ours.closed_at);
         is_fault.then(|| format!("the client is not kept ({})", self.describe_end()))
     }
 
@@ -105,8 +117,8 @@ impl Case<'_> {
         let Plan { callback, clients, is_observed, .. } = self.plan;
         let before = drain_time(self.plan)? - MARGIN;
         let receives = !matches!(callback.shape, Shape::Feed | Shape::FirstMessage) && callback.start < before;
-        let is_tried =
-            *is_observed && receives && clients.leaving == Leaving::Silence && clients.message_bytes == SMALL;
+        let stays = clients.leaving == Leaving::Silence && self.plan.goodbye_time().is_none();
+        let is_tried = *is_observed && receives && stays && clients.message_bytes == SMALL;
         let arrived = self.ours.written.iter().filter(|at| **at <= before).count();
         // The loop has taken one more message than it has stored.
         let unread = arrived.saturating_sub(self.ours.stored.len() + 1);
@@ -130,6 +142,27 @@ impl Case<'_> {
         is_late.then(|| format!("the feed has not answered the Close by {due:?} ({})", self.describe_end()))
     }
 
+    /// A client that gets the program's own close code on axum must get it on Wingbeat.
+    fn check_goodbye(&self) -> Option<String> {
+        let is_expected = self.must_deliver(Output::Goodbye)
+            && self.axum.end.is_some_and(|(at, code)| code == GOODBYE_CODE && at <= self.delivery_deadline());
+        let has_come = self.ours.end.is_some_and(|(_, code)| code == GOODBYE_CODE);
+        (is_expected && !has_come).then(|| format!("the program's Close is lost ({})", self.describe_end()))
+    }
+
+    /// A program whose sends never suspend on axum may hold any lock across them.
+    fn check_suspension(&self) -> Option<String> {
+        let Plan { callback, clients, .. } = self.plan;
+        let at = self.ours.suspended_at.filter(|at| *at <= self.deadline())?;
+        let event_bytes = clients.count * callback.events as usize * callback.event_bytes;
+        let bursts = callback.event_interval.is_zero() && event_bytes > 64 << 10;
+        let posts_much = callback.elsewhere != Elsewhere::Nothing && (self.echoes_much() || bursts);
+        let is_fault = self.axum.suspended_at.is_none()
+            && self.buffered_by_axum() == 0
+            && !is_excepted("you send on another thread than the connection's", posts_much);
+        is_fault.then(|| format!("a send has suspended at {at:?}"))
+    }
+
     fn check_drops(&self) -> Option<String> {
         let undropped = self.ours.undropped;
         (undropped > self.axum.undropped).then(|| format!("{undropped} destructors have not run"))
@@ -139,7 +172,7 @@ impl Case<'_> {
     fn deadline(&self) -> Duration {
         match self.plan.end {
             End::Never => HORIZON,
-            End::Signal(at) | End::OwnFuture(at) => at + manual_drain().within / 2 - MARGIN,
+            End::Signal(at) | End::OwnFuture(at) | End::OwnShutdown(at) => at + manual_drain().within / 2 - MARGIN,
             End::Return(at) => at - MARGIN,
         }
     }
@@ -154,7 +187,8 @@ impl Case<'_> {
     /// How many messages Wingbeat must store.
     fn expected_messages(&self) -> usize {
         let count_until = |times: &[Duration], until| times.iter().filter(|at| **at <= until).count();
-        let stored = count_until(&self.axum.stored, self.deadline()).saturating_sub(self.buffered_by_axum());
+        let until = self.plan.goodbye_time().map_or(self.deadline(), |at| self.deadline().min(at - MARGIN));
+        let stored = count_until(&self.axum.stored, until).saturating_sub(self.buffered_by_axum());
         let Some(drain_at) = drain_time(self.plan) else { return stored };
         let before = drain_at - MARGIN;
         let first_recv = self.plan.callback.start;
@@ -179,19 +213,28 @@ impl Case<'_> {
                     && !self.is_slow_last(number)
             }
             Output::Event(number) => {
-                let ends = [self.ours.left_at, self.axum.left_at, drain_time(self.plan)];
-                let due = Session::event_time(self.plan, number) + MARGIN;
-                let is_after_end = ends.into_iter().flatten().any(|end| due > end);
-                !is_excepted("you send after the client's Close, and do not receive", is_after_end)
+                let due = Session::event_time(self.plan, number);
+                self.plan.goodbye_time().is_none_or(|goodbye| due + MARGIN <= goodbye) && self.is_before_end(due)
             }
+            Output::Goodbye => self.axum.closed_at.is_some_and(|at| self.is_before_end(at)),
         }
+    }
+
+    /// Whether a message that the callback sends by itself at `due` comes before the client leaves, or a drain begins.
+    fn is_before_end(&self, due: Duration) -> bool {
+        let ends = [self.ours.left_at, self.axum.left_at, drain_time(self.plan)];
+        let is_after_end = ends.into_iter().flatten().any(|end| due + MARGIN > end);
+        !is_excepted("you send after the client's Close, and do not receive", is_after_end)
+    }
+
+    fn echoes_much(&self) -> bool {
+        self.plan.callback.answer == Answer::Echo && self.plan.clients.message_bytes > SMALL
     }
 
     /// How many echoes axum's twin may be ahead, only because its sends have not had to wait for the client yet.
     fn buffered_by_axum(&self) -> usize {
-        let Plan { callback, clients, stream, .. } = self.plan;
-        let fills_buffers = callback.answer == Answer::Echo && clients.message_bytes > SMALL;
-        let is_behind = fills_buffers && clients.reading != Reading::Fast && *stream == StreamKind::Http2;
+        let Plan { clients, stream, .. } = self.plan;
+        let is_behind = self.echoes_much() && clients.reading != Reading::Fast && *stream == StreamKind::Http2;
         if is_excepted("a client stops reading", is_behind) { 4 } else { 0 }
     }
 

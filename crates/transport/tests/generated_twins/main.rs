@@ -1,8 +1,9 @@
 //! One program runs on axum's WebSockets and on Wingbeat's, and follows a plan that a seed chooses. axum is the judge:
 //! Wingbeat may do worse only where a row of `coming-from-axum.md` says so.
 //!
-//! Server and clients share one thread and its paused clock, and talk over real sockets. This is a program of its own,
-//! because some plans send it a signal. `TWINS_SEED=n` runs only the plan with this seed.
+//! Server and clients share one thread and its paused clock, and talk over real sockets. Other threads take turns with
+//! that one; see `threads.rs`. This is a program of its own, because some plans send it a signal.
+//! `TWINS_SEED=n` runs only the plan with this seed.
 #![cfg(target_os = "linux")]
 
 mod client;
@@ -12,6 +13,9 @@ mod on_wingbeat;
 mod plan;
 mod run;
 mod session;
+mod threads;
+#[path = "../support/wrapping.rs"]
+mod wrapping;
 
 use std::ops::Range;
 use std::panic::catch_unwind;
@@ -21,7 +25,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use wingbeat_testkit::link::Link;
 
-use self::plan::{Answer, Callback, Clients, End, Leaving, Plan, Reading, Shape, StreamKind, Work};
+use self::plan::{Answer, Callback, Clients, Elsewhere, End, Leaving, Plan, Reading, Shape, StreamKind, Work};
 
 const PAGE: &str = include_str!("../../../../docs/guide/coming-from-axum.md");
 
@@ -148,6 +152,34 @@ fn a_stuck_select_ends_before_docker_kills_the_process() {
     for end in [End::Signal(seconds(1)), End::OwnFuture(seconds(1)), End::Return(seconds(1))] {
         let callback = Callback { shape: Shape::Select, answer: Answer::Echo, ..Callback::default() };
         follow(Plan { callback, end, ..Plan::default() });
+    }
+}
+
+#[test]
+fn a_long_feed_through_shared_sinks_never_suspends() {
+    for elsewhere in [Elsewhere::Nothing, Elsewhere::SpawnedTasks] {
+        let events = plan::LONG_FEED;
+        follow(Plan {
+            callback: Callback { shape: Shape::SharedSinks, events, elsewhere, ..Callback::default() },
+            clients: Clients { count: 3, ..Clients::default() },
+            end: End::Return(seconds(40)),
+            ..Plan::default()
+        });
+    }
+}
+
+#[test]
+fn a_shutdown_of_the_programs_own_keeps_the_running_answer_and_the_goodbye() {
+    for stream in STREAMS {
+        for elsewhere in [Elsewhere::Nothing, Elsewhere::Callback] {
+            follow(Plan {
+                callback: Callback { work: Work::Slow(millis(3_500)), elsewhere, ..Callback::default() },
+                clients: Clients { messages: 1, ..Clients::default() },
+                stream,
+                end: End::OwnShutdown(seconds(2)),
+                ..Plan::default()
+            });
+        }
     }
 }
 

@@ -19,9 +19,10 @@ pub(crate) fn run(plan: Plan) -> Outcome {
     let unfinished = runtime.block_on(async {
         let run = Run::new(plan);
         let sessions = run.sessions.clone();
+        let members = program::Members::default();
         let handler = async move |upgrade: WebSocketUpgrade, Path(index): Path<usize>| {
             let session = sessions[index].clone();
-            upgrade.on_upgrade(|socket| program::callback(socket, session))
+            upgrade.on_upgrade(|socket| program::callback(socket, session, members))
         };
         let stop = run.stop_time();
         run.serve(Router::new().route("/{index}", any(handler)), stop, Duration::ZERO).await

@@ -34,9 +34,9 @@ const EXTRA_TIME: Duration = seconds(20);
 /// A signal reaches all servers of the process, so only one at a time may wait for it.
 static SIGNAL: Mutex<()> = Mutex::new(());
 
-/// The drain of the manual's first example.
+/// The drain of the manual's setup.
 pub(crate) fn manual_drain() -> Drain {
-    let setup = PAGE.split("```").nth(1).expect("an example");
+    let setup = PAGE.split("```").find(|part| part.contains("drain_at_signal(")).expect("an example");
     let Some((_, time)) = setup.split_once("with_within(Duration::from_secs(") else { return Drain::default() };
     let (count, _) = time.split_once(')').expect("a call");
     Drain::default().with_within(seconds(count.parse().expect("a number")))
@@ -57,9 +57,10 @@ pub(crate) fn run(plan: Plan) -> Outcome {
         }
         let (mounted, running) = server.into_service().expect("a worker");
         let recorder = limits.clone();
+        let members = program::Members::default();
         let handler = async move |upgrade: WebSocketUpgrade, Path(index): Path<usize>| {
             let session = recorder.sessions.get().expect("the run has begun")[index].clone();
-            upgrade.on_upgrade_axum(|socket| program::callback(socket, session))
+            upgrade.on_upgrade_axum(|socket| program::callback(socket, session, members))
         };
         // The router belongs to this runtime, as in an application. On the worker, it would keep the worker running.
         let router = Arc::new(mounted.attach(Router::new().route("/{index}", any(handler))));
@@ -90,7 +91,7 @@ async fn serve(plan: Plan, router: Weak<Router>, running: Running, limits: &Limi
             tokio::spawn(send_signal(run.stop_time()));
             running.drain_at_signal(manual_drain()).expect("a handler for signals").boxed()
         }
-        End::OwnFuture(_) => running.drain_at(run.stop_time(), manual_drain()).boxed(),
+        End::OwnFuture(_) | End::OwnShutdown(_) => running.drain_at(run.stop_time(), manual_drain()).boxed(),
         End::Never | End::Return(_) => run.stop_time(),
     };
     run.serve(Router::new().fallback(forward), stop, EXTRA_TIME).await

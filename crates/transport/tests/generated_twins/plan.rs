@@ -19,6 +19,12 @@ pub(crate) const CROWD_MEMORY_BYTES: usize = 16 << 20;
 /// So many answers can wait between the halves of a split socket.
 pub(crate) const CHANNEL: usize = 4;
 
+/// So many events are more than tokio's budget lets a task send in one go.
+pub(crate) const LONG_FEED: u32 = 300;
+
+/// How long a program with a shutdown of its own waits for its callbacks, before it begins the drain.
+pub(crate) const GOODBYE_TIME: Duration = seconds(3);
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) callback: Callback,
@@ -42,6 +48,18 @@ pub(crate) struct Callback {
     pub(crate) events: u32,
     pub(crate) event_bytes: usize,
     pub(crate) event_interval: Duration,
+    /// When the callback says goodbye and closes, as at the end of a game.
+    pub(crate) goodbye_at: Option<Duration>,
+    pub(crate) elsewhere: Elsewhere,
+}
+
+/// What runs on other threads than that of the connection's worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Elsewhere {
+    Nothing,
+    Callback,
+    SpawnedTasks,
+    Everything,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +71,8 @@ pub(crate) enum Shape {
     Join,
     Feed,
     FirstMessage,
+    /// The sink is in a map that all connections share. One task sends the events to all.
+    SharedSinks,
 }
 
 /// How long it takes to store a message.
@@ -120,6 +140,8 @@ pub(crate) enum End {
     Signal(Duration),
     /// A future of the application begins the drain.
     OwnFuture(Duration),
+    /// The trigger of the drain cancels the program's token, and waits for the callbacks to say goodbye.
+    OwnShutdown(Duration),
     /// `main` returns without a drain.
     Return(Duration),
 }
@@ -128,29 +150,46 @@ impl Plan {
     pub(crate) fn of_seed(seed: u64) -> Self {
         let random = &mut Rng::with_seed(seed);
         let clients = Clients::generate(random);
-        let callback = Callback::generate(random, clients.messages);
+        let callback = Callback::generate(random, &clients);
         let at = one_of(random, [millis(250), millis(1_250), millis(4_250), millis(40_250)]);
-        let end = one_of(random, [End::Never, End::Never, End::Signal(at), End::OwnFuture(at), End::Return(at)]);
+        let stops = [End::Signal(at), End::OwnFuture(at), End::OwnShutdown(at), End::Return(at)];
+        let end = if random.u8(..3) == 0 { End::Never } else { one_of(random, stops) };
         Self { callback, clients, stream: one_of(random, crate::STREAMS), end, is_observed: random.bool() }
+    }
+
+    /// From when on the callback wants to say goodbye.
+    pub(crate) fn goodbye_time(&self) -> Option<Duration> {
+        let cancelled_at = if let End::OwnShutdown(at) = self.end { Some(at) } else { None };
+        cancelled_at.into_iter().chain(self.callback.goodbye_at).min()
     }
 }
 
 impl Callback {
-    fn generate(random: &mut Rng, messages: u32) -> Self {
+    fn generate(random: &mut Rng, clients: &Clients) -> Self {
         use Shape::*;
         let slow = Work::Slow(one_of(random, [millis(40), millis(300), seconds(2)]));
         let time = one_of(random, [seconds(3), seconds(20), seconds(90)]);
-        let stalled = Work::Stalled { at: random.u32(..=messages.saturating_sub(1)), time };
+        let stalled = Work::Stalled { at: random.u32(..=clients.messages.saturating_sub(1)), time };
+        let shapes = [Plain, Plain, Select, SpawnedSender, SpawnedReceiver, Join, Feed, FirstMessage, SharedSinks];
+        // A crowd is what shares state.
+        let shape = if clients.count > 1 && random.u8(..3) == 0 { SharedSinks } else { one_of(random, shapes) };
+        let events = one_of(random, [0, 20, LONG_FEED]);
+        // A crowd gets only small events in a long feed, so that its plans stay cheap.
+        let large_event = if clients.count > 1 && events == LONG_FEED { SMALL } else { 10_000 };
+        let goodbye_at = one_of(random, [millis(750), millis(5_750), millis(35_750)]);
+        let elsewhere = one_of(random, [Elsewhere::Callback, Elsewhere::SpawnedTasks, Elsewhere::Everything]);
         Self {
             greets: random.bool(),
             start: one_of(random, [Duration::ZERO, Duration::ZERO, millis(200), seconds(3), seconds(20)]),
-            shape: one_of(random, [Plain, Plain, Select, SpawnedSender, SpawnedReceiver, Join, Feed, FirstMessage]),
+            shape,
             work: one_of(random, [Work::Fast, slow, stalled]),
             answer: one_of(random, [Answer::Nothing, Answer::Short, Answer::Short, Answer::Echo]),
             leaves_at_failed_send: random.u8(..4) > 0,
-            events: one_of(random, [0, 20]),
-            event_bytes: one_of(random, [SMALL, 10_000]),
-            event_interval: one_of(random, [millis(110), millis(3_100)]),
+            events,
+            event_bytes: one_of(random, [SMALL, large_event]),
+            event_interval: one_of(random, [Duration::ZERO, millis(110), millis(110), millis(3_100)]),
+            goodbye_at: (random.u8(..4) == 0).then_some(goodbye_at),
+            elsewhere: if random.bool() { elsewhere } else { Elsewhere::Nothing },
         }
     }
 
@@ -197,6 +236,8 @@ impl Default for Callback {
             events: 0,
             event_bytes: SMALL,
             event_interval: millis(110),
+            goodbye_at: None,
+            elsewhere: Elsewhere::Nothing,
         }
     }
 }
@@ -233,6 +274,9 @@ impl fmt::Display for Plan {
             End::Never => write!(f, "The program does not stop."),
             End::Signal(at) => write!(f, "A signal comes at {at:?}."),
             End::OwnFuture(at) => write!(f, "The program's own future begins a drain at {at:?}."),
+            End::OwnShutdown(at) => {
+                write!(f, "The program cancels its token at {at:?}, awaits its callbacks, and drains.")
+            }
             End::Return(at) => write!(f, "The program returns at {at:?}, without a drain."),
         }
     }
@@ -250,6 +294,7 @@ impl fmt::Display for Callback {
             Shape::Join => "receives and sends in a `join!`",
             Shape::Feed => "never receives",
             Shape::FirstMessage => "receives only a first message",
+            Shape::SharedSinks => "receives, and sends through a map of all sinks",
         };
         write!(f, "The callback {greets}waits {start:?}, and {shape}. ")?;
         match self.work {
@@ -267,7 +312,15 @@ impl fmt::Display for Callback {
         if self.shape != Shape::Plain && *events > 0 {
             write!(f, " It sends {events} events of {event_bytes} bytes, one each {event_interval:?}.")?;
         }
-        Ok(())
+        if let Some(at) = self.goodbye_at {
+            write!(f, " It says goodbye and closes at {at:?}.")?;
+        }
+        match self.elsewhere {
+            Elsewhere::Nothing => Ok(()),
+            Elsewhere::Callback => write!(f, " It runs on other threads."),
+            Elsewhere::SpawnedTasks => write!(f, " Its tasks run on other threads."),
+            Elsewhere::Everything => write!(f, " It and its tasks run on other threads."),
+        }
     }
 }
 

@@ -1,23 +1,22 @@
 //! What both twins do around their server: the listener, the clients, the clock and the end.
 
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::serve::{Listener, ListenerExt};
+use axum::serve::ListenerExt;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::io::Join;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use wingbeat_testkit::link::Link;
 
-use crate::plan::{End, Plan, StreamKind};
+use crate::plan::{End, GOODBYE_TIME, Plan, StreamKind};
 use crate::session::{Record, Session};
+use crate::wrapping::Wrapping;
 use crate::{client, seconds};
 
 /// How long a program that does not stop is watched. That is longer than Wingbeat waits for a silent client.
@@ -60,8 +59,11 @@ impl Run {
         let listener = socket.listen(128).expect("it listens");
         let addr = listener.local_addr().expect("bound");
         let start = Instant::now();
-        let session =
-            |_| Session { plan, start, link: Link::connect(addr).expect("it listens"), record: Arc::default() };
+        let token = watch::Sender::new(false);
+        let session = |index| {
+            let link = Link::connect(addr).expect("it listens");
+            Session { plan, index, start, token: token.clone(), link, record: Arc::default() }
+        };
         Self { plan, listener, sessions: (0..plan.clients.count).map(session).collect() }
     }
 
@@ -73,6 +75,13 @@ impl Run {
             End::Signal(at) | End::OwnFuture(at) | End::Return(at) => {
                 async move { session.wait_until(at).await }.boxed()
             }
+            End::OwnShutdown(at) => async move {
+                session.wait_until(at).await;
+                session.token.send_replace(true);
+                let _ = timeout(GOODBYE_TIME, session.token.closed()).await;
+                session.link.activity.notify_one();
+            }
+            .boxed(),
         }
     }
 
@@ -98,6 +107,7 @@ impl Run {
         let until = match plan.end {
             End::Never => HORIZON + extra_time,
             End::Signal(at) | End::OwnFuture(at) => at + KILL_TIME,
+            End::OwnShutdown(at) => at + GOODBYE_TIME + KILL_TIME,
             End::Return(at) => at,
         };
         sessions[0].wait_until(until).await;
@@ -113,24 +123,5 @@ impl Unfinished {
             records: self.records.iter().map(|record| record.lock().clone()).collect(),
             stopped_at: self.stopped_at,
         }
-    }
-}
-
-/// Hides the type of each socket, as a listener with TLS does.
-struct Wrapping(TcpListener);
-
-impl Listener for Wrapping {
-    type Io = Join<OwnedReadHalf, OwnedWriteHalf>;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Self::Io, SocketAddr) {
-        let (stream, addr) = Listener::accept(&mut self.0).await;
-        stream.set_nodelay(true).expect("an option");
-        let (input, output) = stream.into_split();
-        (tokio::io::join(input, output), addr)
-    }
-
-    fn local_addr(&self) -> std::io::Result<SocketAddr> {
-        self.0.local_addr()
     }
 }

@@ -3,17 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::ws::Message;
+use axum::extract::ws::{CloseFrame, Message};
+use futures_util::{Sink, SinkExt};
 use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_testkit::link::Link;
 
-use crate::plan::{Answer, Plan, SMALL};
+use crate::plan::{Answer, Elsewhere, Plan, SMALL};
+use crate::threads::run_at;
+
+/// The code with which a callback closes after its goodbye.
+pub(crate) const GOODBYE_CODE: u16 = 4000;
 
 #[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) plan: Plan,
+    pub(crate) index: usize,
     pub(crate) start: Instant,
+    /// The program's cancellation token. Each running callback has a receiver.
+    pub(crate) token: watch::Sender<bool>,
     pub(crate) link: Arc<Link>,
     pub(crate) record: Arc<Mutex<Record>>,
 }
@@ -31,6 +41,10 @@ pub(crate) struct Record {
     pub(crate) left_at: Option<Duration>,
     /// When the client has seen the end of the connection, and with which code.
     pub(crate) end: Option<(Duration, u16)>,
+    /// When the callback had sent its goodbye and its Close.
+    pub(crate) closed_at: Option<Duration>,
+    /// When a send has first suspended a task that held a shared lock.
+    pub(crate) suspended_at: Option<Duration>,
     /// The number of values of the callback and its tasks whose destructors have not run.
     pub(crate) undropped: usize,
     /// The limit in Wingbeat's `Closed`, if there is an observer.
@@ -43,6 +57,7 @@ pub(crate) enum Output {
     Greeting,
     Answer(u32),
     Event(u32),
+    Goodbye,
 }
 
 /// A value whose destructor must run.
@@ -63,6 +78,11 @@ impl Session {
 
     pub(crate) async fn wait(&self, time: Duration) {
         self.wait_until(self.now() + time).await;
+    }
+
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+        let is_elsewhere = matches!(self.plan.callback.elsewhere, Elsewhere::SpawnedTasks | Elsewhere::Everything);
+        tokio::spawn(run_at(is_elsewhere, task))
     }
 
     pub(crate) fn open_document(&self) -> Document {
@@ -100,28 +120,61 @@ impl Session {
         Output::Event(*count - 1).encode(self.plan.callback.event_bytes)
     }
 
-    /// Whether the callback leaves after a send with this result.
-    pub(crate) fn leaves(&self, sent: Result<(), axum::Error>) -> bool {
-        sent.is_err() && self.plan.callback.leaves_at_failed_send
+    /// Waits until the callback's time is over, or the program has cancelled its token. Cancel-safe.
+    pub(crate) async fn goodbye(&self) -> Message {
+        let goodbye_at = self.plan.callback.goodbye_at;
+        let mut token = self.token.subscribe();
+        tokio::select! {
+            biased;
+            () = self.wait_until(goodbye_at.unwrap_or_default()), if goodbye_at.is_some() => {}
+            _ = token.wait_for(|is_cancelled| *is_cancelled) => self.link.activity.notify_one(),
+        }
+        Output::Goodbye.encode(SMALL)
+    }
+
+    /// Waits for the goodbye or the next event. Cancel-safe.
+    pub(crate) async fn event_or_goodbye(&self, count: &mut u32) -> Message {
+        tokio::select! {
+            biased;
+            goodbye = self.goodbye() => goodbye,
+            event = self.event(count) => event,
+        }
+    }
+
+    /// Sends `message`, and a Close if it is the goodbye. Returns whether the callback goes on.
+    pub(crate) async fn send(&self, sink: &mut (impl Sink<Message> + Unpin), message: Message) -> bool {
+        let is_goodbye = matches!(&message, Message::Binary(bytes) if Output::decode(bytes) == Output::Goodbye);
+        let has_failed = sink.send(message).await.is_err();
+        if is_goodbye {
+            let _ = sink.send(Message::Close(Some(CloseFrame { code: GOODBYE_CODE, reason: "".into() }))).await;
+            self.record.lock().closed_at = Some(self.now());
+            return false;
+        }
+        !(has_failed && self.plan.callback.leaves_at_failed_send)
     }
 }
 
 impl Output {
     pub(crate) fn encode(self, bytes: usize) -> Message {
         let mut payload = vec![0; bytes];
-        payload[..2].copy_from_slice(&match self {
-            Self::Greeting => [0, 0],
-            Self::Answer(number) => [1, number as u8],
-            Self::Event(number) => [2, number as u8],
-        });
+        let (kind, number) = match self {
+            Self::Greeting => (0, 0),
+            Self::Answer(number) => (1, number),
+            Self::Event(number) => (2, number),
+            Self::Goodbye => (3, 0),
+        };
+        payload[0] = kind;
+        payload[1..5].copy_from_slice(&number.to_le_bytes());
         payload.into()
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Self {
+        let number = u32::from_le_bytes(payload[1..5].try_into().expect("four bytes"));
         match payload[0] {
             0 => Self::Greeting,
-            1 => Self::Answer(payload[1].into()),
-            _ => Self::Event(payload[1].into()),
+            1 => Self::Answer(number),
+            2 => Self::Event(number),
+            _ => Self::Goodbye,
         }
     }
 }
