@@ -1,6 +1,6 @@
-//! A chat as people write it for axum, on axum's WebSockets or on Wingbeat's: the sending halves of all clients on `/sub`
-//! are behind one `Mutex`. A message to `/callback` is sent to all of them by its connection's callback, and one to
-//! `/task` by a task of the application's runtime.
+//! A chat as people write it for axum, on axum's WebSockets or on Wingbeat's: the sending halves of all clients on
+//! `/sub` are behind one `Mutex`. A message to `/callback` is sent to all of them by its connection's callback, and one
+//! to `/task` by a task of the application's runtime.
 
 use std::error::Error;
 use std::net::SocketAddr;
