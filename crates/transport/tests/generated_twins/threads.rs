@@ -6,8 +6,8 @@ use std::task::Context;
 
 use tokio::runtime::Handle;
 
-/// If `is_elsewhere`, each poll of `future` runs on a new thread, while the current one is blocked. To a socket, that is
-/// a task of another runtime which holds a lock that the worker waits for.
+/// If `is_elsewhere`, each poll of `future` runs on a new thread, while the current one is blocked. To a socket, that
+/// is a task of another runtime which holds a lock that the worker waits for.
 pub(crate) async fn run_at<F: Future<Output = ()> + Send>(is_elsewhere: bool, future: F) {
     if !is_elsewhere {
         return future.await;
