@@ -1,5 +1,5 @@
 //! Measures the time to compress and to inflate a message, and its compressed size, for several sizes and levels:
-//! `cargo bench -p wingbeat-websocket`. Resetting the context takes 3.5 us of each compression.
+//! `cargo bench -p wingbeat-websocket`.
 
 use std::hint::black_box;
 use std::time::Instant;

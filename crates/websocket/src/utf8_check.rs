@@ -19,6 +19,14 @@ pub(crate) fn check(bytes: &[u8]) -> Option<&str> {
     simdutf8::basic::from_utf8(bytes).ok()
 }
 
+/// The same as [`check`], for bytes that the text takes over.
+#[cfg(feature = "deflate")]
+pub(crate) fn into_string(bytes: alloc::vec::Vec<u8>) -> Option<alloc::string::String> {
+    check(&bytes)?;
+    // SAFETY: `check` has accepted these bytes.
+    Some(unsafe { alloc::string::String::from_utf8_unchecked(bytes) })
+}
+
 #[cfg(target_arch = "x86_64")]
 mod avx2 {
     use core::arch::x86_64::{

@@ -7,6 +7,8 @@ mod deflating;
 mod peer;
 
 mod properties;
+#[cfg(feature = "deflate")]
+mod rfc1951_encoder;
 mod rfc6455_10_limits;
 mod rfc6455_4_client_handshake;
 mod rfc6455_4_server_handshake;

@@ -2,7 +2,6 @@
 //! with context takeover has its own.
 
 use alloc::borrow::Cow;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{ClosingState, Connection};
@@ -12,6 +11,7 @@ use crate::error::{ProtocolError, SendError};
 use crate::header::{self, WholeFrame};
 use crate::message::{MessageKind, Received};
 use crate::opcode::Opcode;
+use crate::utf8_check;
 
 impl Connection {
     /// Turns on compression with the parameters from the opening handshake. Call it before the first message. With
@@ -119,7 +119,7 @@ impl Connection {
         Ok(match kind {
             MessageKind::Binary => Received::Binary(Cow::Owned(bytes)),
             MessageKind::Text => {
-                let text = String::from_utf8(bytes).map_err(|_| ProtocolError::InvalidUtf8)?;
+                let text = utf8_check::into_string(bytes).ok_or(ProtocolError::InvalidUtf8)?;
                 Received::Text(Cow::Owned(text))
             }
         })

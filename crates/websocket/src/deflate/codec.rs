@@ -16,6 +16,9 @@ pub(crate) const END: [u8; 9] = [0x00, 0x00, 0xFF, 0xFF, 0x01, 0x00, 0x00, 0xFF,
 const EMPTY: u8 = 0x00;
 /// Smallest free space in the output buffer for zlib, in bytes: a flush needs some.
 const MIN_SPACE_BYTES: usize = 64;
+/// A whole message first gets the space of one that is this much larger, in bytes. zlib inflates slowly into the last
+/// 260 bytes of its buffer, which would otherwise be much of a small message.
+const SMALL_MESSAGE_EXTRA_BYTES: usize = 1 << 10;
 
 /// The maximum memory of a [`Deflater`], in bytes. zlib needs a buffer of twice the window size, a link of two bytes
 /// for each byte of the window, and tables of fixed size.
@@ -107,6 +110,7 @@ impl Inflater {
             return Ok(output);
         }
         self.restart(history, &[])?;
+        reserve(&mut output, message.len() + SMALL_MESSAGE_EXTRA_BYTES, max_bytes)?;
         let mut is_whole = self.inflate_part(history, message, max_bytes, &mut output)?;
         // A message that ends with a final block is complete without `END`. It is accepted, although RFC 7692 §7.2.3.4
         // demands an empty block after the final one.

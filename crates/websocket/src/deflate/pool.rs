@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::DeflateConfig;
 use super::codec::{Deflater, InflateError, Inflater};
+use super::quick::QuickDeflater;
 use crate::connection::Role;
 use crate::encoder::encode_frame;
 use crate::error::ProtocolError;
@@ -14,17 +15,22 @@ use crate::message::MessageKind;
 
 /// The buffer for compressed data is freed after use if it is larger than this, in bytes.
 const MAX_SCRATCH_BYTES: usize = 64 << 10;
+/// The highest level that [`QuickDeflater`] serves. Its output is about as small as that of zlib at this level.
+const MAX_QUICK_LEVEL: u8 = 3;
 /// The number of window sizes: 9 to 15 bits.
 const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - DeflateConfig::MIN_WINDOW_BITS + 1) as usize;
 
 /// Compressors and a decompressor that connections share. Create one pool per thread, or one per thread and
 /// [`DeflateConfig`].
 ///
-/// A new pool has no memory. Later its size does not depend on the number of connections: 270 to 400 KiB for each
-/// window size in use, 50 KiB for the decompressor and 64 KiB for a buffer. [`release`](Self::release) frees all of it.
+/// A new pool has no memory. Later its size does not depend on the number of connections: 96 KiB for the
+/// compressor, 50 KiB for the decompressor and 64 KiB for a buffer. Above level 3, the compressor instead takes 270 to
+/// 400 KiB for each window size in use. [`release`](Self::release) frees all of it.
 #[derive(Debug, Default)]
 pub struct DeflatePool {
     config: DeflateConfig,
+    quick_deflater: Option<QuickDeflater>,
+    /// The compressors of the higher levels, by window size.
     deflaters: [Option<Deflater>; WINDOWS],
     inflater: Option<Inflater>,
     scratch: Vec<u8>,
@@ -55,6 +61,7 @@ impl DeflatePool {
 
     /// Frees all memory. The next messages allocate what they need.
     pub fn release(&mut self) {
+        self.quick_deflater = None;
         self.deflaters = Default::default();
         self.inflater = None;
         self.scratch = Vec::new();
@@ -93,14 +100,19 @@ impl DeflatePool {
     /// fails.
     pub(crate) fn deflate(&mut self, message: &[u8], window_bits: u8, own: Option<&mut Option<Deflater>>) -> bool {
         self.deflated_messages += 1;
+        self.scratch.clear();
         let has_takeover = own.is_some();
+        if !has_takeover && self.config.level() <= MAX_QUICK_LEVEL {
+            let deflater = self.quick_deflater.get_or_insert_with(QuickDeflater::new);
+            deflater.deflate(message, window_bits, &mut self.scratch);
+            return true;
+        }
         let index = usize::from(window_bits - DeflateConfig::MIN_WINDOW_BITS);
         let context = own.unwrap_or(&mut self.deflaters[index]);
         let deflater = context.get_or_insert_with(|| Deflater::new(self.config.level(), window_bits));
         if !has_takeover {
             deflater.reset();
         }
-        self.scratch.clear();
         deflater.deflate(message, &mut self.scratch)
     }
 

@@ -73,6 +73,17 @@ pub(crate) struct Inflater {
     history: Vec<u8>,
     /// The largest distance of a back reference so far, in bytes.
     pub(crate) farthest: usize,
+    /// All blocks so far.
+    pub(crate) blocks: Vec<Block>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Block {
+    pub(crate) is_final: bool,
+    /// BTYPE: 0 is stored, 1 has fixed codes, and 2 has dynamic ones.
+    pub(crate) kind: usize,
+    /// The longest dynamic code of a literal or length, in bits.
+    pub(crate) longest_code: usize,
 }
 
 struct Bits<'a> {
@@ -126,7 +137,7 @@ impl Code {
 
 impl Inflater {
     pub(crate) fn new(window_bits: u8) -> Self {
-        Self { window_bytes: 1 << window_bits, history: Vec::new(), farthest: 0 }
+        Self { window_bytes: 1 << window_bits, history: Vec::new(), farthest: 0, blocks: Vec::new() }
     }
 
     /// Forgets earlier messages, as without context takeover.
@@ -141,7 +152,8 @@ impl Inflater {
         let mut bits = Bits { bytes: &stream, at: 0 };
         while bits.at < stream.len() * 8 {
             let is_final = bits.bit() == 1;
-            match bits.take(2) {
+            let mut block = Block { is_final, kind: bits.take(2), longest_code: 0 };
+            match block.kind {
                 0 => self.stored(&mut bits),
                 1 => {
                     let lengths: Vec<u8> = (0..288)
@@ -155,10 +167,12 @@ impl Inflater {
                 }
                 2 => {
                     let (literals, distances) = dynamic(&mut bits);
+                    block.longest_code = literals.counts.iter().rposition(|&count| count > 0).unwrap();
                     self.compressed(&mut bits, &literals, &distances);
                 }
                 _ => panic!("block type 3"),
             }
+            self.blocks.push(block);
             if is_final {
                 bits.at = bits.at.next_multiple_of(8);
             }

@@ -10,7 +10,7 @@ use wingbeat_websocket::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParam
 use wingbeat_websocket::handshake::Extension;
 use wingbeat_websocket::{Connection, Limits, Received, Role};
 
-pub(crate) use inflater::Inflater;
+pub(crate) use inflater::{Block, Inflater};
 
 use crate::peer::Outcome;
 

@@ -1,0 +1,112 @@
+//! Finds the bytes that repeat earlier ones (§4).
+//!
+//! The matcher takes the first match that it finds, and extends it backwards. If the match then covers the previous one,
+//! it replaces it. This is common in a list of JSON objects: a key matches the nearest object, but the key together
+//! with its value matches an earlier one.
+
+use core::ops::Range;
+
+use super::positions::{HASHED_BYTES, Positions, READ_BYTES};
+use super::token::{MAX_LENGTH, Token};
+use super::token_buffer::TokenBuffer;
+
+/// Bytes are compared in chunks of this size.
+const CHUNK_BYTES: usize = size_of::<u128>();
+
+/// Turns a message into tokens, one block at a time.
+#[derive(Debug)]
+pub(super) struct Matcher {
+    positions: Positions,
+    tokens: TokenBuffer,
+}
+
+/// The bytes in `range` equal those `distance` bytes before them.
+struct Match {
+    range: Range<usize>,
+    distance: usize,
+}
+
+impl Matcher {
+    pub(super) fn new() -> Self {
+        Self { positions: Positions::new(), tokens: TokenBuffer::new() }
+    }
+
+    /// Returns the tokens of the block that begins at `start`, and where it ends. A message's first block begins at 0,
+    /// and each other one where the last has ended.
+    pub(super) fn tokenize(&mut self, message: &[u8], start: usize, window_bytes: usize) -> (&[Token], usize) {
+        if start == 0 {
+            self.positions.clear(message.len());
+        }
+        let searchable = message.len().saturating_sub(READ_BYTES - 1);
+        // The last match of this block, or an empty range before the first.
+        let mut last = start..start;
+        loop {
+            let limit = searchable.min(last.end + self.tokens.space());
+            let Some(Match { range, distance }) = self.find(message, last.end..limit, window_bytes) else {
+                let end = if limit == searchable { message.len() } else { limit };
+                self.tokens.push_literals(&message[last.end..], end - last.end);
+                return (self.tokens.take_block(), end);
+            };
+            if range.start <= last.start && !last.is_empty() {
+                self.tokens.pop_match();
+                last = last.start..range.end;
+            } else {
+                let start = range.start.max(last.end);
+                self.tokens.push_literals(&message[last.end..], start - last.end);
+                last = start..range.end;
+            }
+            self.tokens.push_match(last.end - last.start, distance);
+        }
+    }
+
+    /// The first match at one of the `candidates`, extended in both directions.
+    #[inline(always)]
+    fn find(&mut self, message: &[u8], mut candidates: Range<usize>, window_bytes: usize) -> Option<Match> {
+        loop {
+            let (at, distance) = self.positions.search(message, candidates.clone())?;
+            candidates.start = at + 1;
+            if !(1..=window_bytes.min(at)).contains(&distance) {
+                continue;
+            }
+            let after = common_prefix(&message[at - distance..], &message[at..]);
+            if after < HASHED_BYTES {
+                continue;
+            }
+            // Remembering each position of the match would cost more time than it saves bytes.
+            let end = at + after;
+            self.positions.insert(at + 1, &message[at + 1..]);
+            self.positions.insert(end - 1, &message[end - 1..]);
+            let before = common_suffix(&message[..at - distance], &message[..at], MAX_LENGTH - after);
+            return Some(Match { range: at - before..end, distance });
+        }
+    }
+}
+
+/// How many of the first bytes of `later` equal those of `earlier`, which is longer, up to [`MAX_LENGTH`].
+fn common_prefix(earlier: &[u8], later: &[u8]) -> usize {
+    let most = later.len().min(MAX_LENGTH);
+    let earlier = &earlier[..most];
+    let later = &later[..most];
+    let mut length = 0;
+    for (left, right) in earlier.as_chunks().0.iter().zip(later.as_chunks().0) {
+        let difference = u128::from_le_bytes(*left) ^ u128::from_le_bytes(*right);
+        if difference != 0 {
+            return length + difference.trailing_zeros() as usize / 8;
+        }
+        length += CHUNK_BYTES;
+    }
+    length + earlier[length..].iter().zip(&later[length..]).take_while(|(left, right)| left == right).count()
+}
+
+/// How many of the last bytes are equal, up to `most`. It may miss some at the start of the message.
+fn common_suffix(earlier: &[u8], later: &[u8], most: usize) -> usize {
+    let mut length = 0;
+    for (left, right) in earlier.as_rchunks().1.iter().rev().zip(later.as_rchunks().1.iter().rev()) {
+        let difference = u128::from_le_bytes(*left) ^ u128::from_le_bytes(*right);
+        length += difference.leading_zeros() as usize / 8;
+        if difference != 0 || length >= most {
+            break;
+        }
+    }
+    length.min(most)
+}

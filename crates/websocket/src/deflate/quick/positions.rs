@@ -1,0 +1,63 @@
+//! The hash table in which the matcher looks up earlier positions (§4).
+//!
+//! Unlike zlib, it keeps only the last position of each hash, and it hashes six bytes: shorter matches save little in
+//! text, and would hide longer ones.
+
+use alloc::boxed::Box;
+use core::ops::Range;
+
+/// The number of bytes that a hash covers, and so the shortest match.
+pub(super) const HASHED_BYTES: usize = 6;
+/// The table reads this many bytes at each position, so it cannot hold the last positions of a message.
+pub(super) const READ_BYTES: usize = size_of::<u64>();
+/// With this many slots, the table fits into a processor's L1 cache.
+const MAX_SLOTS: usize = 1 << 13;
+
+#[derive(Debug)]
+pub(super) struct Positions {
+    /// Each slot has the low 16 bits of a position in its high half. Its low half has further bits of the hash, which
+    /// rule out most wrong positions without a look at the message.
+    slots: Box<[u32; MAX_SLOTS]>,
+    /// The number of slots in use, less one. A small message uses few, which are quick to clear.
+    mask: usize,
+}
+
+impl Positions {
+    pub(super) fn new() -> Self {
+        Self { slots: Box::new([0; _]), mask: 0 }
+    }
+
+    /// Forgets all positions, before a message of this size.
+    pub(super) fn clear(&mut self, message_bytes: usize) {
+        let used = (2 * message_bytes.min(MAX_SLOTS / 2)).next_power_of_two();
+        self.slots[..used].fill(0);
+        self.mask = used - 1;
+    }
+
+    /// Inserts the `candidates` in order, up to the first that has a distance. Returns that position and its distance.
+    // As a function of its own, this loop keeps all its values in registers.
+    #[inline(never)]
+    pub(super) fn search(&mut self, message: &[u8], candidates: Range<usize>) -> Option<(usize, usize)> {
+        let searched = message.get(candidates.start..candidates.end + READ_BYTES - 1)?;
+        for (at, bytes) in (candidates.start..).zip(searched.windows(READ_BYTES)) {
+            if let Some(distance) = self.insert(at, bytes) {
+                return Some((at, distance));
+            }
+        }
+        None
+    }
+
+    /// Remembers that `bytes` begin at this position. If they have probably occurred before, returns their distance
+    /// modulo 2^16. The caller must compare the bytes, and check that the distance is within the message.
+    pub(super) fn insert(&mut self, at: usize, bytes: &[u8]) -> Option<usize> {
+        let hashed = u64::from_le_bytes(*bytes.first_chunk()?) << (8 * (READ_BYTES - HASHED_BYTES));
+        // Fibonacci hashing: the high bits of the product depend on all bytes.
+        let hash = hashed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let index = (hash >> (u64::BITS - MAX_SLOTS.ilog2())) as usize & self.mask;
+        let new = (at as u32) << 16 | u32::from((hash >> 32) as u16);
+        let old = core::mem::replace(&mut self.slots[index], new);
+        let difference = new.wrapping_sub(old);
+        let has_same_hash = difference as u16 == 0;
+        has_same_hash.then_some((difference >> 16) as usize)
+    }
+}
