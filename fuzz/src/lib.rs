@@ -6,6 +6,7 @@
 //! test what their names say.
 
 mod decoder;
+mod deflater;
 mod differential;
 mod handshake;
 mod incoming;
@@ -19,6 +20,7 @@ mod setting;
 mod stream;
 
 pub use decoder::decoder;
+pub use deflater::deflater;
 pub use differential::differential;
 pub use handshake::handshake;
 pub use incoming::incoming;
@@ -46,6 +48,7 @@ pub type Target = fn(&[u8]);
 pub const TARGETS: &[(&str, Target)] = &[
     ("api", api),
     ("decoder", decoder),
+    ("deflater", deflater),
     ("differential", differential),
     ("envelope", envelope),
     ("event_id", event_id),
