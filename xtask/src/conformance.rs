@@ -292,6 +292,7 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests the browser client, the chat and the inspector in Firefox and WebKitGTK.
 pub(crate) fn engines(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "engines");
+    node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env("GECKODRIVER", install::geckodriver(workspace)?);
     Ok(Tally::of(&workspace.run(&mut node)?))
 }

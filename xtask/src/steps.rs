@@ -218,7 +218,7 @@ pub(crate) const STEPS: &[Step] = &[
         "the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus")
         .needs(&[BROKERS, POSTGRES, NPM, &[Tool::System { package: "prometheus", file: "promtool" }]]),
     Step::new("peers", Waits, conformance::peers,
-        "ws, Python's websockets and Chromium, compressed")
+        "ws, Node, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("feed", MeasuresTime, conformance::feed,
         "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
@@ -277,7 +277,8 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("wasm", MeasuresTime, wasm::check,
         "the Rust channels client, and its example, in a real browser").needs(&[CHROMIUM, NPM]).long(),
     Step::new("engines", MeasuresTime, conformance::engines,
-        "the browser client, the chat and the inspector in Firefox and WebKitGTK").needs(&[OTHER_BROWSERS, NPM]).long(),
+        "the browser client, the chat, the inspector and compression in Firefox and WebKitGTK")
+        .needs(&[OTHER_BROWSERS, NPM]).long(),
     Step::new("fuzz", Computes, |workspace| fuzz::run(workspace, 60, &[]),
         "a minute of fuzzing for each target").long(),
     Step::new("planted", Computes, |workspace| planted::run(workspace, &[]),

@@ -1,5 +1,6 @@
 //! `GET /echo`: a raw WebSocket that sends each message back, for suites that test frames. `/extractor` does the same
-//! with a loop that an axum handler opens.
+//! with a loop that an axum handler opens. Both accept context takeover; `/echo-without-takeover` compresses as the
+//! default configuration does.
 
 use axum::Router;
 use axum::routing::any;
@@ -33,7 +34,8 @@ async fn echo(mut socket: WebSocket) {
 }
 
 pub(super) fn mount(server: Server) -> Server {
-    server.handler("/echo", options(), |_| Ok(Echo))
+    let without_takeover = options().with_deflate(DeflateConfig::DEFAULT);
+    server.handler("/echo", options(), |_| Ok(Echo)).handler("/echo-without-takeover", without_takeover, |_| Ok(Echo))
 }
 
 pub(super) fn routes() -> Router {
