@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_TOPIC, SOCKET_PATH};
+use wingbeat_bench::load::compressed_echo::CompressedEchoLoad;
+use wingbeat_bench::load::documents::Document;
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::flood::{Flood, FloodLoad};
@@ -128,12 +130,12 @@ fn echoes_broadcasts_and_handshakes_run_over_tls() {
 #[test]
 fn a_compressed_echo_must_come_back_compressed() {
     let (_server, target) = start(SERVERS[1], 1);
-    let pace = Pace { window: 1, duration: DURATION, rate: None };
-    let load = |size| EchoLoad { path: "/deflate".into(), size, payload: Payload::Json, connections: 5, pace };
-    let (report, frame_bytes) = load(4096).run_compressed(&target).expect("the load runs");
-    assert!(report.messages > 0, "{report}");
-    assert!(frame_bytes < 2048, "{frame_bytes} bytes");
-    let error = load(64).run_compressed(&target).expect_err("small messages are not compressed");
+    let prepare = |size| CompressedEchoLoad::prepare(&target, "/deflate", Document::Chat, size);
+    let load = prepare(64 << 10).expect("the server echoes");
+    assert!(load.echo_bytes().all(|bytes| bytes < 32 << 10));
+    let report = load.run(&target, 5, DURATION).expect("the load runs");
+    assert!(report.messages >= 5, "{report}");
+    let error = prepare(256).expect_err("small messages are not compressed");
     assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
 }
 

@@ -1,9 +1,8 @@
 //! Echo: the server sends each message back. Echoes are compared byte by byte before and after the measurement, and
 //! only counted during it.
 
-use std::io::{self, Write as _};
+use std::io;
 
-use super::deflate::{compressed_frame, read_compressed};
 use super::flow::{RepeatedFrame, expect};
 use super::link::Link;
 use super::payload::Payload;
@@ -38,31 +37,13 @@ impl EchoLoad {
         self.run_on(target, tls::open(target, &target.request(&self.path), 0, self.connections)?)
     }
 
-    /// The same as [`run`](Self::run), with compression in both directions. Also returns the size of an echo's frame.
-    pub fn run_compressed(&self, target: &Target) -> io::Result<(Report, usize)> {
-        let payload = self.payload.bytes(self.size);
-        let frame = compressed_frame(self.payload.opcode(), &payload)?;
-        let mut streams = target.open_deflating(&self.path, self.connections)?;
-        streams[0].write_all(&frame)?;
-        let answer = read_compressed(&mut streams[0], &payload)?;
-        Ok((self.exchange(target, streams, &frame, &answer)?, answer.len()))
-    }
-
-    fn run_on(&self, target: &Target, streams: Vec<impl Link>) -> io::Result<Report> {
-        self.exchange(target, streams, &self.payload.client_frame(self.size), &self.payload.server_frame(self.size))
-    }
-
-    fn exchange(
-        &self,
-        target: &Target,
-        mut streams: Vec<impl Link>,
-        frame: &[u8],
-        answer: &[u8],
-    ) -> io::Result<Report> {
-        check(&mut streams, frame, answer)?;
-        let frames = vec![RepeatedFrame::new(frame, self.pace.window)];
+    fn run_on(&self, target: &Target, mut streams: Vec<impl Link>) -> io::Result<Report> {
+        let frame = self.payload.client_frame(self.size);
+        let answer = self.payload.server_frame(self.size);
+        check(&mut streams, &frame, &answer)?;
+        let frames = vec![RepeatedFrame::new(&frame, self.pace.window)];
         let (report, mut streams) = windows::run(target, self.pace, streams, frames, answer.len())?;
-        check(&mut streams, frame, answer)?;
+        check(&mut streams, &frame, &answer)?;
         Ok(report)
     }
 }

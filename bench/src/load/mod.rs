@@ -3,6 +3,8 @@
 //! each measurement.
 
 pub mod channels;
+pub mod compressed_echo;
+pub mod documents;
 pub mod echo;
 pub mod fanout;
 pub mod flood;

@@ -4,14 +4,12 @@ use std::io::{self, Error};
 
 use super::costs::{Results, Series};
 use super::programs::{self, Kind, Program};
-use super::raw::{bytes, raw_echo};
+use super::raw::bytes;
 use super::server::{Placement, Server};
 use super::{Peers, Suite};
-use crate::load::echo::EchoLoad;
-use crate::load::payload::Payload;
+use crate::load::compressed_echo::CompressedEchoLoad;
+use crate::load::documents::Document;
 
-/// ws compresses no message below 1 KiB.
-const SIZES: [usize; 4] = [1 << 10, 4 << 10, 16 << 10, 64 << 10];
 const CONNECTIONS: usize = 20;
 const BUN_ECHO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bun/echo.js");
 const WS_ECHO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/ws-echo.js");
@@ -27,22 +25,65 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     }
     let servers = programs.iter().map(|program| Server::start(program, placement)).collect::<io::Result<Vec<_>>>()?;
     let results = Results::begin("compression", suite.format);
-    for size in SIZES.into_iter().filter(|size| suite.selects(&bytes(*size))) {
-        let load =
-            EchoLoad { path: "/deflate".into(), ..raw_echo(size, Payload::Json, CONNECTIONS, 1, suite.duration) };
-        let mut costs = Vec::from_iter(programs.iter().map(Series::new));
-        let mut frames = costs.clone();
-        for _ in 0..suite.rounds {
-            for (index, server) in servers.iter().enumerate() {
-                let measured = server.measure(|target| load.run_compressed(target));
-                let (report, frame_bytes) =
-                    measured.map_err(|error| Error::other(format!("{}: {error}", programs[index].name)))?;
-                costs[index].rounds.extend(report.cpu_ns.map(|ns| ns / 1e3));
-                frames[index].rounds.push(frame_bytes as f64);
+    let mut cells = Vec::new();
+    for document in Document::ALL {
+        for size in Document::SIZES {
+            let name = format!("{}, {}", document.name(), bytes(size));
+            if suite.selects(&name) {
+                let cell = measure(suite, &programs, &servers, document, size)?;
+                results.push(&name, "µs", &cell.costs);
+                results.push(&format!("{name}: the echo's frame"), "bytes", &cell.frames);
+                cells.push(cell.costs);
             }
         }
-        results.push(&bytes(size), "µs", &costs);
-        results.push(&format!("{}: the echo's frame", bytes(size)), "bytes", &frames);
     }
+    results.push("geometric mean", "µs", &geometric_means(&programs, &cells));
     Ok(())
+}
+
+/// What each server takes for one kind and size of message.
+struct Cell {
+    costs: Vec<Series>,
+    /// The mean size of an echo.
+    frames: Vec<Series>,
+}
+
+fn measure(
+    suite: &Suite,
+    programs: &[Program],
+    servers: &[Server],
+    document: Document,
+    size: usize,
+) -> io::Result<Cell> {
+    let named = |index: usize, error: Error| Error::other(format!("{}: {error}", programs[index].name));
+    let mut costs = Vec::from_iter(programs.iter().map(Series::new));
+    let mut frames = costs.clone();
+    let mut loads = Vec::new();
+    for (index, server) in servers.iter().enumerate() {
+        let prepared = server.measure(|target| CompressedEchoLoad::prepare(target, "/deflate", document, size));
+        let load = prepared.map_err(|error| named(index, error))?;
+        frames[index].rounds.push(load.echo_bytes().sum::<usize>() as f64 / load.echo_bytes().len() as f64);
+        loads.push(load);
+    }
+    for _ in 0..suite.rounds {
+        for (index, server) in servers.iter().enumerate() {
+            let measured = server.measure(|target| loads[index].run(target, CONNECTIONS, suite.duration));
+            let report = measured.map_err(|error| named(index, error))?;
+            costs[index].rounds.extend(report.cpu_ns.map(|ns| ns / 1e3));
+        }
+    }
+    Ok(Cell { costs, frames })
+}
+
+/// For each server and round, the geometric mean of its costs in all cells.
+fn geometric_means(programs: &[Program], cells: &[Vec<Series>]) -> Vec<Series> {
+    let mut means = Vec::from_iter(programs.iter().map(Series::new));
+    for (index, mean) in means.iter_mut().enumerate() {
+        let rounds = cells.iter().map(|costs| costs[index].rounds.len()).min().unwrap_or(0);
+        for round in 0..rounds {
+            let logarithms: f64 = cells.iter().map(|costs| costs[index].rounds[round].ln()).sum();
+            mean.rounds.push((logarithms / cells.len() as f64).exp());
+        }
+    }
+    means
 }
