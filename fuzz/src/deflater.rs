@@ -19,19 +19,7 @@ pub fn deflater(data: &[u8]) {
     let Some((&window, steps)) = data.split_first() else { return };
     let window_bits = 9 + window % 7;
     let message = message(steps);
-    let config = DeflateConfig::DEFAULT.with_server_max_window_bits(window_bits);
-    let mut server = Side::new(Role::Server, Limits::DEFAULT, config, stream::granted(&config));
-    let mut frame = Vec::new();
-    server
-        .connection
-        .send_binary_with(&message, Compression::Always, &mut server.pool, &mut frame)
-        .expect("it is open");
-    let header_bytes = match frame[1] {
-        126 => 4,
-        127 => 10,
-        _ => 2,
-    };
-    let deflated = [&frame[header_bytes..], &TAIL].concat();
+    let deflated = deflate(&message, window_bits);
     assert!(deflated.len() <= message.len() + 5 * (message.len() / 16_000 + 2), "{} bytes", deflated.len());
 
     let mut zlib = Decompress::new(false);
@@ -41,6 +29,13 @@ pub fn deflater(data: &[u8]) {
     assert_eq!(zlib.total_in(), deflated.len() as u64);
     assert!(inflated == message, "zlib inflates it to other bytes");
     assert!(inflate_within(&deflated, 1 << window_bits) == message, "a distance exceeds the window");
+}
+
+/// Whether the message of these `steps`, compressed with a window of `encoder_bits`, passes the check of [`deflater`]
+/// for a window of `window_bits`. The tests use it to see that check fail.
+pub fn deflates_within(steps: &[u8], encoder_bits: u8, window_bits: u8) -> bool {
+    let message = message(steps);
+    inflate_within(&deflate(&message, encoder_bits), 1 << window_bits) == message
 }
 
 /// Each step has three bytes: its kind, a count, and a third that the kind explains. So a short input can stand for a
@@ -71,6 +66,20 @@ fn message(mut steps: &[u8]) -> Vec<u8> {
         }
     }
     message
+}
+
+/// The compressed `message`, with its tail.
+fn deflate(message: &[u8], window_bits: u8) -> Vec<u8> {
+    let config = DeflateConfig::DEFAULT.with_server_max_window_bits(window_bits);
+    let mut server = Side::new(Role::Server, Limits::DEFAULT, config, stream::granted(&config));
+    let mut frame = Vec::new();
+    server.connection.send_binary_with(message, Compression::Always, &mut server.pool, &mut frame).expect("it is open");
+    let header_bytes = match frame[1] {
+        126 => 4,
+        127 => 10,
+        _ => 2,
+    };
+    [&frame[header_bytes..], &TAIL].concat()
 }
 
 /// Inflates into a ring buffer that holds only the window.

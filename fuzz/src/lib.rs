@@ -20,7 +20,7 @@ mod setting;
 mod stream;
 
 pub use decoder::decoder;
-pub use deflater::deflater;
+pub use deflater::{deflater, deflates_within};
 pub use differential::differential;
 pub use handshake::handshake;
 pub use incoming::incoming;

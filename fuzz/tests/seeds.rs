@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use wingbeat_fuzz::{TARGETS, Target};
+use wingbeat_fuzz::{TARGETS, Target, deflates_within};
 
 /// Calls `run` with each seed of each target.
 fn each_seed(mut run: impl FnMut(&str, Target, &[u8])) {
@@ -42,4 +42,18 @@ fn damaged_seeds() {
             }
         }
     });
+}
+
+#[test]
+fn the_deflaters_seeds_repeat_bytes_at_the_far_end_of_the_window_and_one_byte_beyond_it() {
+    let steps = |name: &str| {
+        let seed = fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds/deflater").join(name)).expect("a seed");
+        seed[1..].to_vec()
+    };
+    let far_end = steps("far_end_of_the_window");
+    assert!(deflates_within(&far_end, 9, 9));
+    assert!(!deflates_within(&far_end, 9, 8), "the encoder found no match");
+    let beyond = steps("beyond_the_window");
+    assert!(deflates_within(&beyond, 9, 9));
+    assert!(!deflates_within(&beyond, 10, 9), "a distance of 513 bytes passed");
 }
