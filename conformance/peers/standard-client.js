@@ -5,11 +5,8 @@ import assert from "node:assert/strict";
 import { startReferenceApp } from "../kit/program.js";
 import { messages } from "./payloads.js";
 
-/** The paths of the reference app that echo, and the extension that each answers with. */
-const PATHS = {
-  "/echo": /^permessage-deflate(?!.*takeover)/,
-  "/echo-without-takeover": /^permessage-deflate;.*server_no_context_takeover/,
-};
+/** The paths of the reference app that echo, with and without context takeover. */
+const PATHS = ["/echo", "/echo-without-takeover"];
 
 /**
  * Checks that a client negotiates compression, with and without context takeover, and gets each message back.
@@ -21,14 +18,18 @@ export async function checkCompressedEchoes(t, run) {
   const encoded = messages().map((message) =>
     typeof message === "string" ? { text: message } : { base64: Buffer.from(message).toString("base64") },
   );
-  for (const [path, extension] of Object.entries(PATHS)) {
+  for (const path of PATHS) {
     const { extensions, ...result } = await run(echoAll, { url: `ws://${address}${path}`, encoded });
-    assert.match(extensions, extension);
+    // Firefox does not show the parameters, so `ws.test.js` checks those.
+    assert.match(extensions, /^permessage-deflate/);
     assert.deepEqual(result, { count: encoded.length, code: 1000, wasClean: true });
   }
 }
 
-/** Sends each message and compares the echo. It may run in a page, so it uses nothing else of this file. */
+/**
+ * Sends each message and compares the echo. It may run in a page, so it uses nothing else from this file.
+ * @param {{ url: string, encoded: { text?: string, base64?: string }[] }} input
+ */
 async function echoAll({ url, encoded }) {
   const socket = new WebSocket(url);
   socket.binaryType = "arraybuffer";
@@ -42,15 +43,16 @@ async function echoAll({ url, encoded }) {
       socket.onclose = (event) => reject(new Error(`closed with ${event.code}`));
     });
   let count = 0;
-  for (const { text, base64 } of encoded) {
+  for (const { text = "", base64 } of encoded) {
     const bytes = base64 === undefined ? undefined : Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
     const echoed = next();
     socket.send(bytes ?? text);
     const data = await echoed;
+    // Firefox runs this function in a sandbox with an `ArrayBuffer` of its own, so `instanceof` would fail.
     const same = bytes
-      ? data instanceof ArrayBuffer && data.byteLength === bytes.length && new Uint8Array(data).every((byte, at) => byte === bytes[at])
+      ? typeof data !== "string" && data.byteLength === bytes.length && new Uint8Array(data).every((byte, at) => byte === bytes[at])
       : data === text;
-    if (!same) throw new Error(`message ${count} came back otherwise`);
+    if (!same) throw new Error(`message ${count} came back changed`);
     count += 1;
   }
   const closed = new Promise((resolve) => (socket.onclose = resolve));

@@ -64,6 +64,14 @@ for (const [name, [offer, expected]] of Object.entries(OFFERS)) {
   });
 }
 
+test("ws as client, compressed: a route that refuses takeover", async (t) => {
+  const { socket, answer } = await open(`${await startEcho(t)}-without-takeover`, {});
+  assert.deepEqual(parameters(answer), ["client_no_context_takeover", "permessage-deflate", "server_no_context_takeover"]);
+  for (const message of messages()) await echo(socket, message);
+  assert.ok(socket._socket.bytesRead < PAYLOAD_BYTES * 0.7, `${socket._socket.bytesRead} of ${PAYLOAD_BYTES} bytes came`);
+  await close(socket);
+});
+
 test("ws as client, plain", async (t) => {
   const { socket, answer } = await open(await startEcho(t), false);
   assert.equal(answer, "");
