@@ -19,7 +19,7 @@ pub(crate) fn check(bytes: &[u8]) -> Option<&str> {
     simdutf8::basic::from_utf8(bytes).ok()
 }
 
-/// The same as [`check`], for bytes that the text takes over.
+/// The same as [`check`], but takes ownership of the bytes.
 #[cfg(feature = "deflate")]
 pub(crate) fn into_string(bytes: alloc::vec::Vec<u8>) -> Option<alloc::string::String> {
     check(&bytes)?;
@@ -239,6 +239,8 @@ mod tests {
 
     fn assert_like_std(bytes: &[u8]) {
         assert_eq!(check(bytes), core::str::from_utf8(bytes).ok(), "{bytes:02x?}");
+        #[cfg(feature = "deflate")]
+        assert_eq!(into_string(bytes.into()), String::from_utf8(bytes.into()).ok(), "{bytes:02x?}");
     }
 
     #[test]
