@@ -16,8 +16,8 @@ pub(crate) const END: [u8; 9] = [0x00, 0x00, 0xFF, 0xFF, 0x01, 0x00, 0x00, 0xFF,
 const EMPTY: u8 = 0x00;
 /// Smallest free space in the output buffer for zlib, in bytes: a flush needs some.
 const MIN_SPACE_BYTES: usize = 64;
-/// A whole message first gets the space of one that is this much larger, in bytes. zlib inflates slowly into the last
-/// 260 bytes of its buffer, which would otherwise be much of a small message.
+/// The first output buffer for a whole message is sized as if the compressed message were this many bytes longer. zlib
+/// inflates slowly into the last 260 bytes of its buffer, which would otherwise be a large part of a small message.
 const SMALL_MESSAGE_EXTRA_BYTES: usize = 1 << 10;
 
 /// The maximum memory of a [`Deflater`], in bytes. zlib needs a buffer of twice the window size, a link of two bytes

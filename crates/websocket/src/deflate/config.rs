@@ -78,11 +78,11 @@ impl DeflateConfig {
         Self { has_client_takeover, ..self }
     }
 
-    /// Sets the compression level, from 1 (fast) to 9 (small). Default: 3. Other values become the nearest valid
-    /// one.
+    /// Sets the compression level, from 1 (fast) to 9 (small). Default: 3. Other values become the nearest valid one.
     ///
     /// Without context takeover, levels 1 to 3 all use Wingbeat's own encoder, which is made for single messages. The
-    /// higher levels and context takeover use zlib, which takes several times as long and saves a few more bytes.
+    /// higher levels use zlib, which takes several times as long and produces smaller output. With context takeover,
+    /// every level uses zlib.
     #[must_use]
     pub const fn with_level(self, level: u8) -> Self {
         let level = if level < 1 { 1 } else { level };

@@ -7,7 +7,8 @@
 //!
 //! - **Without context takeover, the default, an idle connection holds no compressor**: all connections of a thread
 //!   share a [`DeflatePool`]. Pass it to [`Connection::handle_input_with`] and [`Connection::send_text_with`].
-//! - **Such messages have an encoder of their own**, which is faster than zlib. See [`DeflateConfig::with_level`].
+//! - **Without context takeover, levels 1 to 3 use Wingbeat's own encoder**, which is faster than zlib.
+//!   See [`DeflateConfig::with_level`].
 //! - **With context takeover each connection has its own compressor** and the last data from the peer, up to the size
 //!   of the window. A [`DeflateBudget`] limits the memory of all connections together.
 //! - **Inflated messages have limits** on their size and, if they are large, on their ratio. The limits apply while a

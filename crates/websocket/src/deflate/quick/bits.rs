@@ -25,7 +25,7 @@ impl Bits {
 
 /// Appends bits to a vector.
 pub(super) struct BitWriter<'a> {
-    /// The first `complete` bytes are the output so far, and the others are space.
+    /// The first `complete` bytes are the output so far, and the rest is reserved space.
     output: &'a mut Vec<u8>,
     complete: usize,
     /// The bits of the next byte, fewer than eight.

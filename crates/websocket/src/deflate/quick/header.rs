@@ -16,7 +16,7 @@ const MAX_CODE_BITS: u8 = 7;
 /// The order in which the header gives the lengths of that alphabet's codes.
 const ORDER: [usize; ALPHABET] = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15];
 
-/// All that precedes the tokens of a block with dynamic codes, after its first three bits.
+/// Everything that precedes the tokens of a block with dynamic codes, after its first three bits.
 pub(super) struct Header {
     /// How many literals and lengths the list covers (HLIT + 257).
     literals_and_lengths: u32,
@@ -72,7 +72,7 @@ struct LengthList {
 }
 
 impl LengthList {
-    /// Appends the lengths of an alphabet, up to its last leaf. Returns how many these are.
+    /// Appends the lengths of an alphabet, up to its last leaf. Returns the number of lengths.
     fn append(&mut self, leaves: &[Leaf]) -> u32 {
         let mut covered = 0;
         for leaf in leaves {

@@ -78,8 +78,8 @@ impl<const N: usize> Tree<N> {
         self.leaf_count = leaf_count;
     }
 
-    /// Adds symbols that do not occur until there are two. With fewer, some bits would stand for no symbol, which not
-    /// every decoder accepts.
+    /// Adds symbols that do not occur until there are two. With fewer, the code would be incomplete, which some
+    /// decoders reject.
     fn complete(&mut self) {
         let unused = |symbol| Leaf { symbol, count: 0, length: 0 };
         let pair = match *self.leaves() {
@@ -121,8 +121,8 @@ impl<const N: usize> Tree<N> {
 
 /// The depth of each leaf in a Huffman tree, for 2 to `N` ascending `weights`.
 ///
-/// Each new node joins the two lightest leaves or nodes that have no parent yet. The nodes arise in ascending order,
-/// too, so the lightest is always the next leaf or the next node.
+/// Each new node joins the two lightest leaves or nodes that have no parent yet. The nodes are created in ascending
+/// order, too, so the lightest is always the next leaf or the next node.
 fn leaf_depths<const N: usize>(weights: &[u16]) -> [u8; N] {
     const NONE_LEFT: u16 = u16::MAX;
     let root = weights.len() - 2;

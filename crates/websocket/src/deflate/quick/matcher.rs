@@ -32,7 +32,7 @@ impl Matcher {
     }
 
     /// Returns the tokens of the block that begins at `start`, and where it ends. A message's first block begins at 0,
-    /// and each other one where the last has ended.
+    /// and each later one where the previous one ended.
     pub(super) fn tokenize(&mut self, message: &[u8], start: usize, window_bytes: usize) -> (&[Token], usize) {
         if start == 0 {
             self.positions.clear(message.len());
@@ -82,7 +82,7 @@ impl Matcher {
     }
 }
 
-/// How many of the first bytes of `later` equal those of `earlier`, which is longer, up to [`MAX_LENGTH`].
+/// The length of the common prefix, up to [`MAX_LENGTH`]. `earlier` must be at least as long as `later`.
 fn common_prefix(earlier: &[u8], later: &[u8]) -> usize {
     let most = later.len().min(MAX_LENGTH);
     let earlier = &earlier[..most];
@@ -98,7 +98,8 @@ fn common_prefix(earlier: &[u8], later: &[u8]) -> usize {
     length + earlier[length..].iter().zip(&later[length..]).take_while(|(left, right)| left == right).count()
 }
 
-/// How many of the last bytes are equal, up to `most`. It may miss some at the start of the message.
+/// The length of the common suffix, up to `most`. It compares only whole chunks, so it may stop short near the start of
+/// the message.
 fn common_suffix(earlier: &[u8], later: &[u8], most: usize) -> usize {
     let mut length = 0;
     for (left, right) in earlier.as_rchunks().1.iter().rev().zip(later.as_rchunks().1.iter().rev()) {

@@ -7,21 +7,21 @@
 //!            positions                          huffman (§3.2.2), header (§3.2.7)
 //! ```
 //!
-//! # Why no library serves
+//! # Why not use a library
 //!
 //! - zlib and its ports are made for long streams. They clear 128 KiB of tables for each message, copy it into their
 //!   window, and take two to three times as long. Their fastest level makes JSON much larger.
 //! - libdeflate is as fast as this encoder, but is written in C, supports only the largest window, and ends with a
-//!   final block. RFC 7692 allows that, but several clients fail on it: the `WebSocket` of Node delivers the next
+//!   final block. RFC 7692 allows that, but several clients fail on it: Node's `WebSocket` delivers the next
 //!   message empty, and OkHttp 4 hangs.
 //!
 //! # Bounds
 //!
-//! - **Time** is linear for any input: the matcher tries one earlier position for each byte, and then either skips
-//!   the bytes that have matched, or has compared only a few.
-//! - **Memory** is 96 KiB, apart from the output.
+//! - **Time** is linear for any input: the matcher tries at most one earlier position for each byte, and compares
+//!   little more than the longest match, 258 bytes, in both directions together.
+//! - **Memory** is 96 KiB on the heap, apart from the output.
 //! - **The output** exceeds the message by at most 5 bytes for each block and one for the end, because a block that
-//!   does not shrink is stored. Each block but the last has at least 16,000 bytes of the message.
+//!   does not shrink is stored. Each block but the last covers at least 16,000 bytes of the message.
 //! - The output depends only on the message and the window, so its size reveals nothing about other messages.
 
 mod bits;

@@ -16,9 +16,9 @@ const MAX_SLOTS: usize = 1 << 13;
 #[derive(Debug)]
 pub(super) struct Positions {
     /// Each slot has the low 16 bits of a position in its high half. Its low half has further bits of the hash, which
-    /// rule out most wrong positions without a look at the message.
+    /// rule out most wrong positions without reading the message.
     slots: Box<[u32; MAX_SLOTS]>,
-    /// The number of slots in use, less one. A small message uses few, which are quick to clear.
+    /// The number of slots in use, minus one. A small message uses few, which are quick to clear.
     mask: usize,
 }
 
@@ -34,7 +34,8 @@ impl Positions {
         self.mask = used - 1;
     }
 
-    /// Inserts the `candidates` in order, up to the first that has a distance. Returns that position and its distance.
+    /// Inserts the `candidates` in order, and stops at the first whose bytes have probably occurred before. Returns that
+    /// position and the distance from [`insert`](Self::insert).
     // As a function of its own, this loop keeps all its values in registers.
     #[inline(never)]
     pub(super) fn search(&mut self, message: &[u8], candidates: Range<usize>) -> Option<(usize, usize)> {

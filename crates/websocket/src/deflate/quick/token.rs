@@ -87,7 +87,7 @@ impl Token {
 /// How often each of `N` symbols occurs in `tokens`.
 pub(super) fn counts<const N: usize>(tokens: &[Token]) -> [u32; N] {
     let mut counts = [0; N];
-    // Several tokens in each step are faster than one.
+    // Unrolling the loop makes it faster.
     let (groups, rest) = tokens.as_chunks::<4>();
     for group in groups {
         for token in group {

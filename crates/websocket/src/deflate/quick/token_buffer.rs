@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use super::token::Token;
 
-/// The most tokens of a block. Each block gets codes that suit its part of the message.
+/// The maximum number of tokens in a block. Each block gets codes that suit its part of the message.
 const MAX_TOKENS: usize = 16 << 10;
 /// Up to this many literals are copied in one step of fixed size.
 const SHORT_RUN: usize = 16;
