@@ -15,9 +15,6 @@ use crate::workspace::{Failure, Workspace};
 
 const FOLDER: &str = "xtask/planted";
 
-/// How many schedules a search tries. Some bugs show in only one of a thousand.
-const SCHEDULES: u64 = 10_000;
-
 struct Patch {
     name: String,
     path: PathBuf,
@@ -55,6 +52,8 @@ struct SeedSearch {
     variable: String,
     /// Where the search begins. A seed that has shown the bug before saves time.
     first: u64,
+    /// How many schedules the test runs in `.ci/run`. A later seed would prove nothing, so the search wraps around here.
+    schedules: u64,
 }
 
 /// Tries the patches whose names begin with one of `only`, or all. Each patch counts as one test.
@@ -131,9 +130,9 @@ impl NoticingTest {
         patched: impl Fn(u64) -> Result<String, Failure>,
         unpatched: impl Fn(u64) -> Result<String, Failure>,
     ) -> Result<u64, Failure> {
-        let seeds = self.seed.as_ref().map_or(0..1, |search| search.first..search.first + SCHEDULES);
+        let (first, schedules) = self.seed.as_ref().map_or((0, 1), |search| (search.first, search.schedules));
         let mut other_failure = String::new();
-        for seed in seeds {
+        for seed in (first..first + schedules).map(|seed| seed % schedules) {
             let output = patched(seed)?;
             if self.has_passed(&output)? {
                 continue;
@@ -267,11 +266,12 @@ mod tests {
         const IS_MISSING: &str = "test result: ok. 0 passed; 0 failed;";
         const BREAKS_RULE: &str = "no order\ntest result: FAILED. 0 passed; 1 failed;";
         const BREAKS_OTHER: &str = "no owner\ntest result: FAILED. 0 passed; 1 failed;";
-        let seed = Some(SeedSearch { variable: "SEED".into(), first: 1 });
+        let seed = Some(SeedSearch { variable: "SEED".into(), first: 1, schedules: 4 });
         let test = NoticingTest { name: "a".into(), seed, failure: "no order".into() };
         for (patched, unpatched, expected) in [
             (&[BREAKS_RULE, PASSES, BREAKS_OTHER, BREAKS_RULE][..], PASSES, Ok(3)),
-            (&[PASSES], PASSES, Err("expected a to fail")),
+            (&[BREAKS_RULE, PASSES, PASSES, PASSES], PASSES, Ok(0)),
+            (&[PASSES, PASSES, PASSES, PASSES, BREAKS_RULE], PASSES, Err("expected a to fail")),
             (&[BREAKS_OTHER], PASSES, Err("expected a to fail")),
             (&[BREAKS_RULE], BREAKS_OTHER, Err("a also fails without the patch")),
             (&[IS_MISSING], IS_MISSING, Err("expected the result of the test a")),

@@ -310,7 +310,10 @@ fn cargo(workspace: &Workspace, arguments: &str) -> Result<Tally, Failure> {
 }
 
 fn features(workspace: &Workspace) -> Result<Tally, Failure> {
-    cargo(workspace, "check --workspace --exclude wingbeat-cli --no-default-features --locked")?;
+    cargo(
+        workspace,
+        "check --workspace --exclude wingbeat-cli --exclude wingbeat-fuzz --no-default-features --locked",
+    )?;
     // Alone, because other packages enable the brokers and the inspector in the crate `wingbeat`.
     cargo(workspace, "check --package wingbeat-cli --no-default-features --locked")
 }

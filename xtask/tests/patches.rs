@@ -10,6 +10,9 @@ fn patches() -> Vec<PathBuf> {
     let entries = fs::read_dir(root().join("xtask/planted")).unwrap();
     let patches = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
     assert!(!patches.is_empty());
+    for patch in &patches {
+        assert_eq!(patch.extension().unwrap_or_default(), "patch", "the step would skip {}", patch.display());
+    }
     patches
 }
 
