@@ -14,13 +14,16 @@ use wingbeat_channels::{
 /// How often a test looks for messages. All expected times are multiples of it.
 const STEP: Duration = Duration::from_millis(250);
 
+const MAX_INBOX_COMMANDS: usize = 64;
+
 struct Guest;
 
 impl Socket for Guest {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Document>("doc:*");
+        routes.channel::<Document<true>>("doc:*");
+        routes.channel::<Document<false>>("quiet:*");
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -28,28 +31,38 @@ impl Socket for Guest {
     }
 }
 
-/// A join or a push says in how many seconds the channel expires. Without `seconds`, its credentials are overdue.
-struct Document;
+/// A join or a push says in how many seconds the channel expires. Without `seconds`, its credentials are overdue. With
+/// `in_task`, the callback first waits, so that it goes on in a task. With `full_inbox`, it first fills the worker's
+/// inbox.
+struct Document<const ASKS: bool>;
 
-fn expire(payload: &Payload, cx: &mut Context<Document>) {
-    match payload.parse::<Value>().expect("JSON")["seconds"].as_u64() {
+async fn expire(payload: &Payload, cx: &mut Context<impl Channel>) {
+    let payload: Value = payload.parse().expect("JSON");
+    if payload["in_task"] == true {
+        sleep(Duration::from_millis(1)).await;
+    }
+    if payload["full_inbox"] == true {
+        let is_full = (0..=MAX_INBOX_COMMANDS).any(|_| cx.handle().info(()).is_err());
+        assert!(is_full);
+    }
+    match payload["seconds"].as_u64() {
         Some(seconds) => cx.expire_in(Duration::from_secs(seconds)),
         None => cx.ask_for_credentials(),
     }
 }
 
-impl Channel for Document {
+impl<const ASKS: bool> Channel for Document<ASKS> {
     type Socket = Guest;
     type In = RawEvent;
-    const ASKS_TO_RENEW: bool = true;
+    const ASKS_TO_RENEW: bool = ASKS;
 
     async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        expire(&payload, cx);
+        expire(&payload, cx).await;
         Ok(Self.into())
     }
 
     async fn handle_in(&mut self, push: RawEvent, cx: &mut Context<Self>) -> Outcome {
-        expire(&push.payload, cx);
+        expire(&push.payload, cx).await;
         if push.event == "wait" {
             std::future::pending::<()>().await;
         }
@@ -60,7 +73,9 @@ impl Channel for Document {
 async fn join(payload: Value) -> (TestSocket, TestChannel) {
     // Without a grace period, a channel whose callback waits ends right at its expiry.
     let options = MountOptions::new().with_timeout(None).with_shutdown_grace(Duration::ZERO);
-    let endpoint = Endpoint::new(Config::new()).socket_with::<Guest>("/", options);
+    let mut config = Config::new();
+    config.transport.max_inbox_commands = MAX_INBOX_COMMANDS;
+    let endpoint = Endpoint::new(config).socket_with::<Guest>("/", options);
     let socket = TestEndpoint::start(endpoint).connecting::<Guest>().await.expect("let in");
     let (_, channel) = socket.join("doc:1", payload).await.expect("joined");
     (socket, channel)
@@ -103,6 +118,38 @@ async fn only_the_latest_expiry_of_a_channel_has_reminders_and_ends_it() {
             }
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_that_does_not_ask_to_renew_ends_without_a_reminder() {
+    let (socket, _channel) = join(json!({ "seconds": 600 })).await;
+    let _quiet = socket.join("quiet:1", json!({ "seconds": 8 })).await.expect("joined");
+    assert_eq!(watch(&socket).await, (vec![], vec![8.0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_callback_in_a_task_can_set_an_expiry() {
+    let later = json!({ "seconds": 2, "in_task": true });
+    let expected = (vec![1.0, 1.5], vec![2.0]);
+    let (socket, _channel) = join(later.clone()).await;
+    assert_eq!(watch(&socket).await, expected, "join");
+
+    let at_once = json!({ "seconds": 0, "in_task": true });
+    for (payload, expected) in [(later, expected), (at_once, (vec![], vec![0.0]))] {
+        for event in ["return", "wait"] {
+            let (socket, channel) = join(json!({ "seconds": 600 })).await;
+            channel.push(event, payload.clone());
+            assert_eq!(watch(&socket).await, expected, "{event} with {payload}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_inbox_loses_no_expiry() {
+    let (socket, channel) = join(json!({ "seconds": 600 })).await;
+    // Only a task needs the inbox to reach its own worker.
+    channel.push("return", json!({ "seconds": 2, "in_task": true, "full_inbox": true }));
+    assert_eq!(watch(&socket).await, (vec![1.0, 1.5], vec![2.0]));
 }
 
 #[tokio::test(start_paused = true)]
