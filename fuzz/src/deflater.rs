@@ -5,7 +5,7 @@ use flate2::{Decompress, FlushDecompress, Status};
 use miniz_oxide::inflate::TINFLStatus;
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress, inflate_flags};
 use wingbeat_websocket::deflate::{Compression, DeflateConfig};
-use wingbeat_websocket::{Limits, Role};
+use wingbeat_websocket::{Limits, MessageKind, Role};
 
 use crate::stream::{self, Side};
 
@@ -14,12 +14,17 @@ const MAX_MESSAGE_BYTES: usize = 80 << 10;
 /// The four bytes that a sender removes from the end of a message.
 const TAIL: [u8; 4] = [0, 0, 0xFF, 0xFF];
 
-/// The input, and the form of its seeds: the window, and then the [steps](message) that make a message.
+/// The input, and the form of its seeds: a byte for the window, whose high bit makes the message text, and then the
+/// [steps](message) that make a message.
 pub fn deflater(data: &[u8]) {
     let Some((&window, steps)) = data.split_first() else { return };
     let window_bits = 9 + window % 7;
-    let message = message(steps);
-    let deflated = deflate(&message, window_bits);
+    let mut message = message(steps);
+    let kind = if window & 0x80 == 0 { MessageKind::Binary } else { MessageKind::Text };
+    if kind == MessageKind::Text {
+        message.iter_mut().for_each(|byte| *byte &= 0x7F);
+    }
+    let deflated = deflate(&message, kind, window_bits);
     assert!(deflated.len() <= message.len() + 5 * (message.len() / 16_000 + 2), "{} bytes", deflated.len());
 
     let mut zlib = Decompress::new(false);
@@ -35,7 +40,7 @@ pub fn deflater(data: &[u8]) {
 /// for a window of `window_bits`. The tests use it to see that check fail.
 pub fn deflates_within(steps: &[u8], encoder_bits: u8, window_bits: u8) -> bool {
     let message = message(steps);
-    inflate_within(&deflate(&message, encoder_bits), 1 << window_bits) == message
+    inflate_within(&deflate(&message, MessageKind::Binary, encoder_bits), 1 << window_bits) == message
 }
 
 /// Each step has three bytes: its kind, a count, and a third that the kind explains. So a short input can stand for a
@@ -69,11 +74,19 @@ fn message(mut steps: &[u8]) -> Vec<u8> {
 }
 
 /// The compressed `message`, with its tail.
-fn deflate(message: &[u8], window_bits: u8) -> Vec<u8> {
+fn deflate(message: &[u8], kind: MessageKind, window_bits: u8) -> Vec<u8> {
     let config = DeflateConfig::DEFAULT.with_server_max_window_bits(window_bits);
-    let mut server = Side::new(Role::Server, Limits::DEFAULT, config, stream::granted(&config));
+    let Side { mut connection, mut pool, .. } =
+        Side::new(Role::Server, Limits::DEFAULT, config, stream::granted(&config));
     let mut frame = Vec::new();
-    server.connection.send_binary_with(message, Compression::Always, &mut server.pool, &mut frame).expect("it is open");
+    let sent = match kind {
+        MessageKind::Text => {
+            let text = str::from_utf8(message).expect("ASCII");
+            connection.send_text_with(text, Compression::Always, &mut pool, &mut frame)
+        }
+        MessageKind::Binary => connection.send_binary_with(message, Compression::Always, &mut pool, &mut frame),
+    };
+    sent.expect("it is open");
     let header_bytes = match frame[1] {
         126 => 4,
         127 => 10,

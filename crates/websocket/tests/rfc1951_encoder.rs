@@ -2,9 +2,10 @@
 //! tests' own decompressor inflate each of them.
 
 use fastrand::Rng;
-use flate2::{Decompress, FlushDecompress, Status};
-use wingbeat_websocket::Role;
+use flate2::{Compress, Decompress, FlushCompress, FlushDecompress, Status};
+use wingbeat_websocket::MessageKind::{Binary, Text};
 use wingbeat_websocket::deflate::{Compression, DeflatePool};
+use wingbeat_websocket::{MessageKind, Role};
 
 use crate::counting::measure;
 use crate::deflating::{Block, Inflater, NO_TAKEOVER, connection, server_frame, wordy};
@@ -53,19 +54,30 @@ fn skewed(random: &mut Rng, size: usize) -> Vec<u8> {
     (0..size).map(|_| random.u8(..8) + 8 * random.u16(..).trailing_zeros() as u8).collect()
 }
 
-fn deflate(pool: &mut DeflatePool, message: &[u8], window_bits: u8) -> Vec<u8> {
+fn deflate(pool: &mut DeflatePool, message: &[u8], kind: MessageKind, window_bits: u8) -> Vec<u8> {
     let mut server = connection(Role::Server, NO_TAKEOVER.with_server_max_window_bits(window_bits));
     let mut frame = Vec::new();
-    server.send_binary_with(message, Compression::Always, pool, &mut frame).unwrap();
+    let sent = match kind {
+        Text => server.send_text_with(str::from_utf8(message).unwrap(), Compression::Always, pool, &mut frame),
+        Binary => server.send_binary_with(message, Compression::Always, pool, &mut frame),
+    };
+    sent.unwrap();
     server_frame(&frame).1.to_vec()
+}
+
+/// Checks `message` as binary data, and its low seven bits as text, which has another shortest match.
+#[track_caller]
+fn check(pool: &mut DeflatePool, message: &[u8], window_bits: u8) -> [Inflater; 2] {
+    let ascii = Vec::from_iter(message.iter().map(|byte| byte & 0x7F));
+    [check_as(pool, message, Binary, window_bits), check_as(pool, &ascii, Text, window_bits)]
 }
 
 /// Compresses `message`, and checks all that must hold for any message. Returns the decompressor, which has seen the
 /// blocks and distances.
 #[track_caller]
-fn check(pool: &mut DeflatePool, message: &[u8], window_bits: u8) -> Inflater {
-    let case = format!("{} bytes, {window_bits} bits", message.len());
-    let deflated = deflate(pool, message, window_bits);
+fn check_as(pool: &mut DeflatePool, message: &[u8], kind: MessageKind, window_bits: u8) -> Inflater {
+    let case = format!("{kind:?}, {} bytes, {window_bits} bits", message.len());
+    let deflated = deflate(pool, message, kind, window_bits);
     let most_bytes = message.len() + 5 * message.len().div_ceil(16_000) + 1;
     assert!(deflated.len() <= most_bytes, "{case}: {} bytes", deflated.len());
 
@@ -107,7 +119,7 @@ fn mixed_messages_inflate_in_every_window_and_use_each_kind_of_block() {
         }
         for window_bits in WINDOWS {
             // The last block only ends the message.
-            blocks.extend(check(&mut pool, &message, window_bits).blocks.iter().rev().skip(1));
+            blocks.extend(check(&mut pool, &message, window_bits)[0].blocks.iter().rev().skip(1));
         }
     }
     for kind in 0..3 {
@@ -124,8 +136,9 @@ fn a_match_reaches_the_far_end_of_the_window_and_no_further() {
         // The encoder keeps 16 bits of a position, so the last two look like distances within the window.
         for distance in [window - 1, window, window + 1, 1 << 16, (1 << 16) + 100] {
             let message = [&repeated[..], &vec![0; distance - repeated.len()], &repeated].concat();
-            let farthest = check(&mut pool, &message, window_bits).farthest;
-            assert_eq!(farthest == distance, distance <= window, "{distance} in {window_bits} bits: {farthest}");
+            for Inflater { farthest, .. } in check(&mut pool, &message, window_bits) {
+                assert_eq!(farthest == distance, distance <= window, "{distance} in {window_bits} bits: {farthest}");
+            }
         }
     }
 }
@@ -144,9 +157,9 @@ fn bytes_that_need_the_longest_codes_inflate() {
             message.extend(vec![byte; count]);
             (count, next) = (next, count + next);
         }
-        message.extend((0..15_000).map(|_| random.u8(100..164)));
+        message.extend((0..15_000).map(|_| random.u8(64..128)));
         random.shuffle(&mut message);
-        longest = longest.max(check(&mut pool, &message, 15).blocks[0].longest_code);
+        longest = longest.max(check_as(&mut pool, &message, Text, 15).blocks[0].longest_code);
     }
     assert_eq!(longest, 15);
 }
@@ -158,10 +171,9 @@ fn the_output_does_not_depend_on_earlier_messages() {
     for _ in 0..100 {
         let size = random.usize(..40_000) >> random.u32(..10);
         let message = text(&mut random, size);
-        assert!(
-            deflate(&mut used, &message, 15) == deflate(&mut DeflatePool::new(NO_TAKEOVER), &message, 15),
-            "{size}"
-        );
+        let kind = if random.bool() { Text } else { Binary };
+        let first = deflate(&mut DeflatePool::new(NO_TAKEOVER), &message, kind, 15);
+        assert!(deflate(&mut used, &message, kind, 15) == first, "{kind:?}, {size} bytes");
     }
 }
 
@@ -180,4 +192,21 @@ fn the_encoder_keeps_96_kib_and_needs_no_more_than_its_output_besides() {
         assert!(held <= (96 + 64) << 10, "{held} bytes held");
         assert!(most <= (96 << 10) + 3 * (frame.len() + 8), "{most} bytes at most, for {}", frame.len());
     }
+}
+
+#[test]
+fn binary_numbers_become_about_as_small_as_with_zlib() {
+    let mut random = Rng::with_seed(1);
+    // The time, the value and the state of a sensor.
+    let mut message = Vec::new();
+    for index in 0..400_u16 {
+        message.extend((16 * u32::from(index)).to_le_bytes());
+        message.extend((((f32::from(index) / 50.0).sin() * 200.0).round() / 10.0).to_le_bytes());
+        message.extend(random.u16(..5).to_le_bytes());
+    }
+    let mut of_zlib = Vec::with_capacity(message.len());
+    let mut zlib = Compress::new(flate2::Compression::new(3), false);
+    zlib.compress_vec(&message, &mut of_zlib, FlushCompress::Sync).unwrap();
+    let ours = deflate(&mut DeflatePool::new(NO_TAKEOVER), &message, Binary, 15).len();
+    assert!(ours * 20 <= of_zlib.len() * 21, "{ours} bytes, and {} with zlib", of_zlib.len());
 }

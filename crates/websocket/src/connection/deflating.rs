@@ -10,7 +10,6 @@ use crate::encoder::encode_frame;
 use crate::error::{ProtocolError, SendError};
 use crate::header::{self, WholeFrame};
 use crate::message::{MessageKind, Received};
-use crate::opcode::Opcode;
 use crate::utf8_check;
 
 impl Connection {
@@ -139,7 +138,7 @@ impl Connection {
         output: &mut Vec<u8>,
     ) -> Result<(), SendError> {
         self.check_message()?;
-        self.append_message(Opcode::Text, text.as_bytes(), compression, pool, output);
+        self.append_message(MessageKind::Text, text.as_bytes(), compression, pool, output);
         Ok(())
     }
 
@@ -157,28 +156,34 @@ impl Connection {
         output: &mut Vec<u8>,
     ) -> Result<(), SendError> {
         self.check_message()?;
-        self.append_message(Opcode::Binary, bytes, compression, pool, output);
+        self.append_message(MessageKind::Binary, bytes, compression, pool, output);
         Ok(())
     }
 
     fn append_message(
         &mut self,
-        opcode: Opcode,
+        kind: MessageKind,
         payload: &[u8],
         compression: Compression,
         pool: &mut DeflatePool,
         output: &mut Vec<u8>,
     ) {
-        if self.deflate_payload(payload, compression, pool) {
-            encode_frame(self.role, header::FIN | header::RSV1, opcode, pool.deflated(), output);
+        if self.deflate_payload(payload, kind, compression, pool) {
+            encode_frame(self.role, header::FIN | header::RSV1, kind.into(), pool.deflated(), output);
         } else {
-            encode_frame(self.role, header::FIN, opcode, payload, output);
+            encode_frame(self.role, header::FIN, kind.into(), payload, output);
         }
         pool.trim();
     }
 
     /// Compresses `payload` into the buffer of the pool. False if it must be sent uncompressed.
-    fn deflate_payload(&mut self, payload: &[u8], compression: Compression, pool: &mut DeflatePool) -> bool {
+    fn deflate_payload(
+        &mut self,
+        payload: &[u8],
+        kind: MessageKind,
+        compression: Compression,
+        pool: &mut DeflatePool,
+    ) -> bool {
         let Some((own, _)) = self.deflate.map(|params| params.sides(self.role)) else { return false };
         let is_wanted = match compression {
             Compression::Auto => payload.len() >= pool.config().min_bytes(),
@@ -189,7 +194,7 @@ impl Connection {
             return false;
         }
         let context = if own.has_takeover() { self.contexts().map(|contexts| &mut contexts.deflater) } else { None };
-        let is_deflated = pool.deflate(payload, own.bits(), context)
+        let is_deflated = pool.deflate(payload, kind, own.bits(), context)
             && (compression == Compression::Always || pool.deflated().len() < payload.len());
         if !is_deflated {
             // The peer does not receive the compressed form, so later messages must not refer to it (RFC 7692 §7.2.1).

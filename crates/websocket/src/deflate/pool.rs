@@ -88,7 +88,7 @@ impl DeflatePool {
         if payload.len() < self.config.min_bytes() || !windows.contains(&window_bits) {
             return false;
         }
-        let is_smaller = self.deflate(payload, window_bits, None) && self.deflated().len() < payload.len();
+        let is_smaller = self.deflate(payload, kind, window_bits, None) && self.deflated().len() < payload.len();
         if is_smaller {
             encode_frame(Role::Server, header::FIN | header::RSV1, kind.into(), self.deflated(), output);
         }
@@ -98,13 +98,19 @@ impl DeflatePool {
 
     /// Compresses `message` into the buffer, with the connection's `own` compressor or a shared one. False if zlib
     /// fails.
-    pub(crate) fn deflate(&mut self, message: &[u8], window_bits: u8, own: Option<&mut Option<Deflater>>) -> bool {
+    pub(crate) fn deflate(
+        &mut self,
+        message: &[u8],
+        kind: MessageKind,
+        window_bits: u8,
+        own: Option<&mut Option<Deflater>>,
+    ) -> bool {
         self.deflated_messages += 1;
         self.scratch.clear();
         let has_takeover = own.is_some();
         if !has_takeover && self.config.level() <= MAX_QUICK_LEVEL {
             let deflater = self.quick_deflater.get_or_insert_with(QuickDeflater::new);
-            deflater.deflate(message, window_bits, &mut self.scratch);
+            deflater.deflate(message, kind, window_bits, &mut self.scratch);
             return true;
         }
         let index = usize::from(window_bits - DeflateConfig::MIN_WINDOW_BITS);

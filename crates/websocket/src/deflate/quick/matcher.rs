@@ -6,9 +6,10 @@
 
 use core::ops::Range;
 
-use super::positions::{HASHED_BYTES, Positions, READ_BYTES};
+use super::positions::{Positions, READ_BYTES};
 use super::token::{MAX_LENGTH, Token};
 use super::token_buffer::TokenBuffer;
+use crate::message::MessageKind;
 
 /// Bytes are compared in chunks of this size.
 const CHUNK_BYTES: usize = size_of::<u128>();
@@ -18,6 +19,9 @@ const CHUNK_BYTES: usize = size_of::<u128>();
 pub(super) struct Matcher {
     positions: Positions,
     tokens: TokenBuffer,
+    /// The shortest match in the current message, and its longest distance, in bytes.
+    min_length: usize,
+    max_distance: usize,
 }
 
 /// The bytes in `range` equal those `distance` bytes before them.
@@ -28,21 +32,30 @@ struct Match {
 
 impl Matcher {
     pub(super) fn new() -> Self {
-        Self { positions: Positions::new(), tokens: TokenBuffer::new() }
+        Self { positions: Positions::new(), tokens: TokenBuffer::new(), min_length: 0, max_distance: 0 }
+    }
+
+    /// Call this before the first block of a message.
+    pub(super) fn begin(&mut self, message_bytes: usize, kind: MessageKind, window_bytes: usize) {
+        self.min_length = match kind {
+            // Shorter matches save little in text, and would hide longer ones.
+            MessageKind::Text => 6,
+            // Many numbers have four bytes.
+            MessageKind::Binary => 4,
+        };
+        self.max_distance = window_bytes;
+        self.positions.clear(message_bytes, self.min_length);
     }
 
     /// Returns the tokens of the block that begins at `start`, and where it ends. A message's first block begins at 0,
     /// and each later one where the previous one ended.
-    pub(super) fn tokenize(&mut self, message: &[u8], start: usize, window_bytes: usize) -> (&[Token], usize) {
-        if start == 0 {
-            self.positions.clear(message.len());
-        }
+    pub(super) fn tokenize(&mut self, message: &[u8], start: usize) -> (&[Token], usize) {
         let searchable = message.len().saturating_sub(READ_BYTES - 1);
         // The last match of this block, or an empty range before the first.
         let mut last = start..start;
         loop {
             let limit = searchable.min(last.end + self.tokens.space());
-            let Some(Match { range, distance }) = self.find(message, last.end..limit, window_bytes) else {
+            let Some(Match { range, distance }) = self.find(message, last.end..limit) else {
                 let end = if limit == searchable { message.len() } else { limit };
                 self.tokens.push_literals(&message[last.end..], end - last.end);
                 return (self.tokens.take_block(), end);
@@ -61,15 +74,15 @@ impl Matcher {
 
     /// The first match at one of the `candidates`, extended in both directions.
     #[inline(always)]
-    fn find(&mut self, message: &[u8], mut candidates: Range<usize>, window_bytes: usize) -> Option<Match> {
+    fn find(&mut self, message: &[u8], mut candidates: Range<usize>) -> Option<Match> {
         loop {
             let (at, distance) = self.positions.search(message, candidates.clone())?;
             candidates.start = at + 1;
-            if !(1..=window_bytes.min(at)).contains(&distance) {
+            if !(1..=self.max_distance.min(at)).contains(&distance) {
                 continue;
             }
             let after = common_prefix(&message[at - distance..], &message[at..]);
-            if after < HASHED_BYTES {
+            if after < self.min_length {
                 continue;
             }
             // Remembering each position of the match would cost more time than it saves bytes.

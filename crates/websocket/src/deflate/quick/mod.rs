@@ -22,7 +22,7 @@
 //! - **Memory** is 96 KiB on the heap, apart from the output.
 //! - **The output** exceeds the message by at most 5 bytes for each block and one for the end, because a block that
 //!   does not shrink is stored. Each block but the last covers at least 16,000 bytes of the message.
-//! - The output depends only on the message and the window, so its size reveals nothing about other messages.
+//! - The output depends only on the message, its kind and the window, so its size reveals nothing about other messages.
 
 mod bits;
 mod block;
@@ -39,6 +39,8 @@ use alloc::vec::Vec;
 use bits::BitWriter;
 use matcher::Matcher;
 
+use crate::message::MessageKind;
+
 /// Compresses one whole message at a time, for any window.
 #[derive(Debug)]
 pub(crate) struct QuickDeflater {
@@ -52,11 +54,12 @@ impl QuickDeflater {
 
     /// Appends the compressed `message` to `output` (RFC 7692 §7.2.1). No block is final, and no distance exceeds
     /// 2^`window_bits` bytes.
-    pub(crate) fn deflate(&mut self, message: &[u8], window_bits: u8, output: &mut Vec<u8>) {
+    pub(crate) fn deflate(&mut self, message: &[u8], kind: MessageKind, window_bits: u8, output: &mut Vec<u8>) {
+        self.matcher.begin(message.len(), kind, 1 << window_bits);
         let mut writer = BitWriter::new(output);
         let mut start = 0;
         while start < message.len() {
-            let (tokens, end) = self.matcher.tokenize(message, start, 1 << window_bits);
+            let (tokens, end) = self.matcher.tokenize(message, start);
             block::write(tokens, &message[start..end], &mut writer);
             start = end;
         }

@@ -1,13 +1,10 @@
 //! The hash table in which the matcher looks up earlier positions (§4).
 //!
-//! Unlike zlib, it keeps only the last position of each hash, and it hashes six bytes: shorter matches save little in
-//! text, and would hide longer ones.
+//! Unlike zlib, it keeps only the last position of each hash.
 
 use alloc::boxed::Box;
 use core::ops::Range;
 
-/// The number of bytes that a hash covers, and so the shortest match.
-pub(super) const HASHED_BYTES: usize = 6;
 /// The table reads this many bytes at each position, so it cannot hold the last positions of a message.
 pub(super) const READ_BYTES: usize = size_of::<u64>();
 /// With this many slots, the table fits into a processor's L1 cache.
@@ -20,18 +17,22 @@ pub(super) struct Positions {
     slots: Box<[u32; MAX_SLOTS]>,
     /// The number of slots in use, minus one. A small message uses few, which are quick to clear.
     mask: usize,
+    /// The hash of some bytes is their product with this number (Fibonacci hashing).
+    multiplier: u64,
 }
 
 impl Positions {
     pub(super) fn new() -> Self {
-        Self { slots: Box::new([0; _]), mask: 0 }
+        Self { slots: Box::new([0; _]), mask: 0, multiplier: 0 }
     }
 
-    /// Forgets all positions, before a message of this size.
-    pub(super) fn clear(&mut self, message_bytes: usize) {
+    /// Forgets all positions, before a message of this size. From now on, a hash covers `hashed_bytes`.
+    pub(super) fn clear(&mut self, message_bytes: usize, hashed_bytes: usize) {
         let used = (2 * message_bytes.min(MAX_SLOTS / 2)).next_power_of_two();
         self.slots[..used].fill(0);
         self.mask = used - 1;
+        // The shift moves the other bytes that are read out of the product.
+        self.multiplier = 0x9E37_79B9_7F4A_7C15 << (8 * (READ_BYTES - hashed_bytes));
     }
 
     /// Inserts the `candidates` in order, and stops at the first whose bytes have probably occurred before. Returns that
@@ -51,9 +52,7 @@ impl Positions {
     /// Remembers that `bytes` begin at this position. If they have probably occurred before, returns their distance
     /// modulo 2^16. The caller must compare the bytes, and check that the distance is within the message.
     pub(super) fn insert(&mut self, at: usize, bytes: &[u8]) -> Option<usize> {
-        let hashed = u64::from_le_bytes(*bytes.first_chunk()?) << (8 * (READ_BYTES - HASHED_BYTES));
-        // Fibonacci hashing: the high bits of the product depend on all bytes.
-        let hash = hashed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let hash = u64::from_le_bytes(*bytes.first_chunk()?).wrapping_mul(self.multiplier);
         let index = (hash >> (u64::BITS - MAX_SLOTS.ilog2())) as usize & self.mask;
         let new = (at as u32) << 16 | u32::from((hash >> 32) as u16);
         let old = core::mem::replace(&mut self.slots[index], new);
