@@ -69,7 +69,8 @@ impl Channel {
         self.0.topic.as_str()
     }
 
-    /// Returns the current state, which shows a [`join`](Self::join) or a [`leave`](Self::leave) at once.
+    /// Returns the current state, which shows a [`join`](Self::join), a [`leave`](Self::leave) or the socket's
+    /// [`disconnect`](crate::Socket::disconnect) at once.
     #[must_use]
     pub fn state(&self) -> ChannelState {
         self.0.socket.inbox.with_states(|states| states.channel(self.0.id, &self.0.topic))

@@ -34,7 +34,7 @@ pub enum ChannelState {
     Joining,
     /// The server has accepted the join, and the channel can send and receive.
     Joined,
-    /// The channel was lost or its join was refused. It rejoins automatically.
+    /// The channel was lost, its join was refused, or you have disconnected the socket. It rejoins automatically.
     Errored,
     /// The channel waits for the server to confirm that it left.
     Leaving,

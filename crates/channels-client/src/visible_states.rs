@@ -72,7 +72,7 @@ impl VisibleStates {
                 // A socket has only one channel per topic, so the older one leaves.
                 StateCall::FirstJoin(_, joined) if joined == topic => after_leave(state),
                 StateCall::Leave(left) if *left == channel => after_leave(state),
-                // A channel stays joined while its connection closes, unless a new connection replaces that one.
+                // A new connection replaces the one that is closing.
                 StateCall::Connect if socket == SocketState::Disconnected && state == ChannelState::Joined => {
                     ChannelState::Errored
                 }
@@ -80,7 +80,8 @@ impl VisibleStates {
             };
             socket = call.next_socket_state(socket);
         }
-        state
+        // The task keeps a channel joined until its connection has closed, but a `disconnect` counts at once.
+        if socket == SocketState::Disconnected && state == ChannelState::Joined { ChannelState::Errored } else { state }
     }
 }
 

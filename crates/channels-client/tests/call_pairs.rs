@@ -101,6 +101,35 @@ fn a_disconnect_and_a_reconnect_end_the_connection_and_its_joins() {
 }
 
 #[test]
+fn no_channel_is_joined_after_a_disconnect_whose_connection_is_still_closing() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        socket.disconnect().now_or_never();
+        assert_eq!(room.state(), Errored);
+        assert!(matches!(room.join().await, Err(PushError::Disconnected)));
+        assert_eq!(room.state(), Errored);
+    });
+}
+
+#[test]
+fn a_disconnect_that_waits_for_a_push_counts_for_later_calls() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        let joining = socket.channel("room:2", json!({}));
+        joining.join();
+        joining.push("say", json!({}));
+        socket.disconnect().now_or_never();
+        assert!(matches!(socket.ping().await, Err(PushError::Disconnected)));
+        assert!(matches!(room.join().await, Err(PushError::Disconnected)));
+        assert_eq!((room.state(), joining.state()), (Errored, Joining));
+        client.accept_join().await;
+        client.expect("say").await;
+    });
+}
+
+#[test]
 fn the_state_of_a_channel_follows_joins_and_leaves() {
     on_both_runtimes(async || {
         let (_server, mut client, socket) = Server::with_client().await;

@@ -17,7 +17,7 @@ use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, Protocol
 use crate::error::{ChannelError, PushError, SocketError};
 use crate::options::Transport;
 use crate::retry_after;
-use crate::state::ChannelState;
+use crate::state::{ChannelState, SocketState};
 use crate::system::Instant;
 
 impl<A> ProtocolSession<A> {
@@ -310,7 +310,7 @@ impl<A> ProtocolSession<A> {
 
     /// Sends a heartbeat for `Socket::ping`. `answer` gets the reply, and computes the round-trip time from it.
     pub(crate) fn ping(&mut self, answer: A) {
-        if self.is_open() {
+        if self.state() == SocketState::Open {
             self.send_heartbeat(Some(Purpose::Ping(answer)));
         } else {
             self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Disconnected)));

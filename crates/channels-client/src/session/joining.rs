@@ -50,9 +50,9 @@ impl<A> ProtocolSession<A> {
             return self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Closed)));
         };
         let immediate_answer = match record.state {
+            ChannelState::Joined | ChannelState::Errored if !self.is_wanted => Some(Err(PushError::Disconnected)),
             ChannelState::Joined => Some(Ok(record.response.clone().unwrap_or(Payload::empty()))),
             ChannelState::Leaving => Some(Err(PushError::Closed)),
-            ChannelState::Errored if !self.is_wanted => Some(Err(PushError::Disconnected)),
             _ => None,
         };
         if let Some(result) = immediate_answer {

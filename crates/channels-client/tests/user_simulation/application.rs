@@ -99,6 +99,11 @@ impl Application {
             }
             _ => {}
         }
+        if !self.is_connection_wanted {
+            for Member { channel, .. } in self.channels.iter().flatten() {
+                self.expect_state(channel, "a disconnect", &[Joining, Errored]);
+            }
+        }
         let state = self.socket.state();
         if (state == SocketState::Disconnected) == self.is_connection_wanted {
             self.world.report(Rule::CallSeesEarlierCalls, format!("the socket is {state:?} after {action:?}"));
