@@ -6,6 +6,7 @@
 //! it handles the next event or message. Whatever cannot wait for that looks at them here: the handles when they read a
 //! [state](Inbox::with_states), and the listeners when they check whether a callback [is removed](Inbox::removes).
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -135,6 +136,9 @@ pub(crate) struct Inbox {
 
 struct WaitingCommands {
     commands: Vec<DriverCommand>,
+    /// The channel of each `Forget` in `commands`, and its index there. The task looks for these before each callback,
+    /// and must not search all commands for that.
+    removals: BTreeSet<(Option<ChannelId>, usize)>,
     bytes: usize,
     /// Whether all handles are dropped or the task has ended. New commands are refused.
     is_closed: bool,
@@ -144,8 +148,9 @@ struct WaitingCommands {
 impl Inbox {
     pub(crate) fn new(max_bytes: usize) -> Self {
         let states = VisibleStates::new(SocketState::Connecting);
-        let waiting = Mutex::new(WaitingCommands { commands: Vec::new(), bytes: 0, is_closed: false, states });
-        Self { waiting, has_news: AtomicBool::new(false), arrived: Notify::new(), max_bytes }
+        let waiting =
+            WaitingCommands { commands: Vec::new(), removals: BTreeSet::new(), bytes: 0, is_closed: false, states };
+        Self { waiting: Mutex::new(waiting), has_news: AtomicBool::new(false), arrived: Notify::new(), max_bytes }
     }
 
     /// Sends a command to the task. Fails pushes at once if `max_bytes` of pushes are waiting, and all pushes and joins
@@ -168,6 +173,9 @@ impl Inbox {
                     return Some((command, PushError::BufferFull));
                 }
                 waiting.bytes += bytes;
+            }
+            if let DriverCommand::Forget { channel, .. } = &command {
+                waiting.removals.insert((*channel, waiting.commands.len()));
             }
             command.show_in(&mut waiting.states);
             waiting.commands.push(command);
@@ -214,6 +222,7 @@ impl Inbox {
         self.with(|waiting| {
             self.has_news.store(false, Ordering::Release);
             waiting.bytes = 0;
+            waiting.removals.clear();
             std::mem::swap(&mut waiting.commands, commands);
             waiting.is_closed
         })
@@ -228,12 +237,14 @@ impl Inbox {
         is_named: impl Fn(Option<u64>, Option<&str>) -> bool,
     ) -> bool {
         let removes = |command: &DriverCommand| match command {
-            DriverCommand::Forget { channel: of, callback, event } => {
-                *of == channel && is_named(*callback, event.as_deref())
-            }
+            DriverCommand::Forget { callback, event, .. } => is_named(*callback, event.as_deref()),
             _ => false,
         };
-        self.has_news() && self.with(|waiting| waiting.commands.iter().any(removes))
+        self.has_news()
+            && self.with(|waiting| {
+                let mut removals = waiting.removals.range((channel, 0)..=(channel, usize::MAX));
+                removals.any(|&(_, index)| removes(&waiting.commands[index]))
+            })
     }
 
     pub(crate) fn with_states<T>(&self, access: impl FnOnce(&mut VisibleStates) -> T) -> T {

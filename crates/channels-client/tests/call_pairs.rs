@@ -222,6 +222,29 @@ fn the_calls_of_a_callback_apply_to_the_rest_of_a_burst() {
     });
 }
 
+#[test]
+fn a_callback_removes_a_callback_of_the_socket_among_other_calls() {
+    on_both_runtimes(async || {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = joined(&socket, &mut client).await;
+        let (called, calls) = unbounded_channel();
+        let removed = socket.on_message(move |message| {
+            if message.event == "swap" {
+                called.send(()).unwrap();
+            }
+        });
+        let (socket_handle, room_handle) = (socket.clone(), room.clone());
+        room.on("swap", move |_| {
+            room_handle.push("say", json!({}));
+            room_handle.off_event("other");
+            socket_handle.off(removed);
+        });
+        let kept = calls_of(&room, "swap");
+        deliver(&socket, &mut client, &["swap"]).await;
+        assert_eq!((calls.len(), kept.len()), (0, 1));
+    });
+}
+
 /// On another thread, the first attempt may fail before the callback is set.
 #[test]
 fn a_callback_that_is_set_before_the_task_runs_gets_the_first_error() {
