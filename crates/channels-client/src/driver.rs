@@ -209,7 +209,13 @@ impl SocketDriver {
         let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
         let answers_wait = self.must_answers_wait();
         tokio::select! {
-            progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
+            progress = self.connection.progress(), if self.pause.is_none() => {
+                if !is_flooded && self.inbox.has_news() {
+                    self.postpone(progress);
+                } else {
+                    self.handle_progress(progress);
+                }
+            }
             Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
             () = std::future::ready(()), if is_flooded => {}
             Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
@@ -272,6 +278,20 @@ impl SocketDriver {
             if state != ChannelState::Joined {
                 self.dispatcher.handlers.cancel(channel);
             }
+        }
+    }
+
+    /// Leaves `progress` for the next poll of the connection, because a command has come during this one. Another thread
+    /// may have sent that command first, and then caused the event.
+    fn postpone(&mut self, progress: ConnectionProgress) {
+        match progress {
+            ConnectionProgress::Opened(result) => {
+                self.connection = DriverConnection::Opening(Box::pin(std::future::ready(result)));
+            }
+            // The connection reports its end again.
+            ConnectionProgress::Ended => {}
+            // The first calls no callback, and the second begins with the waiting commands.
+            ConnectionProgress::Asked { .. } | ConnectionProgress::Received => self.handle_progress(progress),
         }
     }
 

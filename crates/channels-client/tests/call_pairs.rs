@@ -2,18 +2,23 @@
 //! runs many times on both kinds of runtime, because the task chooses at random among events that are ready.
 
 use std::future::ready;
-use std::sync::{Arc, OnceLock};
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
 use serde_json::json;
+use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf, duplex};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use wingbeat_channels_client::ChannelState::{Closed, Errored, Joined, Joining, Leaving};
 use wingbeat_channels_client::{Channel, PushError, Socket, SocketState};
 use wingbeat_testkit::PATIENCE;
 
-use crate::support::{Client, Server, connect};
+use crate::support::{Client, Peer, Server, connect};
 
 const ROUNDS: usize = 50;
 
@@ -242,6 +247,60 @@ fn a_callback_removes_a_callback_of_the_socket_among_other_calls() {
         let kept = calls_of(&room, "swap");
         deliver(&socket, &mut client, &["swap"]).await;
         assert_eq!((calls.len(), kept.len()), (0, 1));
+    });
+}
+
+/// The end of a stream, which first runs a function. It stands for another thread that makes a call and then ends the
+/// connection, just after the socket's task has found no commands.
+struct CallAtEnd(oneshot::Receiver<Box<dyn FnOnce() + Send>>);
+
+impl AsyncRead for CallAtEnd {
+    fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if let Ok(call) = self.0.try_recv() {
+            call();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[test]
+fn a_callback_that_is_set_just_before_the_connection_ends_is_called() {
+    on_both_runtimes(async || {
+        let (ours, theirs) = duplex(1 << 10);
+        let (input, output) = tokio::io::split(ours);
+        let (at_end, call) = oneshot::channel();
+        let stream = Mutex::new(Some(tokio::io::join(input.chain(CallAtEnd(call)), output)));
+        let (_server, options) = Server::start();
+        let dial = move || ready(stream.lock().unwrap().take().ok_or_else(|| io::Error::other("no second stream")));
+        let socket = connect(options.with_dialer(dial));
+        let mut client = Client(Peer::accept(theirs).await);
+        let room = joined(&socket, &mut client).await;
+
+        let (called, mut calls) = unbounded_channel();
+        let handle = room.clone();
+        _ = at_end.send(Box::new(move || _ = handle.on_error(move |_| _ = called.send(()))));
+        drop(client);
+        assert_eq!(calls.recv().await, Some(()));
+    });
+}
+
+#[test]
+fn a_callback_that_is_set_just_before_an_attempt_fails_gets_its_error() {
+    on_both_runtimes(async || {
+        let (_server, options) = Server::start();
+        let (report, mut reports) = unbounded_channel();
+        let (connected, handle) = watch::channel(None::<Socket>);
+        let socket = connect(options.with_params_from(move || {
+            let (mut handle, report) = (handle.clone(), report.clone());
+            async move {
+                let socket = handle.wait_for(Option::is_some).await.unwrap().clone().unwrap();
+                _ = report.send("attempt");
+                socket.on_error(move |_| _ = report.send("error"));
+                Err("no token")
+            }
+        }));
+        connected.send_replace(Some(socket));
+        assert_eq!([reports.recv().await, reports.recv().await], [Some("attempt"), Some("error")]);
     });
 }
 
