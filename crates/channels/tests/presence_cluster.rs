@@ -15,7 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use wingbeat_channels::pubsub::{Adapter, Envelope, Hub};
+use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Hub};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     BroadcastError, Config, Endpoint, Error, Payload, ReplicationOptions, Subscription, Tracked, not_found,
@@ -86,7 +86,8 @@ impl Net {
         let node = name.to_owned();
         adapter.watch(move |call| {
             if let Call::Send(outgoing) = call
-                && let Payload::Binary(message) = Envelope::decode(&outgoing.envelope, usize::MAX).unwrap().payload()
+                && let Payload::Binary(message) =
+                    Envelope::decode(&outgoing.envelope, DEFAULT_MAX_ENVELOPE_BYTES).unwrap().payload()
             {
                 sent.lock().push(Sent { node: node.clone(), kind: message[1], bytes: message.len() });
             }
