@@ -5,6 +5,7 @@
 //! there is no task in between, and a paused handler delays the WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
 
 use std::any::Any;
+use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop::unconstrained;
 
 use crate::budget::InputBudget;
 use crate::stream::Http2Input;
@@ -82,7 +84,7 @@ impl PolledStream {
         for piece in slices.iter().flat_map(|slice| slice.chunks(MAX_PIECE_BYTES)) {
             let mut rest = piece;
             while !rest.is_empty() {
-                match self.poll(|io, cx| io.poll_write(cx, rest)) {
+                match self.poll_output(|io, cx| io.poll_write(cx, rest)) {
                     Poll::Ready(Ok(0)) => return Err(ErrorKind::WriteZero.into()),
                     Poll::Ready(Ok(count)) => {
                         self.written = self.written.wrapping_add(count as u32);
@@ -95,7 +97,7 @@ impl PolledStream {
                 }
             }
         }
-        match self.poll(AsyncWrite::poll_flush) {
+        match self.poll_output(AsyncWrite::poll_flush) {
             Poll::Ready(result) => {
                 result?;
                 self.has_unsent = false;
@@ -108,7 +110,7 @@ impl PolledStream {
     /// Closes the sending side, with END_STREAM, close_notify or FIN, whatever the stream uses. If this returns
     /// `false`, call it again after the waker was called.
     pub(crate) fn shutdown_write(&mut self) -> bool {
-        self.poll(AsyncWrite::poll_shutdown).is_ready()
+        self.poll_output(AsyncWrite::poll_shutdown).is_ready()
     }
 
     pub(super) fn in_memory(&self) -> Option<&MemoryStream> {
@@ -132,6 +134,15 @@ impl PolledStream {
         let read = http2.poll_read(buffer, &mut |buffer| self.poll(|io, cx| io.poll_read(cx, buffer)));
         self.http2 = Some(http2);
         read
+    }
+
+    /// As [`poll`](Self::poll), but outside of tokio's cooperative budget, like a write to a socket of the worker.
+    /// Otherwise a task that has used up its budget would find every stream full.
+    fn poll_output<T>(
+        &mut self,
+        mut poll: impl FnMut(Pin<&mut dyn PollableIo>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        self.poll(|mut io, cx| Pin::new(&mut unconstrained(poll_fn(|cx| poll(io.as_mut(), cx)))).poll(cx))
     }
 
     /// Polls the stream. If its code panics, only this connection ends, not the worker.

@@ -37,12 +37,18 @@ struct Scratch {
     outgoing: Vec<u8>,
 }
 
+impl Scratch {
+    fn new() -> Self {
+        Self {
+            incoming: vec![0; INCOMING_BYTES],
+            plain: Vec::with_capacity(CHUNK_BYTES),
+            outgoing: vec![0; CHUNK_BYTES + OVERHEAD_BYTES],
+        }
+    }
+}
+
 thread_local! {
-    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch {
-        incoming: vec![0; INCOMING_BYTES],
-        plain: Vec::with_capacity(CHUNK_BYTES),
-        outgoing: vec![0; CHUNK_BYTES + OVERHEAD_BYTES],
-    });
+    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::new());
 }
 
 /// The server's side of TLS.
@@ -288,25 +294,29 @@ impl TlsStream {
     /// `WouldBlock` if nothing is accepted now, else the error of the operating system.
     pub(crate) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.flush()?;
-        SCRATCH.with_borrow_mut(|scratch| {
-            let mut taken = 0;
-            let mut plaintext = Plaintext { slices, index: 0, offset: 0 };
-            // Each pass encrypts and writes one chunk, until the socket is full.
-            while !self.has_unsent() {
-                let chunk = plaintext.next_chunk(&mut scratch.plain);
-                if chunk.is_empty() {
-                    // All slices are written.
-                    return Ok(taken);
-                }
-                let is_accepted = self.write_chunk(chunk, &mut scratch.outgoing)?;
-                if !is_accepted {
-                    break;
-                }
-                taken += chunk.len();
+        let written = SCRATCH.try_with(|scratch| self.write_with(slices, &mut scratch.borrow_mut()));
+        // A thread that exits the process writes its last frames after its thread-locals are gone.
+        written.unwrap_or_else(|_| self.write_with(slices, &mut Scratch::new()))
+    }
+
+    fn write_with(&mut self, slices: &[IoSlice<'_>], scratch: &mut Scratch) -> io::Result<usize> {
+        let mut taken = 0;
+        let mut plaintext = Plaintext { slices, index: 0, offset: 0 };
+        // Each pass encrypts and writes one chunk, until the socket is full.
+        while !self.has_unsent() {
+            let chunk = plaintext.next_chunk(&mut scratch.plain);
+            if chunk.is_empty() {
+                // All slices are written.
+                return Ok(taken);
             }
-            // The socket is full, or the handshake is not done.
-            if taken > 0 { Ok(taken) } else { Err(ErrorKind::WouldBlock.into()) }
-        })
+            let is_accepted = self.write_chunk(chunk, &mut scratch.outgoing)?;
+            if !is_accepted {
+                break;
+            }
+            taken += chunk.len();
+        }
+        // The socket is full, or the handshake is not done.
+        if taken > 0 { Ok(taken) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
     /// Encrypts `chunk`, and writes what the socket accepts of it. Returns `false` if the handshake is not done.
