@@ -1,6 +1,7 @@
 //! Programs that keep their sinks in a shared map, and hold its lock while they send. Such a send must not suspend its
 //! task, on any thread, unless the client is behind.
 
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +12,7 @@ use axum::extract::ws::{CloseFrame, Message};
 use axum::routing::any;
 use futures_util::stream::SplitSink;
 use futures_util::{SinkExt, StreamExt};
-use tokio::task::coop;
+use tokio::task::{coop, yield_now};
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
 use wingbeat_transport::{AxumSocket, CloseCode, Config, SendError, Server, SocketOptions, WebSocketUpgrade};
 
@@ -165,6 +166,77 @@ fn a_sender_elsewhere_waits_at_the_limits_of_the_output_and_loses_nothing() {
         block_on(sinks[0].flush()).expect("open");
         let _held = hold(server.workers());
         assert_eq!(try_send(&mut sinks[0], "small".into()), Some(true), "the client has caught up");
+    }
+}
+
+#[test]
+fn a_sender_elsewhere_never_waits_for_a_worker_that_stays_a_little_behind() {
+    for behind in [1, 2, 5] {
+        let (server, mut peers, mut sinks) = connect(config(), options(), 1);
+        let workers = server.workers();
+        let (stops, has_stopped) = channel();
+        let mut holds = VecDeque::new();
+        for number in 0..50 {
+            // The worker stops before each message, until `behind` later ones are posted.
+            let (stops, (release, released)) = (stops.clone(), channel::<()>());
+            let job = move |_: &mut _| {
+                let _ = stops.send(());
+                let _ = released.recv();
+            };
+            workers.run(workers.ids().next().expect("one"), job).expect("a worker");
+            holds.push_back(release);
+            if number == 0 {
+                next(&has_stopped);
+            }
+            let sent = try_send(&mut sinks[0], Message::binary(vec![number; 4000]));
+            assert_eq!(sent, Some(true), "message {number}, {behind} behind");
+            if holds.len() > behind {
+                holds.pop_front();
+                next(&has_stopped);
+            }
+        }
+        drop(holds);
+        (0..50).for_each(|number| assert_eq!(peers[0].recv_binary(), [number; 4000]));
+    }
+}
+
+#[test]
+fn a_sender_with_a_small_output_limit_loses_nothing_if_a_job_comes_between_its_sends() {
+    // The socket gets full at a different message of the round each time.
+    for bytes in [900, 950, 1000, 1050, 1100, 1150] {
+        let (server, sockets) = sockets(options().with_max_output(4000, 1024));
+        let mut peer = server.open("/");
+        let socket = next(&sockets);
+        let workers = server.workers().clone();
+        let fill = async move {
+            for count in 1.. {
+                if count % 6 == 4 {
+                    workers.run_everywhere(|_| {}).expect("a worker");
+                }
+                let payload = vec![count as u8; bytes];
+                let mut send = Box::pin(wingbeat_transport::WebSocket::send(
+                    &socket,
+                    wingbeat_transport::Message::Binary(&payload),
+                ));
+                // Only a send that waits for the client outlasts some turns of the worker.
+                let mut sent = poll_once(send.as_mut());
+                for _ in 0..4 {
+                    if sent.is_none() || count % 6 == 0 {
+                        yield_now().await;
+                    }
+                    sent = sent.or_else(|| poll_once(send.as_mut()));
+                }
+                drop(send);
+                match sent {
+                    Some(sent) => sent.expect("open"),
+                    None => return (count, socket),
+                }
+            }
+            unreachable!("the client does not read")
+        };
+        let (count, _socket) = run_in(Place::OwnWorker, &server, fill);
+        assert!(count > 6, "{count} messages");
+        (1..=count).for_each(|number| assert_eq!(peer.recv_binary(), vec![number as u8; bytes]));
     }
 }
 

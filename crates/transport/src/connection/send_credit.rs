@@ -1,8 +1,8 @@
 //! Tells other threads whether they may send to a loop's connection without waiting for its worker.
 //!
 //! Such a thread *posts* each frame to the worker's inbox, and cannot see the connection. So each open loop has a
-//! *credit*: the space in its output that the worker has last seen, less what has been posted since. A frame within the
-//! credit is certain to find space. The sender of any other frame waits for the worker's answer.
+//! *credit*: the space in its output that the worker has last seen, less the frames that are still posted. A frame
+//! within the credit finds space. The sender of any other frame waits for the worker's answer.
 
 use parking_lot::Mutex;
 
@@ -30,8 +30,9 @@ struct CreditTable {
 #[derive(Clone, Copy, Debug)]
 struct Credit {
     generation: u32,
-    bytes: u32,
-    posted_frames: u32,
+    space_bytes: u32,
+    /// The cost of the frames in the inbox.
+    posted_bytes: usize,
 }
 
 /// What the sender of a posted frame does.
@@ -41,14 +42,6 @@ pub(crate) enum CreditVerdict {
     Waits,
     /// The connection is closed, or its Close is posted.
     Fails,
-}
-
-impl Credit {
-    /// `space_bytes` does not include the frames that are still posted, so it can only lower the credit until they are
-    /// gone.
-    fn update(&mut self, space_bytes: u32) {
-        self.bytes = if self.posted_frames == 0 { space_bytes } else { self.bytes.min(space_bytes) };
-    }
 }
 
 impl CreditTable {
@@ -64,7 +57,7 @@ impl SendCredits {
         if credits.len() <= index {
             credits.resize(index + 1, None);
         }
-        credits[index] = Some(Credit { generation: id.generation, bytes: space_bytes, posted_frames: 0 });
+        credits[index] = Some(Credit { generation: id.generation, space_bytes, posted_bytes: 0 });
     }
 
     /// Makes later sends fail.
@@ -80,26 +73,24 @@ impl SendCredits {
     pub(crate) fn take(&self, id: ConnectionId, frame_bytes: usize) -> CreditVerdict {
         let mut table = self.0.lock();
         let Some(credit) = table.find(id) else { return CreditVerdict::Fails };
-        credit.posted_frames += 1;
-        let cost_bytes = u32::try_from(frame_bytes + FRAME_COST_BYTES).unwrap_or(u32::MAX);
-        let left_bytes = credit.bytes.checked_sub(cost_bytes);
-        credit.bytes = left_bytes.unwrap_or(0);
+        credit.posted_bytes += frame_bytes + FRAME_COST_BYTES;
+        let is_covered = credit.posted_bytes <= credit.space_bytes as usize;
         table.posted_frames += 1;
-        if left_bytes.is_some() { CreditVerdict::Continues } else { CreditVerdict::Waits }
+        if is_covered { CreditVerdict::Continues } else { CreditVerdict::Waits }
     }
 
-    /// Whether more than one frame is posted for the connection.
-    pub(crate) fn has_more_posted(&self, id: ConnectionId) -> bool {
-        self.0.lock().find(id).is_some_and(|credit| credit.posted_frames > 1)
+    /// Whether another frame than this one is posted for the connection.
+    pub(crate) fn has_more_posted(&self, id: ConnectionId, frame_bytes: usize) -> bool {
+        self.0.lock().find(id).is_some_and(|credit| credit.posted_bytes > frame_bytes + FRAME_COST_BYTES)
     }
 
-    /// Records that a posted frame has left the inbox. After the last one, the credit is the output's `space_bytes`.
-    pub(crate) fn settle(&self, id: ConnectionId, space_bytes: u32) {
+    /// Records that a posted frame has left the inbox, and that the output then has `space_bytes`.
+    pub(crate) fn settle(&self, id: ConnectionId, frame_bytes: usize, space_bytes: u32) {
         let mut table = self.0.lock();
         table.posted_frames -= 1;
         let Some(credit) = table.find(id) else { return };
-        credit.posted_frames -= 1;
-        credit.update(space_bytes);
+        credit.posted_bytes -= frame_bytes + FRAME_COST_BYTES;
+        credit.space_bytes = space_bytes;
     }
 
     /// Whether any frame is posted.
@@ -109,12 +100,13 @@ impl SendCredits {
 }
 
 impl ConnectionMut<'_> {
-    /// Call this when the output gets blocked or moves again, and when a message in fragments begins or ends.
+    /// Call this when the output gets blocked or moves again, when a message in fragments begins or ends, and before a
+    /// task of the same worker posts a frame.
     pub(crate) fn update_credit(&self) {
         if self.life.recipient() != Recipient::Callbacks
             && let Some(credit) = self.turn.credits.0.lock().find(self.id())
         {
-            credit.update(self.space_bytes());
+            credit.space_bytes = self.space_bytes();
         }
     }
 }
@@ -142,15 +134,16 @@ mod tests {
     const ID: ConnectionId = ConnectionId { index: 3, generation: 7, worker: WorkerId(0) };
 
     #[test]
-    fn the_credit_returns_with_the_last_posted_frame() {
+    fn the_credit_is_the_space_less_the_posted_frames() {
         let credits = SendCredits::default();
         credits.open(ID, 1000);
         assert_eq!([400, 400, 400, 0].map(|bytes| credits.take(ID, bytes)), [Continues, Continues, Waits, Waits]);
-        credits.settle(ID, 1000);
-        assert_eq!(credits.take(ID, 0), Waits);
-        for _ in 0..4 {
+        credits.settle(ID, 400, 1000);
+        credits.settle(ID, 400, 1000);
+        assert_eq!([400, 0].map(|bytes| credits.take(ID, bytes)), [Continues, Waits]);
+        for bytes in [400, 0, 400, 0] {
             assert!(credits.has_posted());
-            credits.settle(ID, 500);
+            credits.settle(ID, bytes, 500);
         }
         assert!(!credits.has_posted());
         assert_eq!([400, 400].map(|bytes| credits.take(ID, bytes)), [Continues, Waits]);
@@ -164,7 +157,7 @@ mod tests {
         assert_eq!(credits.take(ID, 0), Continues);
         credits.close(ID);
         credits.open(new, 1000);
-        credits.settle(ID, 0);
+        credits.settle(ID, 0, 0);
         credits.close(ID);
         assert_eq!([ID, new].map(|id| credits.take(id, 900)), [Fails, Continues]);
     }

@@ -183,6 +183,8 @@ impl ConnectionHandle {
             }
             let turn = worker.turn();
             if !turn.apply_earlier_commands() {
+                // The credit does not include what tasks have sent without a command.
+                turn.find(self.id)?.update_credit();
                 return None;
             }
             turn.relieve_cork();

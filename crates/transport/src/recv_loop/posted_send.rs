@@ -1,7 +1,7 @@
 //! Sends for a task that cannot reach the connection: it runs on another thread, or a job in the inbox must run first.
 //!
 //! The task *posts* each frame to the worker's inbox. It continues at once if the connection's credit covers the frame;
-//! see `connection/send_credit.rs`. So it may hold a lock for which that worker waits. `last_writes.rs` sees to it that
+//! see `connection/send_credit.rs`. So it may hold a lock for which that worker waits. `last_writes.rs` ensures that
 //! the frame is written even if the program ends right away.
 
 use tokio::sync::oneshot;
@@ -29,7 +29,7 @@ impl ConnectionHandle {
             CreditVerdict::Fails => return Err(SendError::Closed),
         };
         let (notifier, outcome) = must_wait.then(oneshot::channel).unzip();
-        self.inbox.post_anytime_job(Box::new(move |turn| send_posted(turn, id, send, notifier)), bytes)?;
+        self.inbox.post_anytime_job(Box::new(move |turn| send_posted(turn, id, bytes, send, notifier)), bytes)?;
         Ok(outcome)
     }
 }
@@ -38,18 +38,19 @@ impl ConnectionHandle {
 fn send_posted(
     turn: &mut Turn,
     id: ConnectionId,
+    bytes: usize,
     send: impl FnOnce(&mut ConnectionMut<'_>) -> Result<(), SendError>,
     notifier: Option<SpaceNotifier>,
 ) {
     turn.relieve_cork();
-    let Some(mut connection) = turn.find(id) else { return turn.state.credits.settle(id, 0) };
+    let Some(mut connection) = turn.find(id) else { return turn.state.credits.settle(id, bytes, 0) };
     let mut sent = send(&mut connection);
     // The frames that are posted for a connection share the write of the last one.
-    if notifier.is_some() || !connection.turn.credits.has_more_posted(id) {
+    if notifier.is_some() || !connection.turn.credits.has_more_posted(id, bytes) {
         let written = write(&mut connection);
         sent = sent.and(written);
     }
-    connection.turn.credits.settle(id, connection.space_bytes());
+    connection.turn.credits.settle(id, bytes, connection.space_bytes());
 
     let Some(notifier) = notifier else { return };
     if connection.check_open().is_ok() {
