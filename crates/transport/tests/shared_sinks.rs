@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::ws::{CloseFrame, Message};
@@ -16,7 +17,7 @@ use tokio::task::{coop, yield_now};
 use wingbeat_testkit::{PATIENCE, Peer, block_on};
 use wingbeat_transport::{AxumSocket, CloseCode, Config, SendError, Server, SocketOptions, WebSocketUpgrade};
 
-use crate::support::clock::poll_once;
+use crate::support::clock::{block_for, poll_once};
 use crate::support::{TestServer, config, hold, in_turn, options};
 use crate::websocket_loop::{next, sockets};
 
@@ -197,6 +198,25 @@ fn a_sender_elsewhere_never_waits_for_a_worker_that_stays_a_little_behind() {
         }
         drop(holds);
         (0..50).for_each(|number| assert_eq!(peers[0].recv_binary(), [number; 4000]));
+    }
+}
+
+#[test]
+fn a_task_does_not_yield_for_the_time_that_other_tasks_have_taken() {
+    let (server, _peers, mut sinks) = connect(config(), options(), 4);
+    let (sender, results) = channel();
+    in_turn(&server, move |_| {
+        for mut sink in sinks.drain(..) {
+            let sender = sender.clone();
+            tokio::spawn(async move {
+                let sent = ["one", "two"].map(|text| try_send(&mut sink, text.into()));
+                block_for(Duration::from_millis(30));
+                drop(sender.send((sent, sink)));
+            });
+        }
+    });
+    for task in 0..4 {
+        assert_eq!(next(&results).0, [Some(true); 2], "task {task}");
     }
 }
 

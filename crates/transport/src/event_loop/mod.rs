@@ -92,10 +92,15 @@ pub(crate) struct EventLoop {
     /// Ends the wait for the next turn. A task that needs a turn also sets `is_woken`.
     waker: Waker,
     is_woken: bool,
-    /// The tick in which a task has first demanded the next turn.
-    demanded_at: Option<Tick>,
+    demand: Option<TurnDemand>,
     /// Detects times in which the worker did not run. `None` for the worker of a test, whose clock jumps.
     pub(crate) pauses: Option<Pauses>,
+}
+
+/// The latest task that has demanded the next turn, and the tick in which it first did so.
+struct TurnDemand {
+    task: Option<tokio::task::Id>,
+    since: Tick,
 }
 
 /// Methods that run the loop and wait for work.
@@ -139,7 +144,7 @@ impl EventLoop {
             publisher: StatsPublisher::default(),
             waker: Waker::noop().clone(),
             is_woken: false,
-            demanded_at: None,
+            demand: None,
             pauses: Some(Pauses::new(clock::now())),
         })
     }
@@ -283,7 +288,10 @@ impl RestingWorker for EventLoop {
         self.is_woken = true;
         self.waker.wake_by_ref();
         let now = self.turn.state.deadlines.now;
-        now > self.demanded_at.get_or_insert(now).saturating_add(1)
+        let task = tokio::task::try_id();
+        self.demand.take_if(|demand| demand.task != task);
+        let demand = self.demand.get_or_insert(TurnDemand { task, since: now });
+        now > demand.since.saturating_add(1)
     }
 }
 
@@ -299,7 +307,7 @@ impl EventLoop {
     fn run_turn(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.is_woken = false;
-        self.demanded_at = None;
+        self.demand = None;
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
         let begun = clock::now();

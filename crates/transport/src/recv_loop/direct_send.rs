@@ -32,7 +32,7 @@ pub(crate) trait RestingWorker {
     /// Causes a turn, unless one comes soon enough for what a task has done.
     fn wake_if_needed(&mut self);
 
-    /// Causes a turn. Returns whether the worker has already waited for it for a whole tick.
+    /// Causes a turn. Returns whether the running task has already kept the worker from it for a whole tick.
     fn demand_turn(&mut self) -> bool;
 }
 
