@@ -142,13 +142,16 @@ impl WebSocket {
     /// Messages that you send without another wait in between usually share one write. This method is fastest in the
     /// loop's own task and in tasks that it has spawned.
     ///
-    /// On any thread, a send suspends its task in only two cases. The first is that more than 64 KiB wait for the
-    /// connection. The second is that the task has kept its thread for too long: it has used up tokio's cooperative
-    /// budget, and sends to the same socket again. So one broadcast to any number of sockets runs without a break.
+    /// A send suspends its task in two cases. The first is that more than 64 KiB wait for the connection, or that a
+    /// [message in fragments](Self::stream) is unfinished. The second is that the task has kept its thread for too
+    /// long: it has used up tokio's cooperative budget, and sends to the same socket again. So a broadcast of one
+    /// message to any number of sockets runs without a break.
     ///
-    /// On another thread than the connection's worker, a send returns before the worker has written the message. The
-    /// end of the program waits for that write, including `process::exit`, unless the worker is blocked for 5 s. An
-    /// abort does not wait. On Windows, and while the worker's inbox is half full, such a send waits for the worker.
+    /// On another thread than the connection's worker, a send returns before the worker has written the message. Until
+    /// then, the message counts towards the 64 KiB, with about 130 bytes of overhead. So the send of a larger message
+    /// always waits for the worker, as does any such send on Windows or while the worker's inbox is half full. The end
+    /// of the program waits for the write, including `process::exit`, unless the worker is blocked for 5 s. An abort
+    /// does not wait.
     ///
     /// # Errors
     /// [`SendError::Closed`] when the connection is closed, [`SendError::Busy`] when the worker's inbox is full.
