@@ -1,5 +1,8 @@
 //! Asks Linux about a TCP connection, with `sock_diag(7)`. This needs no privilege, but a sandbox may forbid it.
 //!
+//! `getsockopt(TCP_INFO)` gives the same facts, but needs `unsafe`, and a descriptor. A client has none once TLS or hyper
+//! owns its stream, so it would have to share that stream behind a lock.
+//!
 //! The request and its answer have the layout of the kernel's structs, in native byte order except for addresses and
 //! ports.
 
