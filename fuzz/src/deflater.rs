@@ -15,7 +15,7 @@ const MAX_MESSAGE_BYTES: usize = 80 << 10;
 const TAIL: [u8; 4] = [0, 0, 0xFF, 0xFF];
 
 /// The input, and the form of its seeds: a byte for the window, whose high bit makes the message text, and then the
-/// [steps](message) that make a message.
+/// steps from which `message` makes a message.
 pub fn deflater(data: &[u8]) {
     let Some((&window, steps)) = data.split_first() else { return };
     let window_bits = 9 + window % 7;
