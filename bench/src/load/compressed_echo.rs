@@ -1,13 +1,12 @@
 //! An echo with compression in both directions. Its messages differ, so the answers have different lengths, and this
 //! load reads and compares each of them.
 
-use std::io::{self, Write as _};
+use std::io::{self, BufReader, Write as _};
 use std::time::{Duration, Instant};
 
 use super::deflate::{compressed_frame, read_compressed};
 use super::documents::Document;
-use super::flow::expect;
-use super::frame::Opcode;
+use super::frame::{Opcode, read_server_frame};
 use super::report::{Meter, Report, histogram};
 use super::target::Target;
 
@@ -18,9 +17,10 @@ pub struct CompressedEchoLoad {
     exchanges: Vec<Exchange>,
 }
 
-/// The frames of a message and of its echo.
+/// A text, the frame that sends it, and the frame of its first echo.
 #[derive(Debug)]
 struct Exchange {
+    text: String,
     message: Vec<u8>,
     echo: Vec<u8>,
 }
@@ -34,7 +34,7 @@ impl CompressedEchoLoad {
             let message = compressed_frame(Opcode::Text, text.as_bytes())?;
             stream.write_all(&message)?;
             let echo = read_compressed(&mut stream, text.as_bytes())?;
-            exchanges.push(Exchange { message, echo });
+            exchanges.push(Exchange { text, message, echo });
         }
         Ok(Self { path: path.into(), exchanges })
     }
@@ -46,21 +46,26 @@ impl CompressedEchoLoad {
 
     /// Runs the measurement. Each connection has one message in flight.
     pub fn run(&self, target: &Target, connections: usize, duration: Duration) -> io::Result<Report> {
-        let mut streams = target.open_deflating(&self.path, connections)?;
+        let streams = target.open_deflating(&self.path, connections)?;
+        let mut streams = Vec::from_iter(streams.into_iter().map(BufReader::new));
         let exchange = |number: usize| &self.exchanges[number % self.exchanges.len()];
         let meter = Meter::start(target.pid, 0)?;
         for (number, stream) in streams.iter_mut().enumerate() {
-            stream.write_all(&exchange(number).message)?;
+            stream.get_mut().write_all(&exchange(number).message)?;
         }
         let mut sent = connections;
         let mut echoed = 0;
-        let mut received = Vec::new();
         while echoed < sent {
             let stream = &mut streams[echoed % connections];
-            expect(stream, &exchange(echoed).echo, &mut received)?;
+            let Exchange { text, echo, .. } = exchange(echoed);
+            let frame = read_server_frame(stream)?;
+            // Inflating each echo would slow the generator down. But ws does not always compress a text alike.
+            if frame != *echo {
+                read_compressed(&mut &frame[..], text.as_bytes())?;
+            }
             echoed += 1;
             if Instant::now() < meter.since() + duration {
-                stream.write_all(&exchange(sent).message)?;
+                stream.get_mut().write_all(&exchange(sent).message)?;
                 sent += 1;
             }
         }

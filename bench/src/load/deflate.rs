@@ -1,4 +1,4 @@
-//! Compressed messages (RFC 7692). Each is independent of earlier ones, so equal messages give equal frames.
+//! Compressed messages (RFC 7692). Each is independent of earlier ones.
 
 use std::io::{self, Error, ErrorKind, Read};
 
