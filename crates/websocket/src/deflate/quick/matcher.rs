@@ -11,9 +11,6 @@ use super::token::{MAX_LENGTH, Token};
 use super::token_buffer::TokenBuffer;
 use crate::message::MessageKind;
 
-/// Bytes are compared in chunks of this size.
-const CHUNK_BYTES: usize = size_of::<u128>();
-
 /// Turns a message into tokens, one block at a time.
 #[derive(Debug)]
 pub(super) struct Matcher {
@@ -106,7 +103,7 @@ fn common_prefix(earlier: &[u8], later: &[u8]) -> usize {
         if difference != 0 {
             return length + difference.trailing_zeros() as usize / 8;
         }
-        length += CHUNK_BYTES;
+        length += size_of::<u128>();
     }
     length + earlier[length..].iter().zip(&later[length..]).take_while(|(left, right)| left == right).count()
 }
@@ -116,8 +113,9 @@ fn common_prefix(earlier: &[u8], later: &[u8]) -> usize {
 fn common_suffix(earlier: &[u8], later: &[u8], most: usize) -> usize {
     let mut length = 0;
     for (left, right) in earlier.as_rchunks().1.iter().rev().zip(later.as_rchunks().1.iter().rev()) {
-        let difference = u128::from_le_bytes(*left) ^ u128::from_le_bytes(*right);
-        length += difference.leading_zeros() as usize / 8;
+        // Without LZCNT, this is faster than counting the leading zeros of little-endian numbers.
+        let difference = u64::from_be_bytes(*left) ^ u64::from_be_bytes(*right);
+        length += difference.trailing_zeros() as usize / 8;
         if difference != 0 || length >= most {
             break;
         }

@@ -28,7 +28,7 @@ impl Positions {
 
     /// Forgets all positions, before a message of this size. From now on, a hash covers `hashed_bytes`.
     pub(super) fn clear(&mut self, message_bytes: usize, hashed_bytes: usize) {
-        let used = (2 * message_bytes.min(MAX_SLOTS / 2)).next_power_of_two();
+        let used = message_bytes.min(MAX_SLOTS).next_power_of_two();
         self.slots[..used].fill(0);
         self.mask = used - 1;
         // The shift moves the other bytes that are read out of the product.

@@ -43,6 +43,22 @@ static LENGTHS: [Token; MAX_LENGTH + 1] = {
     tokens
 };
 
+/// The symbols of the distances 1 to 256, and then those of all distances in steps of 128, as in zlib. Instead of extra
+/// bits, each token has the number of distances that come before those of its symbol.
+static DISTANCE_SYMBOLS: [Token; 512] = {
+    let mut tokens = [Token(0); 512];
+    let mut index = 0;
+    while index < tokens.len() {
+        // Two symbols share each number of extra bits.
+        let offset = if index < 256 { index } else { (index - 256) * 128 };
+        let extra_bits = (offset | 2).ilog2() as usize - 1;
+        let symbol = LITERALS_AND_LENGTHS + 2 * extra_bits + (offset >> extra_bits);
+        tokens[index] = Token::new(symbol, offset >> extra_bits << extra_bits);
+        index += 1;
+    }
+    tokens
+};
+
 /// A symbol in the low half, and the value of its extra bits in the high half. A literal is one token, and a match is
 /// two. So all tokens are written alike, without a branch.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,11 +84,9 @@ impl Token {
 
     /// The distance of a match, from 1 to 32,768.
     pub(super) const fn distance(bytes: usize) -> Self {
-        // Two symbols share each number of extra bits.
         let offset = bytes - 1;
-        let extra_bits = (offset | 2).ilog2() as usize - 1;
-        let symbol = LITERALS_AND_LENGTHS + 2 * extra_bits + (offset >> extra_bits);
-        Self::new(symbol, offset % (1 << extra_bits))
+        let base = DISTANCE_SYMBOLS[if offset < 256 { offset } else { 256 + offset / 128 }];
+        Self::new(base.symbol(), offset - base.extra() as usize)
     }
 
     pub(super) const fn symbol(self) -> usize {
@@ -132,6 +146,8 @@ mod tests {
             (4, (3, 0, 0)),
             (5, (4, 1, 0)),
             (12, (6, 2, 3)),
+            (256, (15, 6, 63)),
+            (257, (16, 7, 0)),
             (513, (18, 8, 0)),
             (24_577, (29, 13, 0)),
             (32_768, (29, 13, 8191)),
