@@ -41,7 +41,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     Ok(())
 }
 
-/// What each server takes for one kind and size of message.
+/// The CPU time and the frame size of each server, for one kind and size of message.
 struct Cell {
     costs: Vec<Series>,
     /// The mean size of an echo.

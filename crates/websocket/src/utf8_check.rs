@@ -19,7 +19,7 @@ pub(crate) fn check(bytes: &[u8]) -> Option<&str> {
     simdutf8::basic::from_utf8(bytes).ok()
 }
 
-/// The same as [`check`], but takes ownership of the bytes.
+/// The same as [`check`], but takes ownership of the bytes. `String::from_utf8` would check them without SIMD.
 #[cfg(feature = "deflate")]
 pub(crate) fn into_string(bytes: alloc::vec::Vec<u8>) -> Option<alloc::string::String> {
     check(&bytes)?;

@@ -36,7 +36,7 @@ pub(crate) fn next_reminder(expiry: ExpiryTime) -> ExpiryTime {
     expiry - remaining.saturating_sub(pause)
 }
 
-/// What happens to a channel, and when.
+/// The action that an expiry triggers, and its time.
 #[derive(Clone, Copy)]
 pub(crate) enum ExpiryPlan {
     /// The channel ends at this time.

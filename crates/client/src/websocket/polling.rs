@@ -133,7 +133,7 @@ impl WebSocket {
         }
     }
 
-    /// What the caller has got after a write; `None` if it must go on to read and to wait.
+    /// The result of the call after a write, or `None` if it must still read and wait.
     #[inline]
     fn progress_towards(&self, goal: Goal) -> Option<Progress> {
         match goal {

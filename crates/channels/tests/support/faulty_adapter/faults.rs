@@ -1,4 +1,4 @@
-//! The faults that a test can switch on. By default, there is none.
+//! The faults that a test can enable. All are off by default.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

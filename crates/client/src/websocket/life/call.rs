@@ -26,7 +26,7 @@ impl Goal {
     }
 }
 
-/// What the input buffer holds.
+/// The state of the input buffer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Backlog {
     /// At most a part of a frame. Only now does the client read, and only now can it tell that the server is silent.
