@@ -11,7 +11,7 @@ use wingbeat_base::setting::{self, format_duration, format_size, secret, unexpec
 use crate::gate::is_reserved;
 use crate::rules::{Rights, TopicRule};
 
-const MAX_TIME: Duration = Duration::from_secs(365 * 86_400);
+const MAX_TIME: Duration = Duration::from_secs(36_500 * 86_400);
 const MIN_TIME: Duration = Duration::from_millis(1);
 
 /// One value of `--history`.
@@ -48,7 +48,7 @@ pub(crate) fn history(text: &str) -> Result<KeptTopics, String> {
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let time = setting::duration(text).filter(|time| (MIN_TIME..=MAX_TIME).contains(time));
-    time.ok_or_else(|| unexpected("a time such as 10s, 5m, 2h or 1d, from 1ms to 365d", text))
+    time.ok_or_else(|| unexpected("a time such as 10s, 5m, 2h or 1d, from 1ms to 36500d", text))
 }
 
 pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
