@@ -173,6 +173,13 @@ export async function sql(url, text) {
   return session.sql(text).finally(() => session.close());
 }
 
+/** Returns an SQL script that creates the database's schemas and rows again. @param {string} url */
+export async function dump(url) {
+  const { stdout } = await run("pg_dump", ["--no-owner", "--dbname", url]);
+  // Older versions of psql don't know these commands.
+  return stdout.replace(/^\\(un)?restrict .*$/gm, "");
+}
+
 /** The line that psql prints after each text. */
 const END = "-- end of output --\n";
 
@@ -237,7 +244,7 @@ function programOf(name) {
 
 /** @param {string} name @param {string[]} options */
 function run(name, options) {
-  return promisify(execFile)(programOf(name), options, PROCESS);
+  return promisify(execFile)(programOf(name), options, { ...PROCESS, maxBuffer: Infinity });
 }
 
 /** @param {string} name */

@@ -84,7 +84,7 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
             &["--test-force-exit", "--test-concurrency=1"]
         }
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "deploy" | "peers" | "proxies" | "recipes" | "sse" => &["--test-force-exit"],
+        "deploy" | "peers" | "proxies" | "recipes" | "sse" | "stored" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -144,6 +144,14 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut outcomes = on_brokers(workspace, "nodes", &["failures.test.js", "logouts.test.js", "rooms/joins.test.js"])?;
     outcomes.push(workspace.try_run(&mut node_test(workspace, "kit"))?);
     together(outcomes)
+}
+
+/// Opens the fixtures of what releases have stored in brokers.
+pub(crate) fn stored(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "stored");
+    node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests nodes that are far from their broker. `--all` adds PgBouncer.
