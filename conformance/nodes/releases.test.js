@@ -1,13 +1,12 @@
-// Tests that a node of an earlier release and a new one work together, as they must during a deploy.
+// Tests that a node of the last release and a new one work together, as they must during a deploy.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 
-import { ALL_BROKERS, Broker, optionOf } from "../kit/brokers.js";
+import { ALL_BROKERS, Broker } from "../kit/brokers.js";
 import { answered, next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
 import { Session, sql } from "../kit/postgres.js";
@@ -24,12 +23,6 @@ const folder = process.env.WINGBEAT_EARLIER_RELEASE;
 const earlier = folder && join(folder, "reference-app");
 const TOPIC = "log:releases";
 const BURST = 1_000;
-/** The release c077ef25 refuses a push with `busy` while 64 others of its client wait, whichever node owns the room. */
-const BURST_ON_EARLIER = folder && basename(folder).startsWith("c077ef25") ? 64 : BURST;
-
-/** The first releases had no rooms and no PostgreSQL. The options of their apps show that. */
-const help = earlier ? execFileSync(earlier, ["--help"], { encoding: "utf8" }) : "";
-const hasOption = (option) => help.includes(`${option} `);
 
 const portOf = (node) => Number(node.address.split(":")[1]);
 
@@ -61,7 +54,7 @@ function untilListed(presence, names) {
 
 if (!folder) test("two releases work together", { skip: "needs WINGBEAT_EARLIER_RELEASE" });
 
-for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf(name)))) {
+for (const { name, skip } of folder ? ALL_BROKERS : []) {
   const options = { skip, timeout: 120_000 };
   const releases = `${basename(folder).slice(0, 8)} and the new release on ${name}`;
 
@@ -95,48 +88,45 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
     }
   });
 
-  if (hasOption("--rooms")) {
-    test(`rooms of ${releases} lose no change in a deploy, or in its rollback`, options, async (t) => {
-      const boards = await Boards.start(t, name, { count: 30, program: earlier });
-      const { cluster } = boards;
-      for (const program of [undefined, undefined, undefined, earlier, earlier, earlier]) {
-        const [old] = cluster.nodes;
-        await cluster.add(program);
-        cluster.remove(old);
-        await old.stop();
-        await boards.confirm(4);
-      }
-      await boards.recover();
-      await boards.check();
-    });
-
-    for (const first of ["earlier", "new"]) {
-      test(`${releases} run a burst of pushes in order, in a room of the ${first} one`, options, async (t) => {
-        const saves = await mkdtemp(join(tmpdir(), "wingbeat-boards-"));
-        const starting = startNodes(t, name, first, ["--rooms", saves]);
-        // After the hook that stops the nodes, which write to the folder.
-        const nodes = await starting.finally(() => t.after(() => rm(saves, { recursive: true })));
-        const ledger = new Ledger("board:burst");
-        const members = [];
-        // The node of the first join becomes the owner.
-        for (const node of nodes) {
-          const member = new Member(connect(0, node.address), ledger);
-          t.after(() => member.socket.disconnect());
-          await member.joined;
-          members.push(member);
-        }
-        const [watcher, sender] = members;
-        // More than a member may have under way.
-        const burst = first === "new" ? BURST_ON_EARLIER : BURST;
-        const numbers = Array.from({ length: burst }, (_, n) => n);
-        const replied = [];
-        await Promise.all([watcher.hears(burst), ...numbers.map((n) => sender.add().then(() => replied.push(n)))]);
-        assert.deepEqual(watcher.items, numbers);
-        assert.deepEqual(replied, numbers);
-        assert.deepEqual(ledger.faults(watcher.items), []);
-        assert.deepEqual([watcher.joins, sender.joins], [1, 1]);
-      });
+  test(`rooms of ${releases} lose no change in a deploy, or in its rollback`, options, async (t) => {
+    const boards = await Boards.start(t, name, { count: 30, program: earlier });
+    const { cluster } = boards;
+    for (const program of [undefined, undefined, undefined, earlier, earlier, earlier]) {
+      const [old] = cluster.nodes;
+      await cluster.add(program);
+      cluster.remove(old);
+      await old.stop();
+      await boards.confirm(4);
     }
+    await boards.recover();
+    await boards.check();
+  });
+
+  for (const first of ["earlier", "new"]) {
+    test(`${releases} run a burst of pushes in order, in a room of the ${first} one`, options, async (t) => {
+      const saves = await mkdtemp(join(tmpdir(), "wingbeat-boards-"));
+      const starting = startNodes(t, name, first, ["--rooms", saves]);
+      // After the hook that stops the nodes, which write to the folder.
+      const nodes = await starting.finally(() => t.after(() => rm(saves, { recursive: true })));
+      const ledger = new Ledger("board:burst");
+      const members = [];
+      // The node of the first join becomes the owner.
+      for (const node of nodes) {
+        const member = new Member(connect(0, node.address), ledger);
+        t.after(() => member.socket.disconnect());
+        await member.joined;
+        members.push(member);
+      }
+      const [watcher, sender] = members;
+      // More than a member may have under way.
+      const numbers = Array.from({ length: BURST }, (_, n) => n);
+      const replied = [];
+      await Promise.all([watcher.hears(BURST), ...numbers.map((n) => sender.add().then(() => replied.push(n)))]);
+      assert.deepEqual(watcher.items, numbers);
+      assert.deepEqual(replied, numbers);
+      assert.deepEqual(ledger.faults(watcher.items), []);
+      assert.deepEqual([watcher.joins, sender.joins], [1, 1]);
+    });
   }
 
   if (name === "postgres") {

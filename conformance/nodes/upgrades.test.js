@@ -1,18 +1,16 @@
-// Tests that the standalone server takes over what an earlier release has stored, and works beside it.
+// Tests that the standalone server takes over what the last release has stored, and works beside it.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, call, serve, sign, startBackend } from "../standalone/server.js";
+import { api, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
 const earlier = join(folder, "wingbeat");
-const hasServer = folder && existsSync(earlier);
 const NAMES = ["nats", "redis", "postgres"];
 
 const note = (n) => ({ topic: "inbox:ann", event: "note", payload: { n } });
@@ -52,19 +50,18 @@ async function expectKept(node, tokens, at) {
   assert.deepEqual([state, numbers], ["recovered", [1, 2]]);
 }
 
-if (!hasServer) test("an earlier standalone server is replaced", { skip: "needs `wingbeat` in WINGBEAT_EARLIER_RELEASE" });
+if (!folder) test("an earlier standalone server is replaced", { skip: "needs `wingbeat` in WINGBEAT_EARLIER_RELEASE" });
 
-for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
+for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
   const release = `${basename(folder).slice(0, 8)} on ${name}`;
 
-  test(`a node of ${release} lists a user's connections or counts as unanswered, and never warns`, { ...limit, skip }, async (t) => {
+  test(`a node of ${release} lists a user's connections, and never warns`, { ...limit, skip }, async (t) => {
     const { startOld, startNew } = await prepare(t, name);
     const [old, node] = [await startOld(), await startNew()];
     for (const server of [old, node]) await User.connect(server, sign({ sub: "ann" }));
-    const hasRoute = (await call(old, "user?id=ann")).status !== 404;
     await eventually("the new node knows the old one", async () => {
       const { connections, unanswered = [] } = await api(node, "user?id=ann");
-      return connections.length === (hasRoute ? 2 : 1) && unanswered.length === (hasRoute ? 0 : 1);
+      return connections.length === 2 && unanswered.length === 0;
     });
     // The old node has handled the earlier messages of the new one once it has carried out this revocation.
     const user = await User.connect(old, sign({ sub: "bob" }));
@@ -118,39 +115,7 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
     for (const node of [...nodes, await startOld(), await startNew()]) await expectKept(node, tokens, at);
   });
 
-  // Later releases can revoke for a topic.
-  const isUnable = basename(folder).startsWith("01ed9062");
-  const unlessUnable = skip || !isUnable;
-  test(`a revocation for a topic waits for ${release}, and logs nobody out there`, { ...limit, skip: unlessUnable }, async (t) => {
-    const { startOld, startNew } = await prepare(t, name);
-    const token = sign({ sub: "ann", iat: undefined });
-    const joins = async (node) => (await (await User.connect(node, token)).join("inbox:ann")).status === "ok";
-    const revocation = { id: "ann", topic: "inbox:ann" };
-    const first = await startNew();
-    await api(first, "revoke", revocation);
-    const old = await startOld();
-    assert.deepEqual([await joins(first), await joins(old)], [false, true]);
-    await eventually("the old node is known", async () => (await api(first, "topic?topic=inbox:ann")).unanswered);
-    const refused = await call(first, "revoke", revocation);
-    assert.match(`${refused.status} ${await refused.text()}`, /^503 .*earlier release/);
-    assert.equal((await call(old, "revoke", revocation)).status, 400);
-
-    const tokens = ["bob", "eve"].map((sub) => sign({ sub }));
-    const users = await Promise.all(tokens.map((token) => User.connect(old, token)));
-    await api(first, "revoke", { ids: ["bob", "eve"] });
-    for (const user of users) assert.equal(await user.closed, 1001);
-
-    // The old node alone carries the revocations through a full log.
-    await first.stop("SIGTERM");
-    await fill(old, 200);
-    for (const token of tokens) await assert.rejects(User.connect(old, token), /token is revoked/);
-    await old.stop("SIGTERM");
-    const last = await startNew();
-    assert.equal(await joins(last), false);
-    await api(last, "revoke", revocation);
-  });
-
-  test(`${release} enforces a revocation for several topics`, { ...limit, skip: skip || isUnable }, async (t) => {
+  test(`${release} enforces a revocation for several topics`, { ...limit, skip }, async (t) => {
     const { startOld, startNew } = await prepare(t, name);
     const [old, node] = [await startOld(), await startNew()];
     const token = sign({ sub: "ann" });

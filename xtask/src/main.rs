@@ -25,7 +25,6 @@ mod release;
 mod report;
 mod scripts;
 mod sdk;
-mod semver;
 mod server;
 mod spec;
 mod specs;

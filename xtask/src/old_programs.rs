@@ -1,6 +1,7 @@
-//! Checks that the examples and guides of each release still compile. They become the examples of one package in
-//! `target/old-programs`, which depends on the current crates. This finds breaks that a comparison of the API cannot,
-//! such as a changed argument.
+//! Checks that the examples and guides of the last release still compile. They become the examples of one package in
+//! `target/old-programs`, which depends on the current crates.
+//!
+//! A deliberate break is listed in [`BREAKS`]. The check applies its upgrade step to the old program first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,23 +11,37 @@ use cargo_metadata::{Dependency, DependencyKind, Target};
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TagEnd};
 
 use crate::documents::included_pages;
-use crate::release::{self, RELEASES};
+use crate::release;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 const PACKAGE: &str = "[package]\nname = \"old-programs\"\nedition = \"2024\"\n\n[workspace]\n";
 
-/// Compiles the examples and pages of all releases. Each example and each page counts as one test. Warnings are
-/// allowed.
+/// A change that a program of the last release must follow.
+struct Break {
+    /// The first words of the upgrade step in the changelog.
+    step: &'static str,
+    /// The edits that the step asks for, as a file of the release, its old text and the new text. There are none if
+    /// the programs still compile.
+    edits: &'static [(&'static str, &'static str, &'static str)],
+}
+
+/// The deliberate breaks of programs since the last release. `conformance/nodes/upgrades.test.js` lists those of nodes.
+const BREAKS: &[Break] = &[];
+
+/// Compiles the release's examples and pages. Each example and each page counts as one test. Warnings are allowed.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.target.join("old-programs");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    let mut programs = Vec::new();
-    for release in RELEASES {
-        programs.extend(unpack(workspace, release, &folder.join(release))?);
+    let source = folder.join("source");
+    let files = release::unpack(workspace, &source)?;
+    let changelog = fs::read_to_string(workspace.root.join("CHANGELOG.md"))?;
+    for deliberate in BREAKS {
+        deliberate.apply(&changelog, &source)?;
     }
+    let programs = programs(&files, &source)?;
 
     // With the workspace's versions, features and profile, cargo reuses the dependencies that it has compiled.
     fs::copy(workspace.root.join("Cargo.lock"), folder.join("Cargo.lock"))?;
@@ -43,11 +58,25 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::passed(programs.len() as u64))
 }
 
-/// Writes the files of `release` to `folder`. Returns its examples, and a program for each page with doctests.
-fn unpack(workspace: &Workspace, release: &str, folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let files = release::files(workspace, release)?;
-    release::unpack(workspace, release, folder)?;
+impl Break {
+    /// Makes the edits in `source`. Fails if the changelog lacks the step, or if an edit doesn't fit.
+    fn apply(&self, changelog: &str, source: &Path) -> Result<(), Failure> {
+        if !changelog.contains(self.step) {
+            return Err(Failure(format!("expected the upgrade step {:?} in the changelog", self.step)));
+        }
+        for (file, old, new) in self.edits {
+            let text = fs::read_to_string(source.join(file))?;
+            if !text.contains(old) {
+                return Err(Failure(format!("expected {old:?} in {file} of the last release")));
+            }
+            fs::write(source.join(file), text.replace(old, new))?;
+        }
+        Ok(())
+    }
+}
 
+/// Returns the examples among the `files` in `folder`, and writes a program for each page with doctests.
+fn programs(files: &str, folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     let (mut examples, mut pages) = (Vec::new(), Vec::new());
     for file in files.lines().filter(|file| file.ends_with(".rs")) {
         let path = folder.join(file);
@@ -67,13 +96,13 @@ fn unpack(workspace: &Workspace, release: &str, folder: &Path) -> Result<Vec<Pat
     }
     if examples.is_empty() || pages.is_empty() {
         let found = format!("found {} and {}", examples.len(), pages.len());
-        return Err(Failure(format!("expected examples and pages with doctests in the release {release}, {found}")));
+        return Err(Failure(format!("expected examples and pages with doctests in the last release, {found}")));
     }
     Ok([examples, pages].concat())
 }
 
 /// The lines that let a program refer to itself as the crate `my_app`, and give it the items of `library`. A dependency
-/// would not work, because each release has a different crate of this name.
+/// would not work, because the workspace has a different crate of this name.
 fn app(library: &Path) -> String {
     format!("\nextern crate self as my_app;\n#[path = {library:?}]\nmod app;\npub use app::*;\n")
 }

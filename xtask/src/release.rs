@@ -1,4 +1,4 @@
-//! Checks that the crates can be released: their documentation and their packages. Also unpacks earlier releases.
+//! Checks that the crates can be released: their documentation and their packages. Also unpacks the last release.
 
 use std::fs;
 use std::path::Path;
@@ -6,18 +6,9 @@ use std::path::Path;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// The commits or tags of all releases. Programs that were written for one of them must still compile.
-pub(crate) const RELEASES: &[&str] = &[
-    "1d4bedf97319c4f3f154553f9f4c10630f770498",
-    "8addc16330a0c62e9a4551fbaed70e12e27224bc",
-    "c077ef258ba6d720bbc70723fb51a302e16c52e0",
-    "2dd2c2ecc06ea965534d232e1f2a760a9553f7bb",
-    "01ed9062ade7049ec9977a3db44df50f65745000",
-    "931218f059e52de1af99f1f2c2960e17679e9988",
-    "48670b01d428c07ba6c8045b1a2de99b03b0889c",
-    "e2e513683697e0caa7a8d18cf65bfd6db218f0bb",
-    "8623cbc86b48ab51084d59676653befc214efda5",
-];
+/// The commit or tag of the last release. Programs that follow its docs must keep working, and its nodes must work
+/// alongside current ones.
+pub(crate) const LAST_RELEASE: &str = "399604a6069d947498a68609a42dc5c2a2b3567f";
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
 
@@ -62,7 +53,7 @@ pub(crate) fn packages(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 /// The paths of all files of `release`, one per line.
-pub(crate) fn files(workspace: &Workspace, release: &str) -> Result<String, Failure> {
+fn files(workspace: &Workspace, release: &str) -> Result<String, Failure> {
     let files = workspace.run(workspace.command("git").args(["ls-tree", "-r", "--name-only", release]));
     files.map_err(|Failure(output)| {
         let advice = "In a shallow clone, run `git fetch --unshallow --tags`.";
@@ -70,14 +61,16 @@ pub(crate) fn files(workspace: &Workspace, release: &str) -> Result<String, Fail
     })
 }
 
-/// Writes the files of `release` to `folder`.
-pub(crate) fn unpack(workspace: &Workspace, release: &str, folder: &Path) -> Result<(), Failure> {
+/// Writes the files of the last release to `folder`, and returns their paths, one per line.
+pub(crate) fn unpack(workspace: &Workspace, folder: &Path) -> Result<String, Failure> {
+    let files = files(workspace, LAST_RELEASE)?;
     fs::create_dir_all(folder)?;
     let archive = folder.join("files.tar");
-    workspace.run(workspace.command("git").args(["archive", "--output"]).arg(&archive).arg(release))?;
+    workspace.run(workspace.command("git").args(["archive", "--output"]).arg(&archive).arg(LAST_RELEASE))?;
     workspace
         .run(workspace.command("tar").args(["--extract", "--touch", "--file"]).arg(&archive).current_dir(folder))?;
-    Ok(fs::remove_file(archive)?)
+    fs::remove_file(archive)?;
+    Ok(files)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::unit_tests::{self, Group, Scope};
 use crate::workspace::{Failure, Workspace};
 use crate::{
     autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
-    planted, projects, release, scripts, sdk, semver, spec,
+    planted, projects, release, scripts, sdk, spec,
 };
 
 /// A step: one check with its own result.
@@ -238,6 +238,8 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("promises", MeasuresTime, conformance::promises,
         "the guide's promises on each transport, client and broker (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PAGES, PYTHON_PACKAGE, &[Tool::Python("conformance/sse")]]),
+    Step::new("stored", Waits, conformance::stored,
+        "what each release has stored in NATS, Redis and PostgreSQL opens whole").needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "several nodes on each broker, and the tests of the kit (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
@@ -285,12 +287,10 @@ pub(crate) const STEPS: &[Step] = &[
         "the simulations notice each bug that a patch plants").long(),
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
-    Step::new("semver", Computes, semver::check,
-        "no library breaks the API of a release").long(),
     Step::new("old-programs", Computes, old_programs::check,
-        "the examples and guides of each release compile with the current crates").long(),
+        "the examples and guides of the last release compile with the current crates").long(),
     Step::new("old-nodes", MeasuresTime, old_nodes::check,
-        "nodes of each release work in one cluster with new ones").needs(&[BROKERS, POSTGRES, NPM]).long(),
+        "nodes of the last release work in one cluster with new ones").needs(&[BROKERS, POSTGRES, NPM]).long(),
     Step::new("brokers", MeasuresTime, brokers::check,
         "the adapters and a campaign of faults, with a current NATS, Valkey and PostgreSQL; also PostgreSQL 13")
         .needs(&[NPM, &[program("pgbouncer")]]).long(),

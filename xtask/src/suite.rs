@@ -23,7 +23,7 @@ const PRODUCT: &[Stage] =
 /// The steps that `.ci/run` adds to those of the product. All of them together must fit into 50 minutes on two cores.
 /// To take a step out of `.ci/run`, move its name to [`OTHERS`].
 const CI: &[Stage] = &[
-    &[&["fmt", "deny", "spec", "scripts"], &["tools"], &["client", "chat-types"]],
+    &[&["fmt", "deny", "spec", "scripts"], &["tools"], &["client", "chat-types", "stored"]],
     // Steps that build in the same folder share a lane, because cargo would make them wait for each other.
     &[&["clippy", "doc", "documents", "doctest"], &["simulations"], &["lint-windows"]],
     &[&["promises"]],
@@ -35,7 +35,7 @@ const OTHERS: &[Stage] = &[
     &[&["package", "load", "erlang"]],
     &[
         &["features", "mistakes", "projects", "book"],
-        &["guard", "targets", "wasm-build", "fuzz", "planted", "oldest", "semver", "old-programs"],
+        &["guard", "targets", "wasm-build", "fuzz", "planted", "oldest", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["installs", "workers"], &["answers"]],

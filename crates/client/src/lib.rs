@@ -70,7 +70,7 @@ pub use wingbeat_websocket::{
 };
 
 // The old names of enums are re-exports, because `use` cannot import variants through a type alias. The compiler does not
-// warn of a deprecated re-export. The attribute tells cargo-semver-checks that the hidden name is still public.
+// warn of a deprecated re-export.
 #[deprecated(note = "use `ClientSendError`")]
 #[doc(hidden)]
 pub use crate::error::ClientSendError as SendError;

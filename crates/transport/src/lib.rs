@@ -83,7 +83,7 @@ pub use crate::server::running::Running;
 pub use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
 // Up to 0.1.2, all names were at the root. These paths keep working. The compiler does not warn of a deprecated
-// re-export. The attribute tells cargo-semver-checks that the hidden name is still public.
+// re-export.
 #[deprecated(note = "import it from the module `in_memory`")]
 #[doc(hidden)]
 pub use crate::in_memory::{MemoryClient, MemoryLimits, MemoryStream, memory};
