@@ -25,7 +25,8 @@ FROM debian:trixie-slim
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates curl \
-    && rm -rf /var/lib/apt/lists/*
+    && rm -rf /var/lib/apt/lists/* \
+    && install -d -o 65534 -g 65534 -m 700 /var/lib/wingbeat
 ARG TARGETARCH
 COPY --from=release /$TARGETARCH/wingbeat /usr/local/bin/
 COPY --from=release /$TARGETARCH/LICENSE-* /usr/share/doc/wingbeat/
@@ -34,6 +35,10 @@ USER 65534:65534
 # Without a key, the server does not start. WINGBEAT_STANDALONE=false asks for the chat, which is open to everybody.
 # The address stands for IPv4 and IPv6. It has no port, so the server takes that of PORT, or else 4000.
 ENV WINGBEAT_LISTEN=[::] WINGBEAT_STANDALONE=true
+# Without a broker, the server keeps its revocations and online users here. Mount a named volume to keep them for the
+# next container.
+ENV STATE_DIRECTORY=/var/lib/wingbeat
+VOLUME /var/lib/wingbeat
 EXPOSE 4000
 # There is no shell in between, so SIGTERM reaches the server.
 ENTRYPOINT ["/usr/local/bin/wingbeat"]

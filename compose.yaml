@@ -38,6 +38,9 @@ services:
       test: [CMD, curl, --fail, --silent, "http://127.0.0.1:4000/ready"]
       interval: 5s
       start_period: 30s
+    # For the state file, which the server uses if you remove the broker.
+    volumes:
+      - state:/var/lib/wingbeat
     read_only: true
     cap_drop: [ALL]
     restart: unless-stopped
@@ -58,3 +61,4 @@ services:
 
 volumes:
   postgres:
+  state:

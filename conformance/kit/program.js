@@ -1,7 +1,11 @@
 // Runs programs as child processes, and reads what they print.
 
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
+import { rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after } from "node:test";
 
@@ -24,9 +28,22 @@ const MAX_LINES = 1_000;
 
 /** @type {Set<Program>} */
 const running = new Set();
+/** The folder for the state files of each test's servers. @type {Map<unknown, string>} */
+const stateFolders = new Map();
 process.on("exit", () => {
   for (const program of running) program.stop();
+  for (const folder of stateFolders.values()) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
 });
+
+/**
+ * The folder in which the servers of a test keep their state, instead of the home directory. They create it if needed.
+ * @param {import("node:test").TestContext} [t]
+ */
+export function stateFolder(t) {
+  const folder = stateFolders.get(t) ?? join(tmpdir(), `wingbeat-state-${randomUUID()}`);
+  stateFolders.set(t, folder);
+  return folder;
+}
 
 /** Returns the value of a variable that xtask sets, such as the path of a program. @param {string} name */
 export function variable(name) {
@@ -54,7 +71,8 @@ export class Program extends EventEmitter {
   constructor([path = "", ...args], { t, isQuiet, stopSignal = "SIGKILL", ...options } = {}) {
     super();
     this.#stopSignal = stopSignal;
-    this.child = spawn(path, args, { env: { ...process.env, RUST_BACKTRACE: "0" }, ...options });
+    const env = options.env ?? { ...process.env, RUST_BACKTRACE: "0" };
+    this.child = spawn(path, args, { ...options, env: { STATE_DIRECTORY: stateFolder(t), ...env } });
     /** The exit status and the signal. */
     this.exited = once(this.child, "exit");
     this.#closed = once(this.child, "close");

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { describe, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { WebSocket } from "ws";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
@@ -203,6 +204,25 @@ describe("revocations", { concurrency: 4 }, () => {
         const late = await User.connect(await serve(t, flags), token);
         for (const topic of lost) assert.equal((await late.join(topic)).status, "error");
         assert.equal((await late.join("team:0")).status, "ok");
+      }
+    });
+
+    test(`an expired revocation holds on later nodes, also if none ran when it expired: ${name}`, { ...limit, skip }, async (t) => {
+      const flags = `${FLAGS} --revoke-for 2s ${optionOf(name)} ${(await Broker.start(t, name)).url}`;
+      const [thief, removed, other] = ["7", "8", "9"].map((sub) => sign({ sub, iat: now() - 600 }));
+      const first = await serve(t, flags);
+      await Promise.all([api(first, "revoke", { id: 7 }), api(first, "revoke", { id: 8, topic: "team:1" })]);
+      await first.stop("SIGKILL");
+      await pause(2_000);
+      for (const signal of /** @type {const} */ (["SIGTERM", "SIGKILL"])) {
+        const node = await serve(t, flags);
+        await assert.rejects(User.connect(node, thief), /403.*expired/);
+        await assert.rejects(User.connect(node, sign({ sub: "7", iat: undefined })), /403.*token is revoked/);
+        const user = await User.connect(node, removed);
+        assert.deepEqual([(await user.join("team:1")).status, (await user.join("team:2")).status], ["error", "ok"]);
+        for (const token of [other, sign({ sub: "9", iat: undefined }), sign({ sub: "7" })]) await member(node, token);
+        await node.stop(signal);
+        assert.doesNotMatch(node.output, /ERROR/);
       }
     });
 

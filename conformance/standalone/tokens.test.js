@@ -134,13 +134,15 @@ test("a revocation refuses earlier tokens in a connect, a join and a renewal", l
   await User.connect(server, other);
 });
 
-test("--revoke-for sets how long a revocation lasts", limit, async (t) => {
+test("after --revoke-for, a revoked token counts as expired", limit, async (t) => {
   const [server, token] = [await serve(t, "--revoke-for 3s"), sign({ sub: "7" })];
   const start = performance.now();
   await api(server, "revoke", { id: "7" });
-  await eventually("the token is valid again", () => User.connect(server, token));
+  const refusal = () => User.connect(server, token).then(() => "accepted", String);
+  await eventually("the revocation has expired", async () => !(await refusal()).includes("token is revoked"));
+  assert.match(await refusal(), /403.*expired/);
   assert.ok(performance.now() - start > 2_900);
-  await server.untilPrints(/would outlast its revocation/);
+  await server.untilPrints(/rejected a token as expired.*--revoke-for/);
   assert.equal((await call(await serve(t, "--revoke-for off"), "revoke", { id: "7" })).status, 404);
 });
 

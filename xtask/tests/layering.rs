@@ -173,6 +173,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["cluster"],
     &["pubsub"],
     &["presence"],
+    &["state_file"],
     &["online"],
     &["handle"],
     &["channel", "socket"],

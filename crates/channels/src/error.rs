@@ -68,6 +68,9 @@ pub enum Error {
     /// [leases](crate::Adapter::leases).
     #[error("online reports need an adapter with leases: without them the nodes cannot choose the one that reports")]
     OnlineWithoutLeases,
+    /// The state file is damaged, or cannot be read. The text has its path, and says what to do.
+    #[error("cannot load the state file {0}")]
+    StateFile(String),
     /// The adapter to other nodes cannot be used.
     #[error("cannot join the other nodes: {0}")]
     Adapter(#[from] AdapterError),

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use wingbeat_base::{ExpiryTime, warn_throttled};
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
-use wingbeat_transport::{Redaction, SendError};
+use wingbeat_transport::{ListenAddress, Redaction, SendError};
 
 use crate::channel::{Channel, ChannelCommand, ChannelExpiry, Context, ExpiryPlan, Reply};
 pub use crate::channel::{ForwardedOutcome, PushForwarder};
@@ -163,6 +163,11 @@ pub fn subscriber_id<C: Channel>(cx: &Context<C>) -> SubscriberId {
 /// this before the start. The API accepts a revocation for one topic only if all nodes have declared this.
 pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
     endpoint.pubsub().enforce_topic_revocations();
+}
+
+/// The address of the endpoint's first listener.
+pub fn listen_address(endpoint: &Endpoint) -> &ListenAddress {
+    &endpoint.address
 }
 
 /// Whether a token of `user` gives no right in `topic`. The token must have passed

@@ -82,6 +82,7 @@ mod serializers;
 mod simulation;
 mod socket;
 mod sse;
+mod state_file;
 mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -81,6 +81,7 @@ const GROUPS: &[Group] = &[
         options: &[
             "api_listen",
             "revoke_for",
+            "state",
             "webhook",
             "webhook_secret",
             "webhook_ca",

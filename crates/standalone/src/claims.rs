@@ -18,7 +18,7 @@ const MAX_INFO_BYTES: usize = 4 << 10;
 
 /// How far a token's `iat` may be in the future, because the signer's clock may be ahead. It needs a limit, because a
 /// revocation applies only to the tokens that were issued before it.
-pub(crate) const MAX_AHEAD: Duration = Duration::from_secs(60);
+const MAX_AHEAD: Duration = Duration::from_secs(60);
 
 /// The latest accepted `exp`. A later value must be in milliseconds by mistake, and its token would never expire.
 const LATEST_EXPIRY: Duration = Duration::from_secs(100_000_000_000);

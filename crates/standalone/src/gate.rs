@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::iter::repeat;
 use std::ops::BitOr;
 use std::sync::Once;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde_json::value::RawValue;
 use wingbeat::channels::hooks::with_logged_cause;
@@ -15,7 +15,7 @@ use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 
-use crate::claims::{ClaimNames, MAX_AHEAD, UserClaims};
+use crate::claims::{ClaimNames, UserClaims};
 use crate::rules::{Placeholders, Rights, TopicRule};
 
 /// No rule gives rights in the topics with these prefixes: the internal topics of the nodes, and the topics of
@@ -60,8 +60,8 @@ impl AccessRules {
             let user = self.names.user_in(json);
             name_user(logged(Refusal::reason(why), user.as_deref()), user.as_deref())
         })?;
-        if let Some(revoke_for) = self.revoke_for {
-            check_revocation(&claims, revoke_for, endpoint).await?;
+        if self.revoke_for.is_some() {
+            check_revocation(&claims, endpoint).await?;
         }
         Ok(claims)
     }
@@ -124,15 +124,9 @@ impl AccessRules {
     }
 }
 
-async fn check_revocation(claims: &UserClaims, revoke_for: Duration, endpoint: &EndpointHandle) -> Result<(), Refusal> {
-    static WARNING: Once = Once::new();
+async fn check_revocation(claims: &UserClaims, endpoint: &EndpointHandle) -> Result<(), Refusal> {
     static ADVICE: Once = Once::new();
-    let sub = &*claims.sub;
-    if claims.expires_at > SystemTime::now() + revoke_for + MAX_AHEAD {
-        let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
-        WARNING.call_once(|| tracing::warn!(socket_id = sub, ?revoke_for, "{text}"));
-    }
-    endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| {
+    endpoint.check_revocation(&claims.sub, claims.issued_at).await.inspect_err(|refusal| {
         if refusal.status().is_server_error() {
             let text = "logins wait for the revocations: if the broker cannot keep a shared log, use --revoke-for off";
             ADVICE.call_once(|| tracing::warn!("{text}"));
@@ -159,6 +153,8 @@ fn name_user(refusal: Refusal, user: Option<&str>) -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use serde_json::Value;
 
     use super::*;

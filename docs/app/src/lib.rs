@@ -64,6 +64,8 @@ mod pages {
     struct Sending;
     #[doc = include_str!("../../guide/sse.md")]
     struct Sse;
+    #[doc = include_str!("../../guide/state-file.md")]
+    struct StateFile;
     #[doc = include_str!("../../guide/supabase.md")]
     struct Supabase;
     #[doc = include_str!("../../guide/testing.md")]

@@ -235,10 +235,7 @@ impl Api {
                 self.confirm_removal(&[id], &[]).await
             }
             ApiCall::Revoke(request) if request.count() == 0 => Ok("{}".into()),
-            ApiCall::Revoke(request) => {
-                Box::pin(self.revoke(&request)).await?;
-                self.confirm_removal(&request.ids, request.topics.as_deref().unwrap_or_default()).await
-            }
+            ApiCall::Revoke(request) => Box::pin(self.revoke(&request)).await,
             ApiCall::Kick(id, topic) => {
                 self.warn_of_pattern(&topic);
                 self.handle.kick(&id, topic.as_str())?;

@@ -74,12 +74,15 @@ impl ApiOptions {
         Self { max_body_bytes, ..self }
     }
 
-    /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for the time `lasting`. Your
-    /// `connect` must call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
+    /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for good. Your `connect` must
+    /// call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
+    ///
+    /// After the time `lasting`, only a summary of the revocation remains, which can also make other tokens of that age
+    /// count as expired. So choose the lifetime of your tokens.
     ///
     /// Revocations travel between nodes as a [history](crate::Endpoint::with_history). So a broker must have a shared
-    /// log, and a server without a broker forgets the revocations when it stops. A node without an API key keeps them,
-    /// too. When they take 24 MiB, the route answers 503.
+    /// log, and a server without a broker needs `Endpoint::with_state_file` to keep them across a restart. A node
+    /// without an API key keeps them, too. When they take 24 MiB, the route answers 503.
     ///
     /// A call with a `topic` gets 400, because only the channels of the standalone server check such revocations.
     #[must_use]

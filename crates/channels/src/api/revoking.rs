@@ -2,19 +2,27 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::sync::Mutex;
 
-use super::Api;
 use super::failure::ApiFailure;
 use super::request::{InvalidField, RevokeRequest};
+use super::{Api, CONFIRM_TIMEOUT};
 use crate::cluster::BatchMessage;
 use crate::history::{self, Priority, Revocation, RevocationBroadcast, RevocationKey};
+use crate::state_file::{NotStored, POLL_INTERVAL};
 use crate::worker::Removal;
 
+/// The response of a server that may not write its state file. It is no error, because a retry would not help.
+const NOT_STORED: &str = concat!(
+    r#"{"stored":false,"message":"the revocation is in effect, but was not stored, so a restart would undo it: "#,
+    r#"the server cannot write its state file"}"#
+);
+
 impl Api {
-    /// Returns only when the broker has the revocations, and late enough that a token which the caller signs afterwards
-    /// is valid. All revocations of a call share one entry of the shared log, and one wait.
-    pub(super) async fn revoke(&self, request: &RevokeRequest) -> Result<(), ApiFailure> {
+    /// Returns only when the broker or the state file has the revocations, and late enough that a token which the
+    /// caller signs afterwards is valid. All revocations of a call share one entry of the shared log, and one wait.
+    pub(super) async fn revoke(&self, request: &RevokeRequest) -> Result<Bytes, ApiFailure> {
         let keys = keys_of(request);
         if request.topics.is_some() {
             self.check_enforcement().await?;
@@ -30,6 +38,9 @@ impl Api {
             |RevocationBroadcast { topic, event, payload }| BatchMessage { topic, event: event.into(), payload };
         let messages = revocation.to_broadcasts(&keys).into_iter().map(to_message).collect();
         self.send(messages, None, Priority::Revocation).await?;
+        if let Some(state_file) = self.handle.state_file() {
+            state_file.store_revocations(&keys, revocation);
+        }
         // A single node must not wait here: a caller that disconnects would leave the revoked users connected.
         if self.handle.pubsub().cluster().is_some() {
             wait_for_own_turn().await;
@@ -46,7 +57,25 @@ impl Api {
             removed = removed.and(result);
         }
         removed?;
+        let stored = self.confirm_stored().await;
         tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
+        let body = self.confirm_removal(&request.ids, request.topics.as_deref().unwrap_or_default()).await?;
+        match stored {
+            Ok(()) => Ok(body),
+            Err(NotStored::NotWritable) => Ok(NOT_STORED.into()),
+            Err(NotStored::Failed) => Err(ApiFailure::unavailable(
+                "the revocation is in effect, but was not stored, so a restart would undo it: the disk of the state \
+                 file is full, slow or failing; try again"
+                    .into(),
+            )),
+        }
+    }
+
+    /// Waits until the state file has the revocations, and the other server of a deploy has had time to read them.
+    async fn confirm_stored(&self) -> Result<(), NotStored> {
+        let Some(state_file) = self.handle.state_file() else { return Ok(()) };
+        state_file.flush(CONFIRM_TIMEOUT).await?;
+        tokio::time::sleep(2 * POLL_INTERVAL).await;
         Ok(())
     }
 

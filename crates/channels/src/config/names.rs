@@ -74,6 +74,7 @@ const PROGRAM_NAMES: &[&str] = &[
 
 /// The settings of `wingbeat serve` whose value is the path of a file.
 const PROGRAM_FILE_NAMES: &[&str] = &[
+    "WINGBEAT_STATE",
     "WINGBEAT_TLS_CERT",
     "WINGBEAT_TLS_KEY",
     "WINGBEAT_INSPECT_FILE",

@@ -16,7 +16,9 @@ use wingbeat_phoenix::TopicPattern;
 #[cfg(feature = "testing")]
 use wingbeat_transport::LocalWorker;
 pub use wingbeat_transport::Running;
-use wingbeat_transport::{Accept, Drain, HttpService, Mounted, Request, Server, SocketOptions};
+use wingbeat_transport::{
+    Accept, Drain, HttpService, ListenAddress, Listener, Mounted, Request, Server, SocketOptions,
+};
 
 use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
@@ -63,6 +65,10 @@ pub struct Endpoint<A = ()> {
     /// Whether the secret is configured, and not random.
     has_secret: bool,
     broker_variable: Option<&'static str>,
+    /// The address of the first listener.
+    pub(crate) address: ListenAddress,
+    #[cfg(feature = "state-file")]
+    state_file: Option<std::path::PathBuf>,
 }
 
 /// Requires that the endpoint's state has the type that the socket names as its `State`. Every type `T` implements
@@ -103,6 +109,8 @@ impl Endpoint {
         }
 
         let telemetry = Telemetry::new(config.transport.redaction.clone());
+        let address =
+            config.transport.listeners.first().map_or(ListenAddress::Tcp(config.transport.listen), Listener::address);
         let server = assets::mount(Server::new(config.transport));
         let shared = Arc::new(EndpointState {
             state: (),
@@ -122,6 +130,9 @@ impl Endpoint {
             extension: None,
             has_secret,
             broker_variable: config.broker_variable,
+            address,
+            #[cfg(feature = "state-file")]
+            state_file: None,
         }
     }
 }
@@ -159,6 +170,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             extension: self.extension,
             has_secret: self.has_secret,
             broker_variable: self.broker_variable,
+            address: self.address,
+            #[cfg(feature = "state-file")]
+            state_file: self.state_file,
         }
     }
 
@@ -343,6 +357,25 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
+    /// Keeps the [revocations](ApiOptions::with_revocations) and the [online users](Self::with_online) in the file at
+    /// `path`, so that they survive a restart or a crash: see `docs/guide/state-file.md`. The server creates the file
+    /// and its directory when it first has something to store. The old and the new server of a deploy can use the file
+    /// at the same time. An endpoint with an [adapter](Self::with_adapter) ignores it, and relies on its broker.
+    ///
+    /// ```
+    /// use wingbeat_channels::{Config, Endpoint};
+    ///
+    /// let endpoint = Endpoint::new(Config::new()).with_state_file("/var/lib/my-app/wingbeat.db");
+    /// ```
+    ///
+    /// The endpoint does not start if the file is damaged.
+    #[cfg(feature = "state-file")]
+    #[must_use]
+    pub fn with_state_file(mut self, path: impl Into<std::path::PathBuf>) -> Self {
+        self.state_file = Some(path.into());
+        self
+    }
+
     /// Connects this node to other nodes, so that broadcasts reach the subscribers on all of them. The adapter starts
     /// with the endpoint, and shuts down when the last [`EndpointHandle`] is dropped. Every
     /// [drain](Running::drain) or shutdown waits until the broker has the last broadcasts.
@@ -511,6 +544,11 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         pubsub.keep_histories(histories, self.shared_log_bytes).map_err(|NoSharedLog| Error::HistoryOfOneNode)?;
         if has_histories {
             pubsub.serializers().add_positions()?;
+        }
+
+        #[cfg(feature = "state-file")]
+        if let Some(path) = &self.state_file {
+            self.shared.handle.open_state_file(path).map_err(Error::StateFile)?;
         }
 
         if let Some(rooms) = &self.extension

@@ -24,6 +24,7 @@ use crate::limits::RateLimits;
 use crate::online::OnlineService;
 use crate::presence::PresenceService;
 use crate::pubsub::{BroadcastError, PubSub};
+use crate::state_file::StateFile;
 use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
 use crate::worker::TopicCount;
@@ -75,6 +76,7 @@ struct EndpointServices {
     pubsub: Arc<PubSub>,
     presence: Arc<PresenceService>,
     online: OnceLock<Arc<OnlineService>>,
+    state_file: OnceLock<Arc<StateFile>>,
     tokens: Tokens,
     listing: SocketListers,
     tasks: EarlyTasks,
@@ -89,6 +91,7 @@ impl EndpointHandle {
             pubsub,
             presence,
             online: OnceLock::new(),
+            state_file: OnceLock::new(),
             tokens,
             listing: SocketListers::default(),
             tasks: EarlyTasks::default(),
@@ -170,7 +173,8 @@ impl EndpointHandle {
         self.services.presence.flush_at_shutdown(workers);
         self.services.presence.start_replication();
         if let Some(online) = self.online() {
-            online.clone().start(self.pubsub().memory(), self.services.presence.replica(), workers, has_threads);
+            let replica = self.services.presence.replica();
+            online.clone().start(self.pubsub().memory(), replica, self.state_file().cloned(), workers, has_threads);
         }
         if let Some(extension) = self.pubsub().extension() {
             extension.start(workers, has_threads);
@@ -189,6 +193,24 @@ impl EndpointHandle {
 
     pub(crate) fn online(&self) -> Option<&Arc<OnlineService>> {
         self.services.online.get()
+    }
+
+    /// Loads the state file, unless the endpoint has a broker or nothing to store. Call this after the histories are set.
+    #[cfg(feature = "state-file")]
+    pub(crate) fn open_state_file(&self, path: &std::path::Path) -> Result<(), String> {
+        let pubsub = self.pubsub();
+        let has_revocations =
+            pubsub.histories().is_some_and(|histories| histories.feed().patterns().keep_revocations());
+        let is_reporting = self.online().is_some();
+        if pubsub.cluster().is_none() && (has_revocations || is_reporting) {
+            let state_file = StateFile::open(path, pubsub, is_reporting)?;
+            self.services.state_file.get_or_init(|| Arc::new(state_file));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn state_file(&self) -> Option<&Arc<StateFile>> {
+        self.services.state_file.get()
     }
 
     pub(crate) fn presence_service(&self) -> &Arc<PresenceService> {

@@ -6,8 +6,10 @@ use wingbeat_base::log_throttled;
 use wingbeat_transport::timeout;
 
 use super::EndpointHandle;
+use crate::history::TokenVerdict;
 use crate::refusal::Refusal;
 use crate::telemetry::logged_id;
+use crate::token::TokenError;
 
 /// How long `check_revocation` waits for this node to read the old entries of the shared log, before it refuses the
 /// client as `unavailable`.
@@ -22,6 +24,11 @@ impl EndpointHandle {
     /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`. If the
     /// token may have been signed just after the revocation, within the same second, the refusal also says [when to
     /// try](Refusal::retry_after) a new one.
+    ///
+    /// Once the revocation has expired, the reason for an earlier `issued_at` is `token has expired`. The node keeps
+    /// only a summary of expired revocations, so after thousands of them, it also rejects some other users' tokens of
+    /// that age. `None` counts as older than every revocation, so for a session without a token, pass the time of the
+    /// login.
     ///
     /// If the node has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
@@ -39,7 +46,17 @@ impl EndpointHandle {
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }
         let now = SystemTime::now();
-        if !histories.feed().accept_token(id, issued_at, now) {
+        let verdict = histories.feed().accept_token(id, issued_at, now);
+        if verdict == TokenVerdict::Expired {
+            log_throttled!(
+                info,
+                socket_id,
+                "rejected a token as expired: it is older than a revocation that has expired. To accept such old \
+                 tokens, raise --revoke-for (in Rust, the time in with_revocations)"
+            );
+            return Err(Refusal::from(TokenError::Expired).with_socket_id(id));
+        }
+        if verdict == TokenVerdict::Revoked {
             let advice = issued_at.is_none().then_some("give tokens an iat: without it, new tokens are revoked, too");
             log_throttled!(info, socket_id, advice, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));

@@ -4,7 +4,7 @@
 //! The reporting node sends its new entries to all nodes. Every node announces which version of the ledger it has. A
 //! node that is behind, because it is new or has missed a message, asks for a whole copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(super) struct LedgerReplica {
     /// Entries that this node has applied to `ledger` but not sent to the other nodes. `version` does not include them
     /// yet.
     unsent: Vec<LedgerEntry>,
+    /// The users for whom the state file may be out of date; `None` without a state file.
+    pub(super) unstored: Option<BTreeSet<PresenceKey>>,
     peers: BTreeMap<Box<str>, LedgerPeer>,
     /// The earliest time at which this node asks for a whole copy again.
     asks_from: Duration,
@@ -161,7 +163,14 @@ impl LedgerReplica {
         if self.has_cluster {
             self.unsent.push(entry.clone());
         }
+        self.note_unstored(entry.id());
         self.apply(entry);
+    }
+
+    pub(super) fn note_unstored(&mut self, id: &str) {
+        if let Some(unstored) = &mut self.unstored {
+            unstored.insert(id.into());
+        }
     }
 
     /// Sends the other nodes the entries that [`write`](Self::write) has queued.

@@ -4,7 +4,7 @@
 //! A user stays in the list until the queue has space for the report. So a full queue can hide a short time online or
 //! offline, but the last report of each user is correct. This file does no IO.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, SystemTime};
 
 use wingbeat_transport::hooks::QueueAccount;
@@ -31,6 +31,8 @@ pub(super) struct Differences {
     pub(super) arrivals: BTreeMap<PresenceKey, Duration>,
     /// Users without a socket, each with the time from which the user counts as offline.
     departures: BTreeMap<PresenceKey, Duration>,
+    /// The users with a socket on another server that shares the state file. Their grace period has not begun.
+    pub(super) elsewhere: HashSet<PresenceKey>,
 }
 
 impl Differences {
@@ -38,7 +40,7 @@ impl Differences {
         // Add two ticks: when a user reconnects, the user's node takes up to one tick to send that change, and this
         // node takes another to handle it.
         let offline_after = offline_after.saturating_add(2 * ONLINE_TICK);
-        Self { offline_after, arrivals: BTreeMap::new(), departures: BTreeMap::new() }
+        Self { offline_after, arrivals: BTreeMap::new(), departures: BTreeMap::new(), elsewhere: HashSet::new() }
     }
 
     pub(super) fn handle_movement(
@@ -89,6 +91,9 @@ impl Differences {
     pub(super) fn prune(&mut self, connected: &ConnectedUsers, ledger: &ReportLedger, now: Duration) {
         self.arrivals.retain(|id, until| !ledger.is_online(id) && (now < *until || connected.has(id)));
         self.departures.retain(|id, _| ledger.is_online(id) || self.arrivals.contains_key(id));
+        for (_, offline_from) in self.departures.iter_mut().filter(|(id, _)| self.elsewhere.contains(*id)) {
+            *offline_from = now.saturating_add(self.offline_after);
+        }
     }
 
     /// Queues a report for all users who have come online, and for those who count as offline by the time `due`.

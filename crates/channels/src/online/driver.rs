@@ -2,7 +2,8 @@
 //!
 //! The *reporter* is the application's code that learns who has come online or gone offline. Only the node that has won
 //! an election calls it, and a *term* is one period in which a node does so. Before a call, a *confirmation* checks
-//! that the broker has the change, so that another node can repeat the call if this one crashes.
+//! that the broker has the change, so that another node can repeat the call if this one crashes. Without a broker,
+//! the state file takes its place.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -17,13 +18,14 @@ use wingbeat_base::{LogThrottle, warn_throttled};
 use wingbeat_transport::{TaskGuard, Workers};
 
 use super::calls::ReportAttempt;
-use super::link::OnlineLink;
+use super::link::{CONFIRM_TIMEOUT, OnlineLink};
 use super::node::{OnlineNode, Standing};
 use super::output::OnlineLogLine;
 use super::steps::{self, OnlineIo};
 use super::{OnlineService, Retry, reporter};
 use crate::history::{Moment, now};
 use crate::presence::PresenceKey;
+use crate::state_file::StateFile;
 use crate::times::ONLINE_TICK;
 
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
@@ -47,6 +49,7 @@ pub(super) struct ListRequest {
 pub(super) struct OnlineDriver {
     service: Arc<OnlineService>,
     node: OnlineNode,
+    state_file: Option<Arc<StateFile>>,
     calls: JoinSet<(ReportAttempt, Result<(), Retry>)>,
     /// The one task that finds out whether the broker has the queued changes, while it runs.
     confirmation: JoinSet<bool>,
@@ -54,10 +57,12 @@ pub(super) struct OnlineDriver {
 }
 
 impl OnlineDriver {
-    pub(super) fn new(service: Arc<OnlineService>, node: OnlineNode) -> Self {
+    pub(super) fn new(service: Arc<OnlineService>, mut node: OnlineNode, state_file: Option<Arc<StateFile>>) -> Self {
+        node.set_storing(state_file.is_some());
         Self {
             service,
             node,
+            state_file,
             calls: JoinSet::new(),
             confirmation: JoinSet::new(),
             full_log: LogThrottle::new(WARN_EVERY),
@@ -83,6 +88,13 @@ impl OnlineDriver {
         let patience = LEAVE_PATIENCE.min(workers.time_left().unwrap_or_default() / LEAVE_SHARES);
         self.handle_tick(&workers);
         let _ = timeout(patience, self.finish_calls()).await;
+        if let Some(state_file) = self.state_file.clone() {
+            self.send();
+            state_file.leave();
+            if state_file.flush(patience).await.is_err() {
+                self.node.set_storing(false);
+            }
+        }
         steps::leave(&mut self);
         if let Some(link) = service.link.get().filter(|link| link.is_connected()) {
             let _ = timeout(patience, link.election.keeper.resign()).await;
@@ -184,6 +196,9 @@ impl OnlineIo for OnlineDriver {
     }
 
     fn receive(&mut self) {
+        if let Some(state_file) = &self.state_file {
+            self.node.handle_other_users(state_file.take_other_users());
+        }
         let Some(link) = self.service.link.get() else { return };
         self.node.output.max_message_bytes = link.max_message_bytes();
         for envelope in link.inbox.lock().take_waiting() {
@@ -194,6 +209,9 @@ impl OnlineIo for OnlineDriver {
     }
 
     fn send(&mut self) {
+        if let Some(state_file) = &self.state_file {
+            state_file.store_users(self.node.take_unstored());
+        }
         for (to, message) in self.node.take_messages() {
             if let Some(link) = self.service.link.get() {
                 link.send(to.as_deref(), message.borrow());
@@ -225,6 +243,14 @@ impl OnlineIo for OnlineDriver {
     }
 
     fn ask_broker(&mut self) {
+        if let Some(state_file) = self.state_file.clone() {
+            // Reports go on if the disk fails.
+            self.confirmation.spawn(async move {
+                let _ = state_file.flush(CONFIRM_TIMEOUT).await;
+                true
+            });
+            return;
+        }
         if self.service.link.get().is_none() {
             return self.node.handle_confirmed();
         }

@@ -99,6 +99,13 @@ impl ReportLedger {
 }
 
 impl LedgerEntry {
+    /// The id of the user.
+    pub(super) fn id(&self) -> &str {
+        match self {
+            Self::Queued(ChangeRecord { id, .. }) | Self::Reported(id) | Self::Online(id) => id,
+        }
+    }
+
     /// The id of the user, if this entry says that the user is online.
     pub(super) fn online_id(&self) -> Option<PresenceKey> {
         match self {

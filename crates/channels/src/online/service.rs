@@ -18,6 +18,7 @@ use super::reporter::AnyReporter;
 use super::sockets::Sockets;
 use crate::cluster::{Cluster, Health, background};
 use crate::presence::{PresenceKey, Replica};
+use crate::state_file::StateFile;
 use crate::worker::post;
 
 /// The settings and the shared state with which an endpoint reports who is online.
@@ -49,6 +50,7 @@ impl OnlineService {
         self: Arc<Self>,
         memory: &ServerMemory,
         replica: Replica,
+        state_file: Option<Arc<StateFile>>,
         workers: &Workers,
         has_threads: bool,
     ) {
@@ -57,7 +59,7 @@ impl OnlineService {
         let node =
             OnlineNode::new(replica, self.offline_after, self.link.get().is_some(), random_u64).with_memory(memory);
         let guard = workers.task_guard(post::first(workers));
-        let run = OnlineDriver::new(self, node).run(requests, workers.clone(), guard);
+        let run = OnlineDriver::new(self, node, state_file).run(requests, workers.clone(), guard);
         background::start_with_workers(workers, has_threads.then_some("wingbeat-online"), Box::pin(run));
     }
 

@@ -7,16 +7,18 @@
 pub(crate) mod base64_secrets;
 mod keys;
 mod limits;
+mod state_file;
 mod values;
 
 use std::error::Error;
 use std::ffi::OsStr;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use wingbeat::ApiOptions;
-use wingbeat::channels::hooks::enforce_topic_revocations;
+use wingbeat::channels::hooks::{enforce_topic_revocations, listen_address};
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
@@ -65,9 +67,14 @@ pub struct Options {
     /// Serve /api only on this address, without TLS
     #[arg(long, value_name = "ADDR", env = "WINGBEAT_API_LISTEN")]
     api_listen: Option<String>,
-    /// How long a user's earlier tokens are rejected after a call to /api/revoke; off disables the route [default: 1d]
+    /// How long to keep each revocation in full; older tokens may then count as expired, so use the lifetime of your
+    /// tokens; off disables /api/revoke [default: 1d]
     #[arg(long, value_name = "TIME", env = "WINGBEAT_REVOKE_FOR")]
     revoke_for: Option<String>,
+    /// Without a broker, keep revocations and online users in this file across restarts; off keeps none [default: a
+    /// file named after the address, in the system's state directory]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_STATE")]
+    state: Option<PathBuf>,
     /// Send a POST request to this URL when a user comes online or goes offline
     #[arg(long, value_name = "URL", env = "WINGBEAT_WEBHOOK", hide_env_values = true)]
     webhook: Option<Secret>,
@@ -96,6 +103,7 @@ pub struct CheckedOptions {
     api: ApiOptions,
     histories: Vec<KeptTopics>,
     webhook: Option<(Webhook, Duration)>,
+    state: Option<PathBuf>,
 }
 
 impl CheckedOptions {
@@ -106,6 +114,7 @@ impl CheckedOptions {
     pub fn mount(self, endpoint: Endpoint) -> Result<Endpoint, Box<dyn Error>> {
         let verifier = self.keys.map(VerifierParts::start).transpose()?;
         enforce_topic_revocations(&endpoint.handle());
+        let state_file = state_file::choose(self.state, listen_address(&endpoint));
         let mut endpoint = endpoint
             .with_state(AccessRules { verifier: verifier.clone(), ..self.gate })
             .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
@@ -117,6 +126,9 @@ impl CheckedOptions {
         }
         if let Some((webhook, offline_after)) = self.webhook {
             endpoint = endpoint.with_online(offline_after, webhook);
+        }
+        if let Some(path) = state_file {
+            endpoint = endpoint.with_state_file(path);
         }
         Ok(endpoint.with_state(()))
     }
@@ -195,8 +207,9 @@ impl Options {
         let webhook = self.webhook(&mut rules)?;
         let histories = self.histories().map_err(named("history"))?;
         rules.extend(histories.iter().map(|kept| format!("history: {} keeps {}", kept.rule.pattern(), kept.limits)));
+        rules.extend(self.state.iter().map(|path| format!("state file: {}", path.display())));
         self.warn_of_empty_variables();
-        Ok(CheckedOptions { rules, keys, gate, socket, api, histories, webhook })
+        Ok(CheckedOptions { rules, keys, gate, socket, api, histories, webhook, state: self.state.clone() })
     }
 
     /// Whether clients can log in with tokens. They cannot if the server has only public topics.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use super::running::ListenAddress;
 use crate::mount::forwarded::{ForwardedFields, TrustedProxies};
 use crate::mount::network::{Network, any_contains};
 use crate::server::tls::TlsConfig;
@@ -126,6 +127,16 @@ impl Listener {
         match &self.place {
             BindTarget::Tcp(_) => None,
             BindTarget::Unix { path, .. } => Some(path),
+        }
+    }
+
+    /// The configured address, whose port may be 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address(&self) -> ListenAddress {
+        match &self.place {
+            BindTarget::Tcp(address) => ListenAddress::Tcp(*address),
+            BindTarget::Unix { path, .. } => ListenAddress::Unix(path.clone()),
         }
     }
 

@@ -6,7 +6,7 @@ use parking_lot::{MappedMutexGuard, MutexGuard};
 
 use super::{Feed, FeedSource};
 use crate::history::moment::Moment;
-use crate::history::revocations::{Revocation, RevocationKey, RevocationSource, Revocations};
+use crate::history::revocations::{Revocation, RevocationKey, RevocationSource, Revocations, TokenVerdict};
 use crate::history::state::LogState;
 
 /// The revocations of a call do not fit until earlier ones expire. Each variant has the limit in bytes.
@@ -25,9 +25,9 @@ pub(crate) enum TooManyRevocations {
 }
 
 impl Feed {
-    /// Returns `false` if this token of `user` is revoked.
-    pub(crate) fn accept_token(&self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        self.revocations().is_none_or(|mut revocations| revocations.accept(user, issued_at, now))
+    /// Checks a token with which `user` logs in.
+    pub(crate) fn accept_token(&self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> TokenVerdict {
+        self.revocations().map_or(TokenVerdict::Valid, |mut revocations| revocations.accept(user, issued_at, now))
     }
 
     /// Whether this token of `user` gives no right in `topic`.
@@ -38,7 +38,8 @@ impl Feed {
         issued_at: Option<SystemTime>,
         now: SystemTime,
     ) -> bool {
-        self.revocations().is_some_and(|revocations| revocations.is_revoked(user, Some(topic), issued_at, now))
+        self.revocations()
+            .is_some_and(|revocations| revocations.judge(user, Some(topic), issued_at, now) != TokenVerdict::Valid)
     }
 
     /// If a refused token may have been signed just after the revocation of `user`, returns when to try a new one.
@@ -62,6 +63,7 @@ impl Feed {
         let all_bytes = state.checkpoints.max_revocation_bytes();
         let max_bytes = if has_topic { all_bytes / 4 * 3 } else { all_bytes };
         let Some(revocations) = state.revocations() else { return Ok(()) };
+        revocations.expect_revocation();
         revocations.expire(now);
         if revocations.has_space(keys, max_bytes) {
             Ok(())
@@ -84,6 +86,35 @@ impl Feed {
     /// The keys of the new revocations whose clients this node must remove.
     pub(in crate::history) fn take_removals(&self) -> Vec<RevocationKey> {
         self.revocations().map(|mut revocations| revocations.take_removals()).unwrap_or_default()
+    }
+}
+
+#[cfg(feature = "state-file")]
+impl Feed {
+    /// How long a revocation lasts; `None` if the node keeps none.
+    pub(crate) fn revocations_last_for(&self) -> Option<Duration> {
+        Some(self.revocations()?.lasting())
+    }
+
+    /// All revocations, including the summaries of those that have expired.
+    pub(crate) fn all_revocations(&self) -> Vec<(RevocationKey, Revocation)> {
+        let Some(revocations) = self.revocations() else { return Vec::new() };
+        revocations.after(None).map(|(key, revocation)| (key.clone(), revocation)).collect()
+    }
+
+    /// Adds revocations from the state file. Returns the keys whose clients the server must remove.
+    pub(crate) fn add_stored_revocations(
+        &self,
+        stored: &[(RevocationKey, Revocation)],
+        now: Moment,
+    ) -> Vec<RevocationKey> {
+        let Some(mut revocations) = self.revocations() else { return Vec::new() };
+        revocations.expire(now);
+        for (key, revocation) in stored {
+            // A server without a cluster has no use for offsets.
+            revocations.merge(key, *revocation, RevocationSource::Checkpoint(0), now);
+        }
+        revocations.take_removals()
     }
 }
 

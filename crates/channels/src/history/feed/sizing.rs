@@ -1,6 +1,7 @@
 //! Keeps the shared log within its share of the broker, and the histories small enough for a checkpoint to fit.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::Feed;
 use crate::history::moment::Moment;
@@ -9,13 +10,22 @@ use crate::history::shared_log::entry::HEAD_BYTES;
 use crate::history::state::LogState;
 use crate::history::summary::HistorySummary;
 
+/// The age limit of a log that has revocations: about 30 years.
+const AGE_WITH_REVOCATIONS: Duration = Duration::from_secs(10_000 * 86_400);
+
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
     /// log. If the broker allows it, the size is at least `min_bytes`.
     pub(crate) fn log_limits(&self, min_bytes: usize, now: Moment) -> LogLimits {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.checkpoints.limits(&contents, min_bytes, now.instant)
+        let mut limits = state.checkpoints.limits(&contents, min_bytes, now.instant);
+        // A broker also drops old entries while no node runs that could write a revocation back. So once there are
+        // revocations, the nodes trim old entries themselves.
+        if state.revocations().is_some_and(|revocations| revocations.is_in_use()) {
+            limits.max_age = limits.max_age.max(AGE_WITH_REVOCATIONS);
+        }
+        limits
     }
 
     pub(crate) fn share_bytes(&self) -> usize {

@@ -11,33 +11,54 @@ const IN_TRANSIT_FOR: Duration = Duration::from_secs(3);
 /// The shortest delay that a client is asked to wait, so that one with a cached token does not retry in a tight loop.
 const MIN_RETRY_AFTER: Duration = Duration::from_millis(250);
 
+/// What the revocations say about a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TokenVerdict {
+    Valid,
+    Revoked,
+    /// The token was issued before a revocation that has expired, and that may have covered it. A new token helps.
+    Expired,
+}
+
 impl Revocations {
     /// Whether a token of `user` is valid. If so, a revocation that arrives later removes the user's clients.
-    pub(crate) fn accept(&mut self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        if self.is_revoked(user, None, issued_at, now) {
-            return false;
+    pub(crate) fn accept(&mut self, user: &str, issued_at: Option<SystemTime>, now: SystemTime) -> TokenVerdict {
+        let verdict = self.judge(user, None, issued_at, now);
+        if verdict == TokenVerdict::Valid {
+            self.accepted.add(user, issued_at.unwrap_or(UNIX_EPOCH));
         }
-        self.accepted.add(user, issued_at.unwrap_or(UNIX_EPOCH));
-        true
+        verdict
     }
 
-    /// Whether a token of `user` is revoked in `topic`, or everywhere if that is `None`. A token without a time of
+    /// Whether a token of `user` is valid in `topic`, or everywhere if that is `None`. A token without a time of
     /// issue counts as older than any.
-    pub(crate) fn is_revoked(
+    pub(crate) fn judge(
         &self,
         user: &str,
         topic: Option<&str>,
         issued_at: Option<SystemTime>,
         now: SystemTime,
-    ) -> bool {
-        let known = self.find(user, topic);
-        known.is_some_and(|known| known.covers(issued_at.unwrap_or(UNIX_EPOCH)) && self.is_in_force(known, now))
+    ) -> TokenVerdict {
+        // Each login and each join asks, and a key needs an allocation.
+        if self.by_key.is_empty() {
+            return TokenVerdict::Valid;
+        }
+        let key = RevocationKey::new(user, topic);
+        let covers = |revocation: &Revocation| revocation.covers(issued_at.unwrap_or(UNIX_EPOCH));
+        let known = self.find(&key).filter(covers);
+        if known.is_some_and(|known| self.is_in_force(known, now)) {
+            return TokenVerdict::Revoked;
+        }
+        if known.is_none() && self.expired.find(&key).filter(covers).is_none() {
+            return TokenVerdict::Valid;
+        }
+        if issued_at.is_some() { TokenVerdict::Expired } else { TokenVerdict::Revoked }
     }
 
     /// If a refused token may have been signed just after the revocation, returns when to try a new one. Most tokens
     /// give their time of issue in whole seconds, which hides the order within the second of the revocation.
     pub(crate) fn retry_after(&self, user: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
-        let known = self.find(user, None)?;
+        let known = self.find(&RevocationKey::new(user, None))?;
         let is_same_second = since_1970(issued_at) == Duration::from_secs(known.time().as_secs());
         let is_in_doubt = is_same_second && known.age(now) <= IN_TRANSIT_FOR;
         is_in_doubt.then(|| known.time_until_next_second(now).max(MIN_RETRY_AFTER))
@@ -52,12 +73,8 @@ impl Revocations {
         self.accepted.oldest(&key.user).is_some_and(|issued_at| revocation.covers(issued_at))
     }
 
-    fn find(&self, user: &str, topic: Option<&str>) -> Option<Revocation> {
-        // Each login and each join asks, and a key needs an allocation.
-        if self.by_key.is_empty() {
-            return None;
-        }
-        Some(self.by_key.get(&RevocationKey::new(user, topic))?.revocation)
+    fn find(&self, key: &RevocationKey) -> Option<Revocation> {
+        Some(self.by_key.get(key)?.revocation)
     }
 }
 
@@ -65,6 +82,7 @@ impl Revocations {
 mod tests {
     use std::time::Instant;
 
+    use super::TokenVerdict::{Expired, Revoked, Valid};
     use super::*;
     use crate::history::moment::Moment;
     use crate::history::revocations::RevocationSource;
@@ -84,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_for_a_topic_covers_the_earlier_tokens_of_one_user_there_while_it_lasts() {
+    fn a_revocation_for_a_topic_covers_the_earlier_tokens_of_one_user_there() {
         let mut map = map();
         revoke(&mut map, "ada", Some("team:1"));
         for row @ (id, topic, issued_at, now, expected) in [
@@ -94,14 +112,42 @@ mod tests {
             ("ada", Some("team:1"), Some(31_000), 31_000, false),
             ("ada", Some("team:1"), Some(10_000), 20_000, true),
             ("ada", Some("team:1"), Some(10_000), 130_400, true),
-            ("ada", Some("team:1"), Some(10_000), 130_401, false),
+            ("ada", Some("team:1"), Some(10_000), 130_401, true),
             ("ada", Some("team:10"), None, 31_000, false),
             ("ada", Some("team:1 "), None, 31_000, false),
             ("adat", Some("eam:1"), None, 31_000, false),
             ("bob", Some("team:1"), None, 31_000, false),
             ("ada", None, None, 31_000, false),
         ] {
-            assert_eq!(map.is_revoked(id, topic, issued_at.map(time), time(now)), expected, "{row:?}");
+            assert_eq!(map.judge(id, topic, issued_at.map(time), time(now)) != Valid, expected, "{row:?}");
+        }
+    }
+
+    #[test]
+    fn an_expired_revocation_still_covers_its_tokens_and_spares_other_users_and_topics() {
+        for is_swept in [false, true] {
+            let mut map = map();
+            revoke(&mut map, "ada", None);
+            revoke(&mut map, "bob", Some("team:1"));
+            let now = Moment { instant: Instant::now(), wall: time(999_000) };
+            if is_swept {
+                map.expire(now);
+            }
+            for row @ (id, topic, issued_at, expected) in [
+                ("ada", None, Some(30_399), Expired),
+                ("ada", None, Some(30_400), Valid),
+                ("ada", None, None, Revoked),
+                ("bob", Some("team:1"), Some(30_399), Expired),
+                ("bob", Some("team:1"), Some(30_400), Valid),
+                ("bob", Some("team:1"), None, Revoked),
+                ("bob", Some("team:2"), None, Valid),
+                ("bob", None, None, Valid),
+                ("eve", None, Some(0), Valid),
+                ("eve", None, None, Valid),
+            ] {
+                assert_eq!(map.judge(id, topic, issued_at.map(time), now.wall), expected, "{row:?}, {is_swept}");
+            }
+            assert_eq!(map.take_removals(), []);
         }
     }
 
@@ -109,7 +155,7 @@ mod tests {
     fn news_for_a_topic_removes_the_users_with_an_earlier_token_once() {
         let mut map = map();
         for (id, issued_at) in [("both", Some(10_000)), ("both", Some(31_000)), ("new", Some(31_000)), ("none", None)] {
-            assert!(map.accept(id, issued_at.map(time), time(31_000)));
+            assert_eq!(map.accept(id, issued_at.map(time), time(31_000)), Valid);
         }
         for id in ["both", "both", "new", "none", "away"] {
             revoke(&mut map, id, Some("team:1"));
@@ -129,7 +175,7 @@ mod tests {
             (30_100, 30_450, None),
             (29_000, 30_450, None),
         ] {
-            assert!(!map.accept("ada", Some(time(issued_at)), time(now)));
+            assert_eq!(map.accept("ada", Some(time(issued_at)), time(now)), Revoked);
             assert_eq!(map.retry_after("ada", time(issued_at), time(now)), expected.map(Duration::from_millis));
         }
     }

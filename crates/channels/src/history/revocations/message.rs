@@ -5,10 +5,13 @@
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use wingbeat_phoenix::{Payload, PayloadRef, Topic, TopicPattern, events};
 
+use super::expired::{ExpiredSummary, SUMMARIES};
 use super::revocation::{Revocation, RevocationKey};
 use crate::delivery::{LogPlace, Position, Stamp};
 use crate::envelope::Envelope;
@@ -29,6 +32,10 @@ const TOPIC_KEY_START: char = '\0';
 /// bytes.
 const MIN_TOPIC_KEY_CHARACTERS: usize = 256;
 
+/// An [`ExpiredSummary`] is stored as its newest revocation, with a key that has this start, the summary's index, a
+/// colon, and the filter in base64. Nodes up to `399604a6` ignore it, as they do each expired revocation.
+const SUMMARY_KEY_START: &str = "\0expired:";
+
 /// The size with which nodes announce the history of revocations, in bytes.
 const ANNOUNCED_BYTES: usize = 32 << 20;
 
@@ -44,10 +51,32 @@ struct StoredRevocation {
     at_ms: u64,
 }
 
+impl ExpiredSummary {
+    pub(super) fn to_key(&self) -> RevocationKey {
+        RevocationKey::new(&format!("{SUMMARY_KEY_START}{}:{}", self.index, STANDARD.encode(self.filter)), None)
+    }
+
+    /// `None` if this is an ordinary revocation.
+    pub(super) fn read(key: &RevocationKey, newest: Revocation) -> Option<Self> {
+        if key.topic.is_some() {
+            return None;
+        }
+        let (index, filter) = key.user.strip_prefix(SUMMARY_KEY_START)?.split_once(':')?;
+        let index = index.parse().ok().filter(|index| *index < SUMMARIES)?;
+        let filter = STANDARD.decode(filter).ok()?.try_into().ok()?;
+        Some(Self { index, newest, filter })
+    }
+}
+
 impl RevocationKey {
-    /// Returns `false` if the user's id looks like a stored key with a topic, so that nodes would read another key.
+    /// Returns `false` if the user's id looks like a stored key of another kind, so that nodes would misread it.
     pub(crate) fn is_storable(&self) -> bool {
-        self.topic.is_some() || Self::from_stored(&self.user).topic.is_none()
+        self.topic.is_some() || (Self::from_stored(&self.user).topic.is_none() && !self.is_summary())
+    }
+
+    /// Whether this is the key under which a summary of expired revocations is stored.
+    pub(super) fn is_summary(&self) -> bool {
+        ExpiredSummary::read(self, Revocation { at_ms: 0 }).is_some()
     }
 
     /// The topic whose broadcast is the revocation with this key.
@@ -59,7 +88,7 @@ impl RevocationKey {
         self.to_stored().len()
     }
 
-    fn to_stored(&self) -> Cow<'_, str> {
+    pub(super) fn to_stored(&self) -> Cow<'_, str> {
         let user = self.user.as_str();
         let Some(topic) = &self.topic else { return user.into() };
         let names = serde_json::to_string(&[user, topic.as_str()]).expect("strings are valid JSON");
@@ -170,6 +199,18 @@ mod tests {
                 [&in_topic, "revoked", r#"{"at_ms":2000}"#],
             ]
         );
+    }
+
+    #[test]
+    fn the_layout_of_a_summary() {
+        let summary = ExpiredSummary { index: 12, newest: Revocation { at_ms: 2_000 }, filter: [0xff; 512] };
+        let key = summary.to_key();
+        assert_eq!(key.stored_topic().as_str(), format!("phx_revoked:\0expired:12:{}8=", "/".repeat(682)));
+        assert!(!key.is_storable());
+        for (part, replacement) in [(":12:", ":16:"), (":12:", ":"), ("////", ""), ("=", "")] {
+            assert!(!RevocationKey::new(&key.user.replacen(part, replacement, 1), None).is_summary());
+        }
+        assert_eq!(ExpiredSummary::read(&key, summary.newest), Some(summary));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! A *revocation* makes the tokens of a user invalid that were issued before a certain time.
 //!
 //! This is the map of the revocations that a node knows. A history may forget messages, because its clients then get a
-//! gap. But a forgotten revocation lets somebody in, so only its age removes it from this map.
+//! gap. But a forgotten revocation lets somebody in, so only its age removes it from this map, and even then it
+//! remains in a [summary](expired). The map holds each summary like one more revocation, which never expires.
 //!
 //! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
 //! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
@@ -10,17 +11,21 @@
 
 mod accepted;
 mod decision;
+mod expired;
 mod message;
 mod revocation;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use wingbeat_base::error_throttled;
 use wingbeat_phoenix::Topic;
 
 use self::accepted::AcceptedTokens;
+pub(crate) use self::decision::TokenVerdict;
+pub(crate) use self::expired::ExpiredRevocations;
+use self::expired::SUMMARIES;
 pub(crate) use self::message::RevocationBroadcast;
 pub(crate) use self::revocation::{Revocation, RevocationKey};
 use super::moment::Moment;
@@ -29,7 +34,7 @@ use super::shared_log::entry::LogMessage;
 /// The API refuses further revocations once they take this many bytes.
 pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
 
-/// The map ignores further keys at this size. Only a writer that bypasses the API's limit can reach it.
+/// At this size, further keys go straight into the summaries. Only a writer that bypasses the API's limit can reach it.
 const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
 
 /// The size of a revocation without its key, in bytes. It is enough for the map, for a checkpoint, and for the history
@@ -54,6 +59,11 @@ pub(crate) struct Revocations {
     /// Ordered, so that a checkpoint can continue after a key while the map changes.
     by_key: BTreeMap<RevocationKey, KnownRevocation>,
     bytes: usize,
+    expired: ExpiredRevocations,
+    /// The key under which `by_key` has each summary of `expired`.
+    summary_keys: [Option<RevocationKey>; SUMMARIES],
+    /// Whether the API of this node has been asked to revoke a token.
+    is_expecting: bool,
     accepted: AcceptedTokens,
     /// The keys for which this node must make a logout or a kick.
     removals: Vec<RevocationKey>,
@@ -99,6 +109,11 @@ impl Revocations {
         Self { lasting, ..Self::default() }
     }
 
+    #[cfg(feature = "state-file")]
+    pub(super) fn lasting(&self) -> Duration {
+        self.lasting
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -107,15 +122,27 @@ impl Revocations {
         self.by_key.len()
     }
 
+    /// Whether any token is revoked, or is about to be.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.is_expecting || !self.by_key.is_empty()
+    }
+
+    /// This node is about to send a revocation.
+    pub(super) fn expect_revocation(&mut self) {
+        self.is_expecting = true;
+    }
+
     /// The number of revocations of which the node has read no copy at the offset `first` or later.
     pub(super) fn count_before(&self, first: u64) -> usize {
         self.by_key.values().filter(|known| known.offset < first).count()
     }
 
-    /// Whether revocations with these keys need no further space, or fit into `max_bytes`.
+    /// Whether revocations with these keys need no further space, or fit into `max_bytes`. The summaries do not count,
+    /// because they never free their space.
     pub(super) fn has_space(&self, keys: &[RevocationKey], max_bytes: usize) -> bool {
         let new_keys = keys.iter().filter(|key| !self.by_key.contains_key(key));
-        new_keys.map(size).sum::<usize>() <= max_bytes.saturating_sub(self.bytes)
+        let summary_bytes: usize = self.summary_keys.iter().flatten().map(size).sum();
+        new_keys.map(size).sum::<usize>() <= max_bytes.saturating_sub(self.bytes - summary_bytes)
     }
 
     /// The log must keep its entries from this offset on, or it loses a revocation.
@@ -140,25 +167,65 @@ impl Revocations {
 
     /// Adds a revocation. Of two revocations of one key, the later one counts.
     pub(super) fn merge(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Moment) {
-        if !self.is_in_force(revocation, now.wall) {
-            return;
+        if key.is_summary() || !self.is_in_force(revocation, now.wall) {
+            return self.merge_expired(key, revocation, source, now.instant);
         }
         if !self.has_space(std::slice::from_ref(key), MAX_MAP_BYTES) {
-            return error_throttled!(
+            error_throttled!(
                 id = key.user.as_str(),
                 topic = key.topic.as_deref(),
-                "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them"
+                "a revocation expires early: expected at most {MAX_MAP_BYTES} bytes of them"
             );
+            return self.merge_expired(key, revocation, source, now.instant);
         }
         if self.by_key.get(key).is_none_or(|known| known.revocation < revocation) {
             self.replace(key, revocation, source, now.instant);
         }
+        self.note_copy(key, revocation, source, now.instant);
+    }
+
+    /// Adds an expired revocation, or a summary of such revocations.
+    fn merge_expired(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
+        if let Some(index) = self.expired.add(key, revocation) {
+            let offset = match source {
+                RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) => offset,
+                RevocationSource::Confirmation => 0,
+            };
+            self.replace_summary(index, offset, now);
+        }
+        if key.is_summary() && self.by_key.get(key).is_some_and(|known| known.revocation == revocation) {
+            self.note_copy(key, revocation, source, now);
+        }
+    }
+
+    /// Puts a summary that has changed into the map, and makes it due. The log has what was added at `offset`, and must
+    /// keep that and the former summary until it has the new one.
+    fn replace_summary(&mut self, index: usize, mut offset: u64, now: Instant) {
+        let Some((key, revocation)) = self.expired.stored(index) else { return };
+        if let Some(former_key) = self.summary_keys[index].replace(key.clone())
+            && let Some(former) = self.by_key.remove(&former_key)
+        {
+            self.bytes -= former.bytes;
+            offset = offset.min(former.offset);
+        }
+        let bytes = size(&key);
+        self.by_key.insert(key, KnownRevocation { revocation, bytes, offset, due_at: Some(now) });
+        self.bytes += bytes;
+        self.renewing = None;
+        self.next_due = least(self.next_due, Some(now));
+        if offset > 0 {
+            self.oldest_offset = least(self.oldest_offset, Some(offset));
+        }
+    }
+
+    /// Records where the log has a copy of a revocation whose key is in the map.
+    fn note_copy(&mut self, key: &RevocationKey, revocation: Revocation, source: RevocationSource, now: Instant) {
         let Some(known) = self.by_key.get_mut(key) else { return };
         self.renewing = None;
         let is_latest = known.revocation == revocation;
         if let RevocationSource::Message(_) = source {
             // Nodes up to `01ed9062` keep the message that comes last, so the latest revocation must follow.
-            known.due_at = (!is_latest).then_some(now.instant);
+            known.due_at = (!is_latest).then_some(now);
         }
         if is_latest && let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
             known.offset = known.offset.max(offset);
@@ -223,20 +290,30 @@ impl Revocations {
         }
     }
 
-    /// Frees the memory of revocations that are too old.
+    /// Moves the revocations that are too old into the summaries.
     pub(super) fn expire(&mut self, now: Moment) {
         if self.expire_at.is_none_or(|at| at <= now.instant) {
             self.expire_at = Some(now.instant + SWEEP_INTERVAL);
             self.renewing = None;
             // Logins wait for this pass, so it only compares integers.
-            let oldest = Revocation::at(now.wall.checked_sub(self.lasting).unwrap_or(SystemTime::UNIX_EPOCH));
-            self.by_key.retain(|_, known| {
-                let is_expired = known.revocation < oldest;
-                if is_expired {
-                    self.bytes -= known.bytes;
+            let oldest = Revocation::oldest_in_force(self.lasting, now.wall);
+            // For each summary that changes, the offset from which the log has the revocations that it gains.
+            let mut changed = [None; SUMMARIES];
+            self.by_key.retain(|key, known| {
+                if known.revocation >= oldest || key.is_summary() {
+                    return true;
                 }
-                !is_expired
+                self.bytes -= known.bytes;
+                if let Some(index) = self.expired.add(key, known.revocation) {
+                    changed[index] = least(changed[index], Some(known.offset));
+                }
+                false
             });
+            for (index, offset) in changed.into_iter().enumerate() {
+                if let Some(offset) = offset {
+                    self.replace_summary(index, offset, now.instant);
+                }
+            }
         }
     }
 
@@ -322,7 +399,10 @@ fn least<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use super::RevocationSource::{Checkpoint, Confirmation, Message};
+    use super::TokenVerdict::{Expired, Revoked, Valid};
     use super::*;
 
     fn time(seconds: u64) -> SystemTime {
@@ -350,13 +430,13 @@ mod tests {
         }
         assert_eq!(
             [None, Some(29), Some(30)].map(|iat| map.accept("ada", iat.map(time), now.wall)),
-            [false, false, true]
+            [Revoked, Revoked, Valid]
         );
-        assert_eq!([130, 131].map(|seconds| map.accept("ada", None, time(seconds))), [false, true]);
+        assert_eq!([130, 131].map(|seconds| map.accept("ada", Some(time(29)), time(seconds))), [Revoked, Expired]);
         assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message(&key("ada"), now.wall).unwrap()]);
         assert_eq!(["ada", "bob"].map(|id| map.has_space(&[key(id)], map.bytes())), [true, false]);
         map.expire(Moment { wall: time(131), ..now });
-        assert_eq!(map.bytes(), 0);
+        assert!(map.has_space(&[key("bob")], 179));
     }
 
     #[test]
@@ -365,7 +445,7 @@ mod tests {
         map.merge(&key("ada"), at(30), Message(1), now);
         map.expire(Moment { wall: time(130), ..now });
         assert_eq!(map.bytes(), 179);
-        assert!(!map.accept("ada", None, time(130)));
+        assert_eq!(map.accept("ada", None, time(130)), Revoked);
         assert_eq!(
             [536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"].map(key), max_bytes)),
             [false, true]
@@ -373,10 +453,40 @@ mod tests {
     }
 
     #[test]
+    fn the_log_keeps_an_expired_revocation_until_it_has_the_summary_and_then_keeps_that() {
+        let (mut map, now) = map();
+        map.merge(&key("ada"), at(30), Message(5), now);
+        let later = Moment { wall: time(131), ..now };
+        map.expire(later);
+        map.check_log(1, 0, later.instant);
+        assert_eq!(map.oldest_offset(), Some(5));
+        let (summary, newest) = map.after(None).map(|(key, newest)| (key.clone(), newest)).next().unwrap();
+        let message = newest.to_message(&summary, later.wall).unwrap();
+        assert_eq!(map.take_due(1_000, later, || 0), std::slice::from_ref(&message));
+
+        map.merge(&summary, newest, Message(9), later);
+        map.merge(&key("ada"), at(30), Message(10), later);
+        map.request_check();
+        map.check_log(1, 0, later.instant);
+        assert_eq!(map.oldest_offset(), Some(9));
+        assert!(!map.is_writing());
+        map.request_check();
+        map.check_log(10, 0, later.instant);
+        assert_eq!(map.take_due(1_000, later, || 0), [message]);
+
+        // A new node may have a longer `lasting`, and may find only the summary or only the revocation.
+        for (lasting, key) in [(100, &summary), (1_000, &summary), (100, &key("ada"))] {
+            let mut new = Revocations::new(Duration::from_secs(lasting));
+            new.merge(key, newest, Checkpoint(20), later);
+            assert_eq!([29, 30].map(|iat| new.accept("ada", Some(time(iat)), later.wall)), [Expired, Valid]);
+        }
+    }
+
+    #[test]
     fn only_news_that_covers_an_accepted_token_and_has_no_logout_causes_one() {
         let (mut map, now) = map();
         for (id, issued_at) in [("thief", 10), ("returned", 40), ("logged out", 10)] {
-            assert!(map.accept(id, Some(time(issued_at)), now.wall));
+            assert_eq!(map.accept(id, Some(time(issued_at)), now.wall), Valid);
         }
         for id in ["thief", "thief", "returned", "away", "logged out"] {
             map.merge(&key(id), at(30), Message(1), now);

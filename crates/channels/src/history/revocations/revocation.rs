@@ -19,7 +19,7 @@ pub(crate) struct RevocationKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Revocation {
     /// Milliseconds since 1970.
-    pub(super) at_ms: u64,
+    pub(crate) at_ms: u64,
 }
 
 impl RevocationKey {
@@ -31,6 +31,11 @@ impl RevocationKey {
 impl Revocation {
     pub(crate) fn at(time: SystemTime) -> Self {
         Self { at_ms: to_millis(since_1970(time)) }
+    }
+
+    /// The oldest revocation that is still in force, if revocations last for the time `lasting`.
+    pub(crate) fn oldest_in_force(lasting: Duration, now: SystemTime) -> Self {
+        Self::at(now.checked_sub(lasting).unwrap_or(UNIX_EPOCH))
     }
 
     /// The time until the first whole second after the revocation. Most tokens give their time of issue in whole

@@ -1,6 +1,7 @@
 //! Runs nodes on a broker that is small, that others have filled, or that keeps the log shorter than it says.
 
 use super::*;
+use crate::history::TokenVerdict;
 
 /// The limit of the broker, in bytes. The nodes' share is half of it.
 const BROKER_BYTES: usize = 100_000;
@@ -58,7 +59,8 @@ impl SmallCluster {
         let kept = self.kept();
         self.nodes = vec![HistoryNode::with_revocations(self.history, &mut self.world)];
         self.rest(4);
-        assert!(self.nodes[0].is_ready() && !self.nodes[0].feed.accept_token("thief", None, self.world.moment().wall));
+        assert!(self.nodes[0].is_ready());
+        assert_eq!(self.nodes[0].feed.accept_token("thief", None, self.world.moment().wall), TokenVerdict::Revoked);
         assert_eq!(self.kept(), kept);
     }
 }
@@ -216,7 +218,11 @@ fn revocations_that_would_not_fit_are_refused() {
     }
     cluster.check_restart();
     let now = cluster.world.moment().wall;
-    assert!(count > 40 && !(0..count).any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now)));
+    assert!(
+        count > 40
+            && !(0..count)
+                .any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now) == TokenVerdict::Valid)
+    );
 }
 
 /// The snapshot ends before all that the running node has read.
@@ -285,6 +291,45 @@ fn a_revocation_keeps_no_expired_entries_in_a_broker_that_refuses_every_entry() 
         assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
     }
     assert_eq!(cluster.nodes[0].unconfirmed(), 0, "broadcasts still wait");
+}
+
+#[test]
+fn an_expired_revocation_survives_each_loss_of_its_entry_and_keeps_no_old_entries_in_the_log() {
+    let history = History::new().with_max_age(MINUTE);
+    for event in ["none", "all nodes are down", "the log is emptied", "checkpoints", "the broker drops old entries"] {
+        let mut world = HistoryWorld::new(0, None, connection());
+        world.has_faults = false;
+        let nodes = (0..2).map(|_| HistoryNode::revoking_for(MINUTE, history, &mut world)).collect();
+        let mut cluster = SmallCluster { world, broker: HistoryBroker::default(), nodes, history };
+        let max_age = |cluster: &SmallCluster| cluster.nodes[0].log.limits().expect("limits").max_age;
+        cluster.rest(5);
+        assert!(max_age(&cluster) < 10 * MINUTE, "without revocations, the broker drops old entries");
+        let issued_at = Some(cluster.world.moment().wall - MINUTE);
+        cluster.nodes[0].revoke("thief", &cluster.world);
+        cluster.rest(2);
+        assert!(max_age(&cluster) > 365 * 24 * 60 * MINUTE);
+        let revoked_at = cluster.broker.bounds().expect("a log").last;
+
+        if event == "all nodes are down" {
+            cluster.nodes.clear();
+            cluster.rest(1_000);
+            cluster.nodes.push(HistoryNode::revoking_for(MINUTE, history, &mut cluster.world));
+        }
+        cluster.rest(1_000);
+        assert!(cluster.broker.bounds().expect("a log").first > revoked_at, "{event}");
+        match event {
+            "the log is emptied" => cluster.broker.flush(&mut cluster.world),
+            "checkpoints" => cluster.send(2_000),
+            "the broker drops old entries" => cluster.broker.keep_bytes(0),
+            _ => {}
+        }
+        cluster.rest(30);
+
+        cluster.nodes = vec![HistoryNode::revoking_for(MINUTE, history, &mut cluster.world)];
+        cluster.rest(5);
+        let check = |user| cluster.nodes[0].feed.accept_token(user, issued_at, cluster.world.moment().wall);
+        assert_eq!(["thief", "other"].map(check), [TokenVerdict::Expired, TokenVerdict::Valid], "{event}");
+    }
 }
 
 #[test]

@@ -180,7 +180,7 @@ impl CheckpointKeeper {
         let wanted_distance = safe_distance.min(early_distance).max(self.min_trim_bytes());
 
         let is_beyond = |offset: u64, distance: u64| self.extent.bytes_from(offset) > distance;
-        let mut renew_before = self.histories[index].covered_at.offset;
+        let mut renew_before = self.histories[index].covered_at.offset.max(self.aged_before(now));
         if let Some(oldest) = revocations.oldest_offset()
             && is_beyond(oldest, wanted_distance)
         {
@@ -319,9 +319,19 @@ impl CheckpointKeeper {
         }
 
         let first = self.extent.first().max(self.space.trimmed);
-        let is_worth_a_call = offset > first && self.bytes_between(first, offset) >= self.min_trim_bytes();
+        // A log with revocations has no age limit in the broker, so this trim takes its place.
+        let aged = revocations_content(contents)
+            .and_then(|content| content.oldest)
+            .map_or(0, |oldest| oldest.min(self.aged_before(now)));
+        let is_worth_a_call =
+            aged > first || (offset > first && self.bytes_between(first, offset) >= self.min_trim_bytes());
         // Without a history, the node cannot tell what the nodes of a release without announcements need.
-        if is_worth_a_call && !self.histories.is_empty() { Some(offset) } else { None }
+        if is_worth_a_call && !self.histories.is_empty() { Some(offset.max(aged)) } else { None }
+    }
+
+    /// The entries before this offset are too old for all histories.
+    fn aged_before(&self, now: Instant) -> u64 {
+        self.extent.before_newest(self.needed().max_age, u64::MAX, now)
     }
 
     /// The broker has answered the call to trim. It may lack the means or the right, so the node does not ask again.

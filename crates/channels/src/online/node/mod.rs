@@ -11,6 +11,8 @@
 //! records who is reported online and which reports are queued. `Differences` has the users whose real state differs
 //! from the ledger. A node needs a *lease* from the broker to run for election.
 
+mod storing;
+
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -254,7 +256,7 @@ impl OnlineNode {
     /// Hands over to the other nodes. Call this last, when no call runs any more.
     pub(super) fn say_goodbye(&mut self) {
         let users = self.copies.ledger().waiting().len();
-        if users > 0 && self.is_alone() {
+        if users > 0 && self.is_alone() && self.copies.unstored.is_none() {
             self.output.log_lines.push(OnlineLogLine::QueueLost(users));
         }
         self.copies.say_goodbye(self.differences.arrivals.keys().cloned(), &mut self.output);
@@ -267,6 +269,7 @@ impl OnlineNode {
 
     fn note_movements(&mut self, movements: impl IntoIterator<Item = UserMovement>) {
         for movement in movements {
+            self.copies.note_unstored(&movement.id);
             self.differences.handle_movement(movement, &self.connected, self.copies.ledger(), self.now);
         }
     }

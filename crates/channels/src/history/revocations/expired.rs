@@ -1,0 +1,137 @@
+//! What remains of the revocations that have expired, so that their tokens never work again.
+//!
+//! A *summary* has the time of its newest revocation, and a Bloom filter of their keys. A token counts as expired if it
+//! was issued before that time and the filter has its key. The filter spares most other users, which matters for tokens
+//! without a time of issue: a new one would be no help. A full filter leaves only the time, and is still safe.
+//!
+//! Each key belongs to one of [`SUMMARIES`] summaries, which keeps each of them small enough for any entry of the
+//! shared log. Nodes of different releases must agree on the hash, and on the sizes in this file.
+
+use sha2::{Digest as _, Sha256};
+
+use super::revocation::{Revocation, RevocationKey};
+
+pub(super) const SUMMARIES: usize = 16;
+pub(super) const FILTER_BYTES: usize = 512;
+const BITS_PER_KEY: usize = 4;
+
+/// Some expired revocations; see the [module](self).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ExpiredSummary {
+    /// Which of the [`SUMMARIES`] this is.
+    pub(super) index: usize,
+    pub(super) newest: Revocation,
+    pub(super) filter: [u8; FILTER_BYTES],
+}
+
+/// The summaries of all expired revocations.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiredRevocations([Option<Box<ExpiredSummary>>; SUMMARIES]);
+
+impl ExpiredSummary {
+    /// The summary of a single revocation.
+    pub(super) fn of(key: &RevocationKey, revocation: Revocation) -> Self {
+        let hash = Sha256::digest(key.to_stored().as_bytes());
+        let mut filter = [0; FILTER_BYTES];
+        for pair in hash[1..].chunks(2).take(BITS_PER_KEY) {
+            let bit = usize::from(u16::from_be_bytes([pair[0], pair[1]])) % (8 * FILTER_BYTES);
+            filter[bit / 8] |= 1 << (bit % 8);
+        }
+        Self { index: usize::from(hash[0]) % SUMMARIES, newest: revocation, filter }
+    }
+
+    fn has_keys_of(&self, other: &Self) -> bool {
+        self.filter.iter().zip(&other.filter).all(|(own, other)| own & other == *other)
+    }
+}
+
+impl ExpiredRevocations {
+    /// Adds an expired revocation, or a summary in its stored form. Returns the index of the summary that has changed.
+    pub(crate) fn add(&mut self, key: &RevocationKey, revocation: Revocation) -> Option<usize> {
+        let added = ExpiredSummary::read(key, revocation).unwrap_or_else(|| ExpiredSummary::of(key, revocation));
+        let index = added.index;
+        let Some(summary) = &mut self.0[index] else {
+            self.0[index] = Some(Box::new(added));
+            return Some(index);
+        };
+        if summary.newest >= added.newest && summary.has_keys_of(&added) {
+            return None;
+        }
+        summary.newest = summary.newest.max(added.newest);
+        for (own, added) in summary.filter.iter_mut().zip(added.filter) {
+            *own |= added;
+        }
+        Some(index)
+    }
+
+    /// The summary with this index, in the form in which it is stored.
+    pub(super) fn stored(&self, index: usize) -> Option<(RevocationKey, Revocation)> {
+        self.0[index].as_ref().map(|summary| (summary.to_key(), summary.newest))
+    }
+
+    /// All summaries, in the form in which they are stored.
+    #[cfg(any(test, feature = "state-file"))]
+    pub(crate) fn all_stored(&self) -> impl Iterator<Item = (RevocationKey, Revocation)> {
+        (0..SUMMARIES).filter_map(|index| self.stored(index))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.iter().all(Option::is_none)
+    }
+
+    /// If a revocation of `key` may have expired, returns one that is at least as late.
+    pub(super) fn find(&self, key: &RevocationKey) -> Option<Revocation> {
+        if self.is_empty() {
+            return None;
+        }
+        let wanted = ExpiredSummary::of(key, Revocation { at_ms: 0 });
+        let summary = self.0[wanted.index].as_ref()?;
+        summary.has_keys_of(&wanted).then_some(summary.newest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(user: usize) -> RevocationKey {
+        RevocationKey::new(&user.to_string(), None)
+    }
+
+    fn expire(users: impl Iterator<Item = usize>) -> ExpiredRevocations {
+        let mut expired = ExpiredRevocations::default();
+        for user in users {
+            expired.add(&key(user), Revocation { at_ms: user as u64 });
+        }
+        expired
+    }
+
+    #[test]
+    fn no_revocation_is_forgotten_and_few_other_users_are_taken_for_revoked() {
+        for (count, max_mistaken) in [(100, 0), (1_000, 1), (5_000, 100)] {
+            let expired = expire(0..count);
+            for user in 0..count {
+                assert!(expired.find(&key(user)) >= Some(Revocation { at_ms: user as u64 }));
+            }
+            let mistaken = (count..count + 10_000).filter(|user| expired.find(&key(*user)).is_some()).count();
+            assert!(mistaken <= max_mistaken, "{mistaken} after {count}");
+        }
+    }
+
+    #[test]
+    fn summaries_add_up_in_any_order() {
+        let mut merged = expire((0..200).rev().step_by(2));
+        for (key, revocation) in expire((0..200).step_by(2)).all_stored() {
+            merged.add(&key, revocation);
+            assert_eq!(merged.add(&key, revocation), None);
+        }
+        assert!(merged.all_stored().eq(expire(0..200).all_stored()));
+    }
+
+    #[test]
+    fn the_hash_of_a_key_never_changes() {
+        let summary = ExpiredSummary::of(&key(7), Revocation { at_ms: 1 });
+        let bits = (0..8 * FILTER_BYTES).filter(|bit| summary.filter[bit / 8] & (1 << (bit % 8)) != 0);
+        assert_eq!((summary.index, Vec::from_iter(bits)), (9, vec![617, 3_044, 3_210, 3_654]));
+    }
+}

@@ -1,0 +1,307 @@
+//! The state file as an SQLite database. Only this file and `schema.sql` know its format.
+//!
+//! It uses a rollback journal: unlike a write-ahead log, that needs no shared memory, and lets a server read the file
+//! on a read-only disk.
+
+use std::hash::Hasher as _;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::time::Duration;
+
+use rusqlite::{Connection, ErrorCode, OpenFlags, Params, Row, TransactionBehavior, params};
+
+use super::{NotStored, StoredUser};
+use crate::history::{ExpiredRevocations, Revocation, RevocationKey};
+use crate::presence::PresenceKey;
+
+const APPLICATION_ID: i64 = 0x5742_7374;
+const VERSION: i64 = 1;
+
+/// How long to wait for the transaction of another server.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Result<T> = std::result::Result<T, DatabaseError>;
+
+/// An open state file.
+#[derive(Debug)]
+pub(super) struct Database {
+    connection: Connection,
+    /// SQLite's `data_version` at the last call of `has_changed`.
+    seen_version: Option<i64>,
+    /// The number of the last revocation that was read.
+    last_number: i64,
+}
+
+/// The changes of one transaction.
+pub(super) struct Changes<'a> {
+    pub(super) revocations: Vec<(RevocationKey, Revocation)>,
+    /// Earlier revocations have expired. `None` if the server keeps no revocations.
+    pub(super) oldest_in_force: Option<Revocation>,
+    pub(super) server: i64,
+    /// `None` removes a user.
+    pub(super) users: Vec<(&'a PresenceKey, Option<&'a StoredUser>)>,
+    /// Whether `users` has all users of the server.
+    pub(super) has_all_users: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DatabaseError {
+    #[error(
+        "the file is damaged ({0}). Restore it from a backup. Or delete it, and replace the key of your tokens, \
+         because revoked tokens would work again"
+    )]
+    Damaged(String),
+    #[error("expected the format {VERSION}, found {0}. Run the later release that has written the file")]
+    Newer(i64),
+    #[error(transparent)]
+    Sqlite(rusqlite::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl Database {
+    /// Returns `None` if there is no such file.
+    pub(super) fn open(path: &Path) -> Result<Option<Self>> {
+        match path.metadata() {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(None),
+            Ok(metadata) if metadata.is_dir() => return Err(io::Error::from(ErrorKind::IsADirectory).into()),
+            metadata => metadata?,
+        };
+        let connection = connect(path)?;
+        let pragma = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+        // SQLite takes an empty file for an empty database.
+        if pragma("application_id")? != APPLICATION_ID {
+            return Err(DatabaseError::Damaged("it is empty, or belongs to another program".into()));
+        }
+        match pragma("user_version")? {
+            VERSION => {}
+            version if version > VERSION => return Err(DatabaseError::Newer(version)),
+            _ => return Err(DatabaseError::Damaged("it names no format".into())),
+        }
+        let verdict: String = connection.query_row("PRAGMA quick_check(1)", [], |row| row.get(0))?;
+        if verdict != "ok" {
+            return Err(DatabaseError::Damaged(verdict.replace('\n', " ")));
+        }
+        Ok(Some(Self { connection, seen_version: None, last_number: 0 }))
+    }
+
+    /// Opens the file, and creates it first if necessary. It gets its name only when it is complete, so a crash cannot
+    /// leave a file that looks damaged. Only its owner may read it.
+    pub(super) fn create(path: &Path) -> Result<Self> {
+        if let Some(database) = Self::open(path)? {
+            return Ok(database);
+        }
+        let directory = path.parent().unwrap_or(path);
+        std::fs::create_dir_all(directory)?;
+        let new = tempfile::NamedTempFile::new_in(directory)?.into_temp_path();
+        let connection = connect(&new)?;
+        connection.pragma_update(None, "journal_mode", "MEMORY")?;
+        connection.execute_batch(include_str!("schema.sql"))?;
+        drop(connection);
+        // Another server may have been faster. SQLite syncs the directory when it creates the first journal.
+        if let Err(failure) = new.persist_noclobber(path)
+            && failure.error.kind() != ErrorKind::AlreadyExists
+        {
+            return Err(failure.error.into());
+        }
+        Self::open(path)?.ok_or_else(|| io::Error::from(ErrorKind::NotFound).into())
+    }
+
+    /// Whether another server has written since the last call. The first call returns `true`.
+    pub(super) fn has_changed(&mut self) -> Result<bool> {
+        let version = self.connection.pragma_query_value(None, "data_version", |row| row.get(0))?;
+        Ok(self.seen_version.replace(version) != Some(version))
+    }
+
+    /// The revocations that were stored since the last call, and the summaries of all that have expired.
+    pub(super) fn read_revocations(&mut self) -> Result<Vec<(RevocationKey, Revocation)>> {
+        let transaction = self.connection.transaction()?;
+        let sql = "SELECT user, topic, at_ms, checksum FROM revocations WHERE number > ?";
+        let mut revocations = select(&transaction, sql, [self.last_number], read_revocation)?;
+        revocations.extend(select(&transaction, "SELECT * FROM summaries", [], read_revocation)?);
+        self.last_number =
+            transaction.query_row("SELECT coalesce(max(number), 0) FROM revocations", [], |row| row.get(0))?;
+        Ok(revocations)
+    }
+
+    /// The servers with users, except `own`.
+    pub(super) fn other_servers(&self, own: i64) -> Result<Vec<i64>> {
+        select(&self.connection, "SELECT server FROM servers WHERE server != ?", [own], |row| Ok(row.get(0)?))
+    }
+
+    pub(super) fn users_of(&self, server: i64) -> Result<Vec<(PresenceKey, StoredUser)>> {
+        users_of(&self.connection, server)
+    }
+
+    /// Gives the users of the server `ended` to `own`, and returns them. Only one server gets them.
+    pub(super) fn adopt(&mut self, ended: i64, own: i64) -> Result<Vec<(PresenceKey, StoredUser)>> {
+        let transaction = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        let users = users_of(&transaction, ended)?;
+        transaction.execute("INSERT OR IGNORE INTO servers VALUES (?)", [own])?;
+        transaction.execute("UPDATE OR IGNORE users SET server = ? WHERE server = ?", [own, ended])?;
+        transaction.execute("DELETE FROM users WHERE server = ?", [ended])?;
+        transaction.execute("DELETE FROM servers WHERE server = ?", [ended])?;
+        transaction.commit()?;
+        Ok(users)
+    }
+
+    /// Returns when the disk has the changes.
+    pub(super) fn write(&mut self, changes: &Changes<'_>) -> Result<()> {
+        let transaction = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        write_revocations(&transaction, &changes.revocations)?;
+        if let Some(oldest_in_force) = changes.oldest_in_force {
+            summarize_expired(&transaction, oldest_in_force)?;
+        }
+        write_users(&transaction, changes)?;
+        Ok(transaction.commit()?)
+    }
+}
+
+impl DatabaseError {
+    pub(super) fn consequence(&self) -> NotStored {
+        let is_forbidden = match self {
+            Self::Io(error) => matches!(
+                error.kind(),
+                ErrorKind::PermissionDenied
+                    | ErrorKind::ReadOnlyFilesystem
+                    | ErrorKind::NotADirectory
+                    | ErrorKind::NotFound
+            ),
+            Self::Sqlite(error) => {
+                matches!(error.sqlite_error_code(), Some(ErrorCode::ReadOnly | ErrorCode::PermissionDenied))
+            }
+            Self::Damaged(_) | Self::Newer(_) => false,
+        };
+        if is_forbidden { NotStored::NotWritable } else { NotStored::Failed }
+    }
+}
+
+impl From<rusqlite::Error> for DatabaseError {
+    fn from(error: rusqlite::Error) -> Self {
+        // The statements are fixed, so an error without a cause in the system means that the content is wrong.
+        match error.sqlite_error_code() {
+            None | Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase | ErrorCode::Unknown) => {
+                Self::Damaged(error.to_string())
+            }
+            Some(_) => Self::Sqlite(error),
+        }
+    }
+}
+
+fn connect(path: &Path) -> Result<Connection> {
+    let connection =
+        Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    connection.execute_batch("PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
+    Ok(connection)
+}
+
+fn select<T>(
+    connection: &Connection,
+    sql: &str,
+    params: impl Params,
+    read: fn(&Row<'_>) -> Result<T>,
+) -> Result<Vec<T>> {
+    connection.prepare(sql)?.query_and_then(params, read)?.collect()
+}
+
+fn write_revocations(connection: &Connection, revocations: &[(RevocationKey, Revocation)]) -> Result<()> {
+    let mut insert = connection.prepare(
+        "INSERT OR REPLACE INTO revocations (user, topic, at_ms, checksum) SELECT ?1, ?2, ?3, ?4
+         WHERE NOT EXISTS (SELECT 1 FROM revocations WHERE user = ?1 AND topic = ?2 AND at_ms >= ?3)",
+    )?;
+    for (key, revocation) in revocations {
+        insert.execute(revocation_row(key, *revocation))?;
+    }
+    Ok(())
+}
+
+/// Moves the expired revocations into the summaries, which bounds the size of the file.
+fn summarize_expired(connection: &Connection, oldest_in_force: Revocation) -> Result<()> {
+    let sql = "DELETE FROM revocations WHERE at_ms < ? RETURNING user, topic, at_ms, checksum";
+    let mut rows = select(connection, sql, [oldest_in_force.at_ms.cast_signed()], read_revocation)?;
+    if rows.is_empty() {
+        return Ok(());
+    }
+    rows.extend(select(connection, "DELETE FROM summaries RETURNING *", [], read_revocation)?);
+    let mut expired = ExpiredRevocations::default();
+    for (key, revocation) in rows {
+        expired.add(&key, revocation);
+    }
+    for (key, revocation) in expired.all_stored() {
+        connection.execute("INSERT INTO summaries VALUES (?, ?, ?, ?)", revocation_row(&key, revocation))?;
+    }
+    Ok(())
+}
+
+fn revocation_row(key: &RevocationKey, revocation: Revocation) -> (&str, &str, i64, i64) {
+    let user = key.user.as_str();
+    let topic = key.topic.as_deref().unwrap_or_default();
+    let at_ms = revocation.at_ms.cast_signed();
+    (user, topic, at_ms, checksum(user, topic, at_ms))
+}
+
+fn read_revocation(row: &Row<'_>) -> Result<(RevocationKey, Revocation)> {
+    let user: String = row.get(0)?;
+    let topic: String = row.get(1)?;
+    let at_ms: i64 = row.get(2)?;
+    verify(row, checksum(&user, &topic, at_ms))?;
+    let key = RevocationKey::new(&user, (!topic.is_empty()).then_some(&topic));
+    Ok((key, Revocation { at_ms: at_ms.cast_unsigned() }))
+}
+
+fn write_users(connection: &Connection, changes: &Changes<'_>) -> Result<()> {
+    let server = changes.server;
+    if changes.has_all_users {
+        connection.execute("DELETE FROM users WHERE server = ?", [server])?;
+    }
+    if changes.users.is_empty() {
+        return Ok(());
+    }
+    connection.execute("INSERT OR IGNORE INTO servers VALUES (?)", [server])?;
+    let mut insert = connection.prepare("INSERT OR REPLACE INTO users VALUES (?, ?, ?, ?, ?)")?;
+    let mut delete = connection.prepare("DELETE FROM users WHERE server = ? AND user = ?")?;
+    for (id, user) in &changes.users {
+        match user {
+            Some(StoredUser { is_connected, reports }) => insert.execute(params![
+                server,
+                id,
+                is_connected,
+                reports,
+                checksum(id, reports, (*is_connected).into())
+            ])?,
+            None => delete.execute(params![server, id])?,
+        };
+    }
+    Ok(())
+}
+
+fn users_of(connection: &Connection, server: i64) -> Result<Vec<(PresenceKey, StoredUser)>> {
+    select(connection, "SELECT user, is_connected, reports, checksum FROM users WHERE server = ?", [server], |row| {
+        let id: PresenceKey = row.get(0)?;
+        let user = StoredUser { is_connected: row.get(1)?, reports: row.get(2)? };
+        verify(row, checksum(&id, &user.reports, user.is_connected.into()))?;
+        Ok((id, user))
+    })
+}
+
+/// SQLite notices damage to its own structures, but not to the values.
+fn checksum(user: &str, text: &str, number: i64) -> i64 {
+    let mut hasher = fnv::FnvHasher::default();
+    for part in [user.as_bytes(), &[0xff], text.as_bytes(), &number.to_be_bytes()] {
+        hasher.write(part);
+    }
+    hasher.finish().cast_signed()
+}
+
+/// Compares `expected` with the checksum of a row, which is its fourth column.
+fn verify(row: &Row<'_>, expected: i64) -> Result<()> {
+    if row.get::<_, i64>(3)? == expected {
+        Ok(())
+    } else {
+        Err(DatabaseError::Damaged("a row has a wrong checksum".into()))
+    }
+}
+
+#[cfg(test)]
+mod tests;

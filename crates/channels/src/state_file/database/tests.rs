@@ -1,0 +1,104 @@
+use std::collections::BTreeMap;
+
+use wingbeat_base::SeededRandom;
+
+use super::*;
+
+fn key(user: u64) -> RevocationKey {
+    RevocationKey::new(&format!("user\0{user}"), user.is_multiple_of(3).then_some("team:1"))
+}
+
+/// Revokes each user at the time of its number.
+fn revoke(database: &mut Database, users: std::ops::Range<u64>, oldest_in_force: u64) {
+    let revocations = users.map(|user| (key(user), Revocation { at_ms: user })).collect();
+    let oldest_in_force = Some(Revocation { at_ms: oldest_in_force });
+    database
+        .write(&Changes { revocations, oldest_in_force, server: 1, users: Vec::new(), has_all_users: false })
+        .unwrap();
+}
+
+fn load(path: &Path) -> Result<BTreeMap<RevocationKey, Revocation>> {
+    Ok(Database::open(path)?.unwrap().read_revocations()?.into_iter().collect())
+}
+
+#[test]
+fn a_server_reads_each_revocation_of_another_once_and_the_later_one_counts() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("new/state.db");
+    assert!(Database::open(&path).unwrap().is_none());
+    let [mut old, mut new] = [(); 2].map(|()| Database::create(&path).unwrap());
+    assert!(new.has_changed().unwrap());
+    for (at_ms, is_news) in [(5, true), (4, false), (5, false), (6, true)] {
+        let revocations = vec![(key(1), Revocation { at_ms })];
+        let expected = if is_news { revocations.clone() } else { Vec::new() };
+        old.write(&Changes { revocations, oldest_in_force: None, server: 1, users: Vec::new(), has_all_users: false })
+            .unwrap();
+        assert_eq!(new.has_changed().unwrap(), is_news);
+        assert_eq!(new.read_revocations().unwrap(), expected);
+    }
+}
+
+#[test]
+fn the_file_stops_growing_when_revocations_expire_and_still_covers_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("state.db");
+    let mut database = Database::create(&path).unwrap();
+    for first in (1_000..21_000).step_by(1_000) {
+        revoke(&mut database, first..first + 1_000, first);
+        assert!(path.metadata().unwrap().len() < 200_000);
+    }
+    let mut expired = ExpiredRevocations::default();
+    let stored = load(&path).unwrap();
+    assert_eq!(stored.len(), 1_000 + 16);
+    for (key, revocation) in stored.iter().filter(|(_, revocation)| revocation.at_ms < 20_000) {
+        expired.add(key, *revocation);
+    }
+    for user in 1_000..20_000 {
+        assert_eq!(expired.add(&key(user), Revocation { at_ms: user }), None);
+    }
+}
+
+#[test]
+fn a_damaged_file_loads_whole_or_not_at_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("state.db");
+    revoke(&mut Database::create(&path).unwrap(), 0..300, 100);
+    let whole = std::fs::read(&path).unwrap();
+    let expected = load(&path).unwrap();
+    for seed in 0..300 {
+        let mut random = SeededRandom::new(seed);
+        let mut bytes = whole.clone();
+        let at = random.index(bytes.len());
+        match seed % 3 {
+            0 => bytes.truncate(if seed == 0 { 0 } else { at }),
+            1 => bytes[at] ^= 1 << random.index(8),
+            _ => bytes[at / 512 * 512..][..512].fill(0),
+        }
+        std::fs::write(&path, bytes).unwrap();
+        match load(&path) {
+            Ok(loaded) => assert!(loaded == expected, "seed {seed}"),
+            Err(error) => assert!(matches!(error, DatabaseError::Damaged(_)), "seed {seed}: {error}"),
+        }
+    }
+}
+
+#[test]
+fn the_file_of_a_later_release_is_rejected() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("state.db");
+    Database::create(&path).unwrap().connection.pragma_update(None, "user_version", 2).unwrap();
+    assert!(matches!(Database::create(&path), Err(DatabaseError::Newer(2))));
+}
+
+#[test]
+fn a_full_disk_is_worth_a_retry_and_a_read_only_file_is_not() {
+    let folder = tempfile::tempdir().unwrap();
+    for (pragma, expected) in [("max_page_count", NotStored::Failed), ("query_only", NotStored::NotWritable)] {
+        let mut database = Database::create(&folder.path().join(pragma)).unwrap();
+        database.connection.pragma_update(None, pragma, 1).unwrap();
+        let revocations = (0..1_000).map(|user| (key(user), Revocation { at_ms: 1 })).collect();
+        let changes =
+            Changes { revocations, oldest_in_force: None, server: 1, users: Vec::new(), has_all_users: false };
+        assert_eq!(database.write(&changes).unwrap_err().consequence(), expected);
+    }
+}

@@ -1,0 +1,261 @@
+//! The thread that writes the state file, and reads what other servers have written to it.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant, SystemTime};
+
+use wingbeat_base::{error_throttled, random_u64};
+
+use super::database::{Changes, Database, DatabaseError};
+use super::server_lock::ServerLock;
+use super::{Exchange, NotStored, POLL_INTERVAL, StateFile, StoredUser, Unwritten};
+use crate::history::{Revocation, RevocationKey, now};
+use crate::presence::PresenceKey;
+use crate::pubsub::PubSub;
+use crate::worker::Removal;
+
+/// How long the keeper leaves the file alone after an error, unless a new revocation must be stored.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// How many revocations the keeper adds under one lock, for which logins wait.
+const REVOCATIONS_PER_LOCK: usize = 256;
+
+/// Does the IO of a [`StateFile`]; see the [module](self).
+struct StateKeeper {
+    path: PathBuf,
+    exchange: Arc<Exchange>,
+    pubsub: Weak<PubSub>,
+    /// How long a revocation lasts; `None` if the server keeps none.
+    lasting: Option<Duration>,
+    /// Whether the server reports who is online.
+    is_reporting: bool,
+    /// Identifies this run of the server.
+    server: i64,
+    /// `None` until the file exists, and after an error.
+    database: Option<Database>,
+    lock: Option<ServerLock>,
+    users: HashMap<PresenceKey, StoredUser>,
+    /// The other servers with users, as last read from the file.
+    other_servers: Vec<i64>,
+    /// Set while the file lacks changes, because a write has failed. The next write then stores the whole state.
+    unstored: Option<NotStored>,
+    retry_at: Instant,
+}
+
+impl StateFile {
+    /// Loads the file if it exists, and starts the keeper. The error is the text for the operator.
+    pub(crate) fn open(path: &Path, pubsub: &Arc<PubSub>, is_reporting: bool) -> Result<Self, String> {
+        let explain = |error: DatabaseError| format!("{}: {error}", path.display());
+        let mut keeper = StateKeeper {
+            path: std::path::absolute(path).map_err(|error| explain(error.into()))?,
+            exchange: Arc::default(),
+            pubsub: Arc::downgrade(pubsub),
+            lasting: pubsub.histories().and_then(|histories| histories.feed().revocations_last_for()),
+            is_reporting,
+            server: random_u64().cast_signed(),
+            database: None,
+            lock: None,
+            users: HashMap::new(),
+            other_servers: Vec::new(),
+            unstored: None,
+            retry_at: Instant::now(),
+        };
+        // The revocations are read first, so a server on a read-only disk enforces them.
+        match keeper.read() {
+            Ok(()) => {}
+            Err(error) if error.consequence() == NotStored::NotWritable => keeper.handle_error(&error),
+            Err(error) => return Err(explain(error)),
+        }
+        if keeper.database.is_some() {
+            tracing::info!(path = %keeper.path.display(), "loaded the state file");
+        }
+        let exchange = keeper.exchange.clone();
+        let thread = std::thread::Builder::new().name("wingbeat-state".into()).spawn(|| keeper.run());
+        thread.map_err(|error| explain(error.into()))?;
+        Ok(Self(exchange))
+    }
+}
+
+impl StateKeeper {
+    fn run(mut self) {
+        loop {
+            let mut work = self.wait_for_work();
+            let result = self.store(&mut work);
+            if work.has_left {
+                self.is_reporting = false;
+                self.lock = None;
+            }
+            for waiter in work.waiters {
+                let _ = waiter.send(result);
+            }
+            if work.is_closed {
+                return;
+            }
+            if self.retry_at <= Instant::now()
+                && let Err(error) = self.read()
+            {
+                self.handle_error(&error);
+            }
+        }
+    }
+
+    fn wait_for_work(&self) -> Unwritten {
+        let mut unwritten = self.exchange.unwritten.lock();
+        if unwritten.waiters.is_empty() && !unwritten.is_closed {
+            self.exchange.has_work.wait_for(&mut unwritten, POLL_INTERVAL);
+        }
+        std::mem::take(&mut unwritten)
+    }
+
+    /// Writes the changes, if any. Returns whether the file has the whole state afterward.
+    fn store(&mut self, work: &mut Unwritten) -> Result<(), NotStored> {
+        let mut changed_users = Vec::new();
+        for (id, user) in work.users.drain() {
+            let former = match &user {
+                Some(user) => self.users.insert(id.clone(), user.clone()),
+                None => self.users.remove(&id),
+            };
+            // A user who was adopted is in the file, but not yet in `users`.
+            if former != user || (user.is_none() && self.lock.is_some()) {
+                changed_users.push(id);
+            }
+        }
+        match self.unstored {
+            None if work.revocations.is_empty() && changed_users.is_empty() => return Ok(()),
+            Some(unstored) if work.revocations.is_empty() && !work.has_left && Instant::now() < self.retry_at => {
+                return Err(unstored);
+            }
+            _ => {}
+        }
+
+        let revocations = std::mem::take(&mut work.revocations).into_iter().collect();
+        if let Err(error) = self.write(revocations, &changed_users) {
+            self.handle_error(&error);
+            self.unstored = Some(error.consequence());
+            return Err(error.consequence());
+        }
+        if self.unstored.take().is_some() {
+            tracing::info!(path = %self.path.display(), "the state file is up to date again");
+        }
+        Ok(())
+    }
+
+    fn write(
+        &mut self,
+        mut revocations: Vec<(RevocationKey, Revocation)>,
+        changed_users: &[PresenceKey],
+    ) -> Result<(), DatabaseError> {
+        let is_missing = !self.path.exists();
+        let mut database = match self.database.take() {
+            Some(database) if !is_missing => database,
+            _ => Database::create(&self.path)?,
+        };
+        let writes_all = is_missing || self.unstored.is_some();
+        if writes_all
+            && let Some(pubsub) = self.pubsub.upgrade()
+            && let Some(histories) = pubsub.histories()
+        {
+            revocations.extend(histories.feed().all_revocations());
+        }
+        if !self.users.is_empty() {
+            self.hold_lock()?;
+        }
+        let users = if writes_all {
+            self.users.iter().map(|(id, user)| (id, Some(user))).collect()
+        } else {
+            changed_users.iter().map(|id| (id, self.users.get(id))).collect()
+        };
+        let oldest_in_force = self.lasting.map(|lasting| Revocation::oldest_in_force(lasting, SystemTime::now()));
+        database.write(&Changes {
+            revocations,
+            oldest_in_force,
+            server: self.server,
+            users,
+            has_all_users: writes_all,
+        })?;
+        self.database = Some(database);
+        if is_missing {
+            tracing::info!(path = %self.path.display(), "created the state file");
+        }
+        Ok(())
+    }
+
+    /// Reads what other servers have stored, and checks whether they still run.
+    fn read(&mut self) -> Result<(), DatabaseError> {
+        let mut database = match self.database.take() {
+            Some(database) => database,
+            None => match Database::open(&self.path)? {
+                Some(database) => database,
+                None => return Ok(()),
+            },
+        };
+        let has_changed = database.has_changed()?;
+        if has_changed && self.lasting.is_some() {
+            self.enforce(&database.read_revocations()?);
+        }
+        if self.is_reporting {
+            self.follow_other_servers(&mut database, has_changed)?;
+        }
+        self.database = Some(database);
+        Ok(())
+    }
+
+    /// Adds revocations from the file to those of this server, and removes the clients that they cover.
+    fn enforce(&self, revocations: &[(RevocationKey, Revocation)]) {
+        let Some(pubsub) = self.pubsub.upgrade() else { return };
+        let Some(histories) = pubsub.histories() else { return };
+        for part in revocations.chunks(REVOCATIONS_PER_LOCK) {
+            for key in histories.feed().add_stored_revocations(part, now()) {
+                // After an error, either the worker has ended, or the server closes all sockets with an id.
+                let _ = pubsub.remove_revoked(&Removal { id: key.user, topic: key.topic });
+            }
+        }
+    }
+
+    /// Takes over the users of servers that have ended, and finds those who are connected to a running one.
+    fn follow_other_servers(&mut self, database: &mut Database, mut has_changed: bool) -> Result<(), DatabaseError> {
+        if has_changed {
+            self.other_servers = database.other_servers(self.server)?;
+        }
+        for server in self.other_servers.clone() {
+            if ServerLock::has_ended(&self.path, server)? {
+                self.hold_lock()?;
+                let adopted = database.adopt(server, self.server)?;
+                self.exchange.others.lock().adopted.extend(adopted);
+                self.other_servers.retain(|other| *other != server);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            let mut connected = HashSet::new();
+            for server in &self.other_servers {
+                let users = database.users_of(*server)?.into_iter();
+                connected.extend(users.filter(|(_, user)| user.is_connected).map(|(id, _)| id));
+            }
+            self.exchange.others.lock().connected = Some(connected);
+        }
+        Ok(())
+    }
+
+    fn hold_lock(&mut self) -> Result<(), DatabaseError> {
+        if self.is_reporting && !self.lock.as_ref().is_some_and(ServerLock::exists) {
+            // Drop the former lock first, because that removes the file.
+            self.lock = None;
+            self.lock = Some(ServerLock::create(&self.path, self.server)?);
+        }
+        Ok(())
+    }
+
+    fn handle_error(&mut self, error: &DatabaseError) {
+        self.retry_at = Instant::now() + RETRY_AFTER;
+        // The other servers may end unnoticed, and their users must not stay online for that.
+        self.exchange.others.lock().connected = Some(HashSet::new());
+        error_throttled!(
+            path = %self.path.display(),
+            %error,
+            "cannot use the state file: revocations and online users are not stored, so a restart would forget them. \
+             Give the server a writable directory with free space"
+        );
+    }
+}

@@ -1,0 +1,129 @@
+//! Keeps the revocations and the online users of a server without a broker in a file, so that they survive a restart.
+//!
+//! ```text
+//! API, online driver ─► StateFile ─► StateKeeper (a thread) ◄─► Database ◄─► the other server of a deploy
+//! ```
+//!
+//! Callers only add their changes to a list. The keeper writes all that has gathered there in one transaction, so no
+//! worker waits for the disk, and concurrent calls share a flush. Several servers can use one file. Each keeper polls
+//! it for the revocations and the users of the others, and takes over the users of a server that has ended.
+
+#![cfg_attr(not(feature = "state-file"), allow(dead_code, reason = "only the feature creates a `StateFile`"))]
+
+#[cfg(feature = "state-file")]
+mod database;
+#[cfg(feature = "state-file")]
+mod keeper;
+#[cfg(feature = "state-file")]
+mod server_lock;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::oneshot;
+
+use crate::history::{Revocation, RevocationKey};
+use crate::presence::PresenceKey;
+
+/// How often the keeper looks for the changes of other servers.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The handle to the keeper's thread, which ends when this is dropped; see the [module](self).
+#[derive(Debug)]
+pub(crate) struct StateFile(Arc<Exchange>);
+
+/// What the keeper and its callers share. Nobody holds a lock during IO.
+#[derive(Debug, Default)]
+struct Exchange {
+    unwritten: Mutex<Unwritten>,
+    has_work: Condvar,
+    others: Mutex<OtherUsers>,
+}
+
+/// The work that the keeper has not taken yet.
+#[derive(Debug, Default)]
+struct Unwritten {
+    revocations: BTreeMap<RevocationKey, Revocation>,
+    /// `None` removes the user.
+    users: HashMap<PresenceKey, Option<StoredUser>>,
+    /// Each gets the result of the next write.
+    waiters: Vec<oneshot::Sender<Result<(), NotStored>>>,
+    /// Whether this server has stopped reporting, so that another one must take over its users.
+    has_left: bool,
+    is_closed: bool,
+}
+
+/// A user who is reported online, or whose reports are not all delivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StoredUser {
+    /// Whether the user has a socket on the server.
+    pub(crate) is_connected: bool,
+    /// The reports that wait, as a JSON list.
+    pub(crate) reports: String,
+}
+
+/// News about the users of other servers.
+#[derive(Debug, Default)]
+pub(crate) struct OtherUsers {
+    /// The users of servers that have ended. This server must continue their reports.
+    pub(crate) adopted: Vec<(PresenceKey, StoredUser)>,
+    /// The users with a socket on another running server; `None` if they have not changed.
+    pub(crate) connected: Option<HashSet<PresenceKey>>,
+}
+
+/// Why a change is only in memory. The keeper logs the details, and keeps trying.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NotStored {
+    /// The server may not write there, so a retry is unlikely to help.
+    NotWritable,
+    /// The disk is full, has failed, or is too slow.
+    Failed,
+}
+
+impl StateFile {
+    pub(crate) fn store_revocations(&self, keys: &[RevocationKey], revocation: Revocation) {
+        let mut unwritten = self.0.unwritten.lock();
+        for key in keys {
+            let stored = unwritten.revocations.entry(key.clone()).or_insert(revocation);
+            *stored = revocation.max(*stored);
+        }
+    }
+
+    /// `None` removes a user.
+    pub(crate) fn store_users(&self, users: Vec<(PresenceKey, Option<StoredUser>)>) {
+        self.0.unwritten.lock().users.extend(users);
+    }
+
+    /// Waits for up to `patience` until the disk has all earlier changes. They are written even if nobody waits.
+    pub(crate) async fn flush(&self, patience: Duration) -> Result<(), NotStored> {
+        let (waiter, result) = oneshot::channel();
+        {
+            let mut unwritten = self.0.unwritten.lock();
+            unwritten.waiters.retain(|waiter| !waiter.is_closed());
+            unwritten.waiters.push(waiter);
+        }
+        self.0.has_work.notify_one();
+        match tokio::time::timeout(patience, result).await {
+            Ok(Ok(result)) => result,
+            _ => Err(NotStored::Failed),
+        }
+    }
+
+    pub(crate) fn take_other_users(&self) -> OtherUsers {
+        std::mem::take(&mut self.0.others.lock())
+    }
+
+    /// Hands this server's users over to the next server, after the next write.
+    pub(crate) fn leave(&self) {
+        self.0.unwritten.lock().has_left = true;
+    }
+}
+
+impl Drop for StateFile {
+    fn drop(&mut self) {
+        self.0.unwritten.lock().is_closed = true;
+        self.0.has_work.notify_one();
+    }
+}
