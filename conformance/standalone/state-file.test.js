@@ -147,9 +147,9 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     mkdirSync(stateFolder(t));
     writeFileSync(path, readFileSync(new URL("state-1.db", import.meta.url)));
     const backend = await startBackend(t);
-    const server = await serve(t, `${flags} --offline-after 1s --revoke-for 36500d`, backend.variables);
+    const server = await serve(t, `${flags} --offline-after 1s`, backend.variables);
     const token = (/** @type {string} */ sub) => sign({ sub, iat: 1 });
-    await assertRejected(server, token("revoked"));
+    await assertRejected(server, token("revoked"), "token");
     await assertRejected(server, token("expired"), "expired");
     await untilEvents(backend, "user.offline reported", "user.online waiting", "user.offline waiting");
     assert.equal((await (await User.connect(server, token("removed"))).join("team:1")).status, "error");
@@ -257,7 +257,8 @@ test("with 100,000 revocations a server is ready within a second, and their spac
   await second.stop();
 
   await sleep(1_000);
-  await api(await serve(t, `${flags} --revoke-for 1s`), "revoke", { id: 7 });
+  const third = await serve(t, `${flags} --revoke-for 1s`);
+  await eventually("a revocation is stored", () => api(third, "revoke", { id: 7 }));
   assert.ok(fullBytes < 20e6, `${fullBytes} bytes`);
   assert.ok(statSync(path).size < 100e3, `${statSync(path).size} bytes`);
   assert.ok(elapsed < 1_000, `${elapsed} ms`);

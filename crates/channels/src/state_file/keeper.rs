@@ -15,7 +15,7 @@ use crate::presence::PresenceKey;
 use crate::pubsub::PubSub;
 use crate::worker::Removal;
 
-/// How long the keeper leaves the file alone after an error, unless a new revocation must be stored.
+/// How long the keeper waits before it repeats a read or a write that has failed. A new revocation does not wait.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// How many revocations the keeper adds under one lock, for which logins wait.
@@ -38,8 +38,17 @@ struct StateKeeper {
     users: HashMap<PresenceKey, StoredUser>,
     /// The other servers with users, as last read from the file.
     other_servers: Vec<i64>,
-    /// Set while the file lacks changes, because a write has failed. The next write then stores the whole state.
-    unstored: Option<NotStored>,
+    /// Set while the file lacks changes. The next write then stores the whole state.
+    failed_write: Option<FailedWrite>,
+    /// The keeper does not read before this time.
+    read_at: Instant,
+    /// The text of the last error, so that retries do not fill the log.
+    logged_error: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+struct FailedWrite {
+    cause: NotStored,
     retry_at: Instant,
 }
 
@@ -58,13 +67,14 @@ impl StateFile {
             lock: None,
             users: HashMap::new(),
             other_servers: Vec::new(),
-            unstored: None,
-            retry_at: Instant::now(),
+            failed_write: None,
+            read_at: Instant::now(),
+            logged_error: None,
         };
         // The revocations are read first, so a server on a read-only disk enforces them.
         match keeper.read() {
             Ok(()) => {}
-            Err(error) if error.consequence() == NotStored::NotWritable => keeper.handle_error(&error),
+            Err(error) if error.consequence() == NotStored::NotWritable => keeper.handle_failed_read(&error),
             Err(error) => return Err(explain(error)),
         }
         if keeper.database.is_some() {
@@ -92,10 +102,10 @@ impl StateKeeper {
             if work.is_closed {
                 return;
             }
-            if self.retry_at <= Instant::now()
+            if self.read_at <= Instant::now()
                 && let Err(error) = self.read()
             {
-                self.handle_error(&error);
+                self.handle_failed_read(&error);
             }
         }
     }
@@ -121,21 +131,27 @@ impl StateKeeper {
                 changed_users.push(id);
             }
         }
-        match self.unstored {
+        match self.failed_write {
             None if work.revocations.is_empty() && changed_users.is_empty() => return Ok(()),
-            Some(unstored) if work.revocations.is_empty() && !work.has_left && Instant::now() < self.retry_at => {
-                return Err(unstored);
+            Some(failed) if work.revocations.is_empty() && !work.has_left && Instant::now() < failed.retry_at => {
+                return Err(failed.cause);
             }
             _ => {}
         }
 
+        if !work.revocations.is_empty() {
+            // The log must mention each call whose revocations are not stored.
+            self.logged_error = None;
+        }
         let revocations = std::mem::take(&mut work.revocations).into_iter().collect();
         if let Err(error) = self.write(revocations, &changed_users) {
-            self.handle_error(&error);
-            self.unstored = Some(error.consequence());
-            return Err(error.consequence());
+            self.log_error(&error);
+            let cause = error.consequence();
+            self.failed_write = Some(FailedWrite { cause, retry_at: Instant::now() + RETRY_AFTER });
+            return Err(cause);
         }
-        if self.unstored.take().is_some() {
+        if self.failed_write.take().is_some() {
+            self.logged_error = None;
             tracing::info!(path = %self.path.display(), "the state file is up to date again");
         }
         Ok(())
@@ -151,7 +167,7 @@ impl StateKeeper {
             Some(database) if !is_missing => database,
             _ => Database::create(&self.path)?,
         };
-        let writes_all = is_missing || self.unstored.is_some();
+        let writes_all = is_missing || self.failed_write.is_some();
         if writes_all
             && let Some(pubsub) = self.pubsub.upgrade()
             && let Some(histories) = pubsub.histories()
@@ -247,10 +263,19 @@ impl StateKeeper {
         Ok(())
     }
 
-    fn handle_error(&mut self, error: &DatabaseError) {
-        self.retry_at = Instant::now() + RETRY_AFTER;
+    fn handle_failed_read(&mut self, error: &DatabaseError) {
+        self.read_at = Instant::now() + RETRY_AFTER;
         // The other servers may end unnoticed, and their users must not stay online for that.
         self.exchange.others.lock().connected = Some(HashSet::new());
+        self.log_error(error);
+    }
+
+    fn log_error(&mut self, error: &DatabaseError) {
+        let text = Some(error.to_string());
+        if self.logged_error == text {
+            return;
+        }
+        self.logged_error = text;
         error_throttled!(
             path = %self.path.display(),
             %error,

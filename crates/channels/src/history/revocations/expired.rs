@@ -28,40 +28,51 @@ pub(super) struct ExpiredSummary {
 #[derive(Debug, Default)]
 pub(crate) struct ExpiredRevocations([Option<Box<ExpiredSummary>>; SUMMARIES]);
 
-impl ExpiredSummary {
-    /// The summary of a single revocation.
-    pub(super) fn of(key: &RevocationKey, revocation: Revocation) -> Self {
+/// Where a key is recorded: in which summary, and in which bits of its filter.
+#[derive(Debug, PartialEq, Eq)]
+struct KeyBits {
+    index: usize,
+    bits: [usize; BITS_PER_KEY],
+}
+
+impl KeyBits {
+    fn of(key: &RevocationKey) -> Self {
         let hash = Sha256::digest(key.to_stored().as_bytes());
-        let mut filter = [0; FILTER_BYTES];
-        for pair in hash[1..].chunks(2).take(BITS_PER_KEY) {
-            let bit = usize::from(u16::from_be_bytes([pair[0], pair[1]])) % (8 * FILTER_BYTES);
-            filter[bit / 8] |= 1 << (bit % 8);
-        }
-        Self { index: usize::from(hash[0]) % SUMMARIES, newest: revocation, filter }
+        let bit = |n: usize| usize::from(u16::from_be_bytes([hash[2 * n + 1], hash[2 * n + 2]])) % (8 * FILTER_BYTES);
+        Self { index: usize::from(hash[0]) % SUMMARIES, bits: std::array::from_fn(bit) }
     }
 
-    fn has_keys_of(&self, other: &Self) -> bool {
-        self.filter.iter().zip(&other.filter).all(|(own, other)| own & other == *other)
+    /// The position of each bit's byte in the filter, and the bit's mask.
+    fn masks(&self) -> impl Iterator<Item = (usize, u8)> {
+        self.bits.into_iter().map(|bit| (bit / 8, 1 << (bit % 8)))
     }
 }
 
 impl ExpiredRevocations {
     /// Adds an expired revocation, or a summary in its stored form. Returns the index of the summary that has changed.
     pub(crate) fn add(&mut self, key: &RevocationKey, revocation: Revocation) -> Option<usize> {
-        let added = ExpiredSummary::read(key, revocation).unwrap_or_else(|| ExpiredSummary::of(key, revocation));
-        let index = added.index;
-        let Some(summary) = &mut self.0[index] else {
-            self.0[index] = Some(Box::new(added));
-            return Some(index);
-        };
-        if summary.newest >= added.newest && summary.has_keys_of(&added) {
-            return None;
+        if let Some(summary) = ExpiredSummary::read(key, revocation) {
+            return self.add_masks(summary.index, revocation, summary.filter.into_iter().enumerate());
         }
-        summary.newest = summary.newest.max(added.newest);
-        for (own, added) in summary.filter.iter_mut().zip(added.filter) {
-            *own |= added;
+        let bits = KeyBits::of(key);
+        self.add_masks(bits.index, revocation, bits.masks())
+    }
+
+    fn add_masks(
+        &mut self,
+        index: usize,
+        newest: Revocation,
+        masks: impl Iterator<Item = (usize, u8)>,
+    ) -> Option<usize> {
+        let mut has_changed = self.0[index].as_ref().is_none_or(|summary| summary.newest < newest);
+        let summary =
+            self.0[index].get_or_insert_with(|| Box::new(ExpiredSummary { index, newest, filter: [0; FILTER_BYTES] }));
+        summary.newest = summary.newest.max(newest);
+        for (at, mask) in masks {
+            has_changed |= summary.filter[at] & mask != mask;
+            summary.filter[at] |= mask;
         }
-        Some(index)
+        has_changed.then_some(index)
     }
 
     /// The summary with this index, in the form in which it is stored.
@@ -75,7 +86,7 @@ impl ExpiredRevocations {
         (0..SUMMARIES).filter_map(|index| self.stored(index))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.0.iter().all(Option::is_none)
     }
 
@@ -84,9 +95,9 @@ impl ExpiredRevocations {
         if self.is_empty() {
             return None;
         }
-        let wanted = ExpiredSummary::of(key, Revocation { at_ms: 0 });
-        let summary = self.0[wanted.index].as_ref()?;
-        summary.has_keys_of(&wanted).then_some(summary.newest)
+        let bits = KeyBits::of(key);
+        let summary = self.0[bits.index].as_ref()?;
+        bits.masks().all(|(at, mask)| summary.filter[at] & mask != 0).then_some(summary.newest)
     }
 }
 
@@ -130,8 +141,6 @@ mod tests {
 
     #[test]
     fn the_hash_of_a_key_never_changes() {
-        let summary = ExpiredSummary::of(&key(7), Revocation { at_ms: 1 });
-        let bits = (0..8 * FILTER_BYTES).filter(|bit| summary.filter[bit / 8] & (1 << (bit % 8)) != 0);
-        assert_eq!((summary.index, Vec::from_iter(bits)), (9, vec![617, 3_044, 3_210, 3_654]));
+        assert_eq!(KeyBits::of(&key(7)), KeyBits { index: 9, bits: [617, 3_044, 3_210, 3_654] });
     }
 }

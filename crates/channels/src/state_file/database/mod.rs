@@ -82,6 +82,7 @@ impl Database {
         if verdict != "ok" {
             return Err(DatabaseError::Damaged(verdict.replace('\n', " ")));
         }
+        connection.pragma_update(None, "journal_mode", "TRUNCATE")?;
         Ok(Some(Self { connection, seen_version: None, last_number: 0 }))
     }
 
@@ -92,7 +93,12 @@ impl Database {
             return Ok(database);
         }
         let directory = path.parent().unwrap_or(path);
-        std::fs::create_dir_all(directory)?;
+        // `AlreadyExists` means that the name belongs to a file, which the next step reports more clearly.
+        if let Err(error) = std::fs::create_dir_all(directory)
+            && error.kind() != ErrorKind::AlreadyExists
+        {
+            return Err(error.into());
+        }
         let new = tempfile::NamedTempFile::new_in(directory)?.into_temp_path();
         let connection = connect(&new)?;
         connection.pragma_update(None, "journal_mode", "MEMORY")?;
@@ -192,7 +198,7 @@ fn connect(path: &Path) -> Result<Connection> {
     let connection =
         Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
     connection.busy_timeout(BUSY_TIMEOUT)?;
-    connection.execute_batch("PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
+    connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
     Ok(connection)
 }
 
