@@ -21,8 +21,6 @@ const TIMES = {
   saved: 1_000,
   /** A message of a history waits for this long. */
   queue: 45_000,
-  /** The reference app keeps a message for this long. A longer outage may cause a gap. */
-  kept: 60_000,
 };
 
 const UNREACHABLE = /** @type {const} */ ({ row: "The broker is unreachable", needs: "a broker" });
@@ -131,8 +129,9 @@ async function cutBeyondQueue(stage) {
     performance.now() - outage.since >= TIMES.queue,
     `a message was refused before it had waited for ${TIMES.queue} ms`,
   );
+  stage.terms.allowsGaps = true;
   await endOutage(stage, outage, restoreLinks);
-  stage.terms.allowsGaps = performance.now() - outage.since > TIMES.kept;
+  await untilEach(history.members, "member of the history is told of a gap", (member) => member.hasSeen("gap", outage.since));
   await stage.settle();
   assert.ok(
     !history.members.some((member) => outage.waiting.some((sent) => member.has(sent))),

@@ -5,6 +5,7 @@ mod behind;
 mod busy_workers;
 mod crowds;
 mod deploys;
+mod given_up;
 mod outages;
 mod slow;
 

@@ -23,7 +23,7 @@ use super::authors::Authors;
 use super::feed::Feed;
 use super::marks::PositionCheck;
 use super::owed_gaps::{ListedMember, OwedGaps};
-use super::queue::{FeedItem, Serial};
+use super::queue::{FeedItem, LostTopics, Serial};
 use super::standings::{AheadMember, Standing, Standings};
 use crate::delivery::{Author, Broadcast, LogPlace, Member, MemberId, Position, Stamp};
 
@@ -92,6 +92,7 @@ impl WorkerProgress {
                     self.release_overtaken(upto, feed, members);
                     must_begin |= self.owe_gaps(upto);
                 }
+                FeedItem::Lost(lost) => self.deliver_lost(&lost, feed, members),
                 FeedItem::Pause => self.delivered.set(None),
                 FeedItem::Resume(position) => {
                     // Clear all standings first, so that the gap reaches every member.
@@ -231,6 +232,24 @@ impl WorkerProgress {
             self.set(broadcast.topic(), member, behind);
         }
         self.delivered.set(Some(position));
+    }
+
+    /// Sends a gap to the members of the topics that have lost broadcasts.
+    #[cold]
+    fn deliver_lost(&self, LostTopics { topics, at }: &LostTopics, feed: &Feed, members: &mut impl MemberSink) {
+        self.release_overtaken(*at, feed, members);
+        for topic in topics {
+            self.send_gaps_of(topic, members);
+            let to = members.with_positions_in(topic);
+            // A replay would take its member past the loss without a gap, so it ends here.
+            for member in &to {
+                if let Some(Standing::Behind { .. }) = self.standing(member.id) {
+                    self.set(topic, *member, None);
+                }
+            }
+            self.send_owed_gap(topic, to, *at, members);
+        }
+        self.delivered.set(Some(*at));
     }
 
     fn owes_gaps(&self) -> bool {

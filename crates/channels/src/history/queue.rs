@@ -6,7 +6,9 @@
 //! can get each message either from a replay or from the queue.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use wingbeat_phoenix::Topic;
 use wingbeat_transport::hooks::QueueAccount;
 
 use crate::delivery::{Broadcast, Position, WorkerSet};
@@ -67,10 +69,19 @@ pub(super) enum FeedItem {
     Passed(Position),
     /// The node cannot read the next messages, up to this position.
     Gap(Position),
+    /// A node has given up broadcasts.
+    Lost(Arc<LostTopics>),
     /// The node reads the log from the start. Until the next `Resume`, clients cannot recover messages.
     Pause,
     /// The next message comes after this position. Members may have missed messages.
     Resume(Position),
+}
+
+/// The topics whose members must get a gap at this position.
+#[derive(Debug)]
+pub(super) struct LostTopics {
+    pub(super) topics: Vec<Topic>,
+    pub(super) at: Position,
 }
 
 impl FeedQueues {
@@ -146,8 +157,7 @@ impl FeedQueue {
                 *last = *upto;
                 return;
             }
-            (_, FeedItem::Message(broadcast)) => self.bytes += broadcast.memory_bytes(),
-            _ => {}
+            _ => self.bytes += item.memory_bytes(),
         }
         self.items.push_back((serial, item));
     }
@@ -158,7 +168,7 @@ impl FeedQueue {
             return std::mem::take(self).items;
         }
         let taken: VecDeque<_> = self.items.drain(..count).collect();
-        self.bytes -= taken.iter().filter_map(|(_, item)| item.message()).map(Broadcast::memory_bytes).sum::<usize>();
+        self.bytes -= taken.iter().map(|(_, item)| item.memory_bytes()).sum::<usize>();
         taken
     }
 }
@@ -169,19 +179,22 @@ impl FeedItem {
         match self {
             Self::Message(broadcast) => Some(broadcast.stamp()?.position),
             Self::Passed(position) | Self::Gap(position) | Self::Resume(position) => Some(*position),
+            Self::Lost(lost) => Some(lost.at),
             Self::Pause => None,
         }
     }
 
-    fn message(&self) -> Option<&Broadcast> {
-        if let Self::Message(broadcast) = self { Some(broadcast) } else { None }
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Message(broadcast) => broadcast.memory_bytes(),
+            Self::Lost(lost) => lost.topics.iter().map(|topic| size_of::<Topic>() + topic.len()).sum(),
+            Self::Passed(_) | Self::Gap(_) | Self::Pause | Self::Resume(_) => 0,
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use wingbeat_phoenix::Payload;
     use wingbeat_transport::hooks::ServerMemory;
 

@@ -87,6 +87,11 @@ impl Patterns {
         let is_kept = !history.without_events.contains(&event) && event != events::DISCONNECT;
         is_kept.then_some(HistoryId(index))
     }
+
+    /// As [`find_keeping`](Self::find_keeping), but `None` for a revocation, which no client gets.
+    pub(super) fn find_keeping_for_clients(&self, topic: &str, event: &str) -> Option<HistoryId> {
+        self.find_keeping(topic, event).filter(|id| self.histories[id.0].1.kind == HistoryKind::Messages)
+    }
 }
 
 /// The log as far as this node has read it.
@@ -203,18 +208,30 @@ impl LogState {
             ControlMessage::Histories(holdings) => checkpoints.handle_histories(&holdings, reading),
             ControlMessage::Bid { id, seen, of } => checkpoints.handle_bid(id, seen, of, kept, reading),
             ControlMessage::Part(part) => checkpoints.handle_part(&part, kept, runs, reading),
-            ControlMessage::Strays { broadcasts, patterns: bypassed_patterns, .. } => {
-                for (kept, history) in kept.iter_mut().zip(patterns.summaries()) {
-                    let Kept::Messages(memory) = kept else { continue };
-                    if bypassed_patterns.iter().any(|pattern| history.overlaps(pattern)) {
-                        memory.bypassed.raise_floor(reading.place);
-                    }
-                    for (topic, _) in broadcasts.iter().filter(|(topic, event)| history.keeps(topic, event)) {
-                        memory.bypassed.add(Losses::key(topic), reading.place);
-                    }
-                    memory.shrink();
-                }
+            ControlMessage::Strays { broadcasts, patterns: affected, .. } => {
+                self.add_strays(&broadcasts, &affected, patterns, reading.place);
             }
+        }
+    }
+
+    /// Records that the log lacks broadcasts before `place`: those with these topics and events, and any to a topic
+    /// that matches one of the `affected` patterns.
+    pub(super) fn add_strays(
+        &mut self,
+        broadcasts: &[(String, String)],
+        affected: &[String],
+        patterns: &Patterns,
+        place: LogPlace,
+    ) {
+        for (kept, history) in self.kept.iter_mut().zip(patterns.summaries()) {
+            let Kept::Messages(memory) = kept else { continue };
+            if affected.iter().any(|pattern| history.overlaps(pattern)) {
+                memory.bypassed.raise_floor(place);
+            }
+            for (topic, _) in broadcasts.iter().filter(|(topic, event)| history.keeps(topic, event)) {
+                memory.bypassed.add(Losses::key(topic), place);
+            }
+            memory.shrink();
         }
     }
 

@@ -4,10 +4,11 @@
 //! see [`SharedLogDriver`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{TopicPattern, events};
+use wingbeat_phoenix::{Topic, TopicPattern, events};
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::{SendError, Workers};
 
@@ -31,6 +32,8 @@ pub(crate) struct Histories {
     driver: Option<Arc<SharedLogDriver>>,
     /// The kind of messages that the node misses if it falls behind the shared log. Histories report their own gaps.
     missed_if_behind: Missed,
+    /// Whether a task reports the lost broadcasts of a node without a cluster.
+    is_reporting: AtomicBool,
 }
 
 /// The adapter has no shared log, which topics with history need: otherwise each node would keep different messages.
@@ -70,7 +73,7 @@ impl Histories {
             }
             None => None,
         };
-        Ok(Self { feed, local, driver, missed_if_behind: unkept.missed_if_behind() })
+        Ok(Self { feed, local, driver, missed_if_behind: unkept.missed_if_behind(), is_reporting: false.into() })
     }
 
     /// Begins to read and write the shared log, if there is one. Called once, after the workers have their queues.
@@ -121,6 +124,30 @@ impl Histories {
     pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
         self.feed.append(message, None, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
+    }
+
+    /// Makes the clients of `topic` get a gap, because a broadcast of `event` has not reached its history.
+    pub(crate) fn report_lost(self: &Arc<Self>, topic: &Topic, event: &str) {
+        self.feed.handle_lost(topic, event);
+        if let Some(driver) = &self.driver {
+            driver.wake();
+        } else if let Some(workers) = self.local.workers()
+            && !self.is_reporting.swap(true, Ordering::SeqCst)
+        {
+            post::task(workers, post::first(workers), self.clone().keep_reporting());
+        }
+    }
+
+    async fn keep_reporting(self: Arc<Self>) {
+        loop {
+            let pause = self.feed.append_lost();
+            self.wake_workers();
+            tokio::time::sleep(pause).await;
+            self.is_reporting.store(false, Ordering::SeqCst);
+            if !self.feed.has_unreported() || self.is_reporting.swap(true, Ordering::SeqCst) {
+                return;
+            }
+        }
     }
 }
 

@@ -67,6 +67,15 @@ impl PubSub {
         confirmed.wait().await
     }
 
+    /// Call this if a broadcast has failed, and its sender gets no error. If a history should have kept it, the clients
+    /// of its topic get a gap. A sender that gets the error may retry, so its failure causes no gap.
+    #[cold]
+    pub(crate) fn report_lost(&self, topic: &Topic, event: &str) {
+        if let Some((histories, _)) = self.history_keeping(topic, event) {
+            histories.report_lost(topic, event);
+        }
+    }
+
     /// Fails if the node already knows that the broker would not take this broadcast now.
     pub(crate) fn check_broker(&self, topic: &Topic, event: &str, payload: &Payload) -> Result<(), BroadcastError> {
         let Some(cluster) = self.cluster() else { return Ok(()) };

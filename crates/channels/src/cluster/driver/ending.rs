@@ -19,7 +19,7 @@ impl SharedLogDriver {
 }
 
 impl LogEnding<'_> {
-    /// Waits until the log has this node's checkpoint, its reports of broadcasts that have bypassed the log, and all
+    /// Waits until the log has this node's checkpoint, its reports of broadcasts that are not in the log, and all
     /// that the broker has lost. Gives up if the broker stops confirming entries, unless the log lacks revocations.
     pub(crate) async fn finish(self) {
         let driver = self.0;

@@ -191,6 +191,11 @@ impl SharedLogDriver {
         Ok(confirmed)
     }
 
+    /// Makes the node check whether it must append a message for other nodes.
+    pub(crate) fn wake(&self) {
+        self.filled.notify_one();
+    }
+
     /// Waits until the messages that are in the outbox now are confirmed or given up.
     pub(crate) async fn wait_for_queued(&self) {
         let queued = self.outbox.lock().unconfirmed_numbers();

@@ -5,7 +5,7 @@
 //! workers could deliver in different orders.
 //!
 //! The other files add methods to the feed. `reading` adds the entries of the shared log, `strays` records the
-//! broadcasts that bypass it, `sizing` keeps the log within its size, `evictions` reports full histories, and `revoking`
+//! broadcasts that it lacks, `sizing` keeps the log within its size, `evictions` reports full histories, and `revoking`
 //! checks tokens.
 //!
 //! A *position* names a message in the log. Its *mark* is the random identifier of the message's entry. The log's
@@ -36,7 +36,7 @@ use super::queue::{FeedItem, FeedQueues, Serial, WaitingItems};
 use super::replayed::ReplayCache;
 use super::shared_log::checkpoints::LogShare;
 use super::shared_log::entry::LogMessage;
-use super::shared_log::strays::BypassReports;
+use super::shared_log::strays::StrayReports;
 use super::shared_log::unkept::UnkeptFilter;
 use super::state::{HistoryId, LogState, Patterns};
 use super::summary::KeptMessages;
@@ -57,8 +57,8 @@ pub(crate) struct Feed {
     senders: Mutex<Authors<SubscriberId>>,
     /// Set if the log has messages that no history keeps and no node may miss, such as logouts or broadcasts from SQL.
     unkept: Option<Mutex<UnkeptFilter>>,
-    /// The *strays*: broadcasts that a history should keep, but that have bypassed the log.
-    strays: Mutex<BypassReports>,
+    /// The *strays*: broadcasts that a history should keep, but that are not in the log.
+    strays: Mutex<StrayReports>,
     /// Set once the node has warned that the shared log is too small for the histories.
     has_shortened: AtomicBool,
     eviction_warnings: EvictionWarnings,
@@ -261,6 +261,9 @@ impl Feed {
         // skipped this message already, so that a replay sends it, or finds it in its queue.
         let to = match item {
             FeedItem::Message(broadcast) => self.context.interests.workers(broadcast.topic()),
+            FeedItem::Lost(lost) => {
+                lost.topics.iter().fold(WorkerSet::NONE, |all, topic| all | self.context.interests.workers(topic))
+            }
             FeedItem::Passed(_) => WorkerSet::NONE,
             FeedItem::Gap(_) | FeedItem::Pause | FeedItem::Resume(_) => WorkerSet::ALL,
         };

@@ -147,8 +147,9 @@ impl Feed {
         let reading = ReadContext { place: position.place, age, now };
 
         if let Some(payload) = ControlMessage::payload_of(&envelope) {
-            let is_gap = self.add_control_message(state, ControlMessage::decode(payload.clone()), reading);
-            let item = if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) };
+            let control = ControlMessage::decode(payload.clone());
+            let item = self.item_for_control(control.as_ref(), position);
+            state.add_control_message(control, &self.patterns, reading);
             self.queue_if_live(&item, timing);
         } else if let Some(broadcast) = self.add_message(state, message, &envelope, position, reading, timing) {
             if broadcast.event() == events::DISCONNECT
@@ -172,19 +173,6 @@ impl Feed {
         if timing.is_live() {
             self.queue_for_workers(item);
         }
-    }
-
-    /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
-    fn add_control_message(&self, state: &mut LogState, control: Option<ControlMessage>, reading: ReadContext) -> bool {
-        // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
-        // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`
-        // waits for the lock of `state`, which the caller holds.
-        let is_gap = match &control {
-            Some(ControlMessage::Strays { id, .. }) => self.strays.lock().handle_read(*id),
-            _ => false,
-        };
-        state.add_control_message(control, &self.patterns, reading);
-        is_gap
     }
 
     /// Adds a message to its history, if it has one. Returns the broadcast if the node must deliver it.

@@ -43,9 +43,16 @@ pub(in crate::history) enum ControlMessage {
     /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
     #[serde(rename = "claim")]
     Bid { id: u64, seen: u64, of: HeldHistory },
-    /// Broadcasts with these topics and events have bypassed the log, so histories lack them. Any broadcast to a topic
-    /// that matches one of `patterns` may have bypassed it, too.
-    Strays { id: u64, broadcasts: Vec<(String, String)>, patterns: Vec<String> },
+    /// Broadcasts with these topics and events are not in the log, so histories lack them. The same may hold for any
+    /// broadcast to a topic that matches one of `patterns`.
+    Strays {
+        id: u64,
+        broadcasts: Vec<(String, String)>,
+        patterns: Vec<String>,
+        /// Whether connected clients lack the broadcasts, too. Nodes up to `399604a6` ignore this field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_lost: bool,
+    },
     #[serde(skip)]
     Part(CheckpointPart),
 }
@@ -130,10 +137,16 @@ mod tests {
     #[test]
     fn the_layout() {
         let part = ControlMessage::Part(CheckpointPart { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
-        let strays = ControlMessage::Strays { id: 2, broadcasts: vec![("a".into(), "e".into())], patterns: Vec::new() };
+        let broadcasts = || vec![("a".into(), "e".into())];
+        let strays =
+            |is_lost| ControlMessage::Strays { id: 2, broadcasts: broadcasts(), patterns: Vec::new(), is_lost };
         for (control, expected) in [
             (part, &b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01"[..]),
-            (strays, b"\0{\"strays\":{\"id\":2,\"broadcasts\":[[\"a\",\"e\"]],\"patterns\":[]}}"),
+            (
+                strays(true),
+                b"\0{\"strays\":{\"id\":2,\"broadcasts\":[[\"a\",\"e\"]],\"patterns\":[],\"is_lost\":true}}",
+            ),
+            (strays(false), b"\0{\"strays\":{\"id\":2,\"broadcasts\":[[\"a\",\"e\"]],\"patterns\":[]}}"),
             (ControlMessage::Histories(Vec::new()), b"\0{\"histories\":[]}"),
         ] {
             let message = control.encode(9, SystemTime::UNIX_EPOCH);
@@ -141,7 +154,8 @@ mod tests {
             assert_eq!((envelope.topic(), envelope.event()), ("phx_log:0000000000000009", "disconnect"));
             let payload = ControlMessage::payload_of(&envelope).unwrap();
             assert_eq!((&payload[..], ControlMessage::decode(payload.clone())), (expected, Some(control)));
-            assert!(EntryContent { mark: 1, messages: vec![message] }.encode().len() <= PART_OVERHEAD);
+            let entry_bytes = EntryContent { mark: 1, messages: vec![message] }.encode().len();
+            assert!(entry_bytes <= PART_OVERHEAD || payload[0] == JSON);
         }
         let history =
             r#"{"pattern":"a","except":[],"without_events":[],"max_messages":1,"max_age_ms":2,"max_bytes":3}"#;

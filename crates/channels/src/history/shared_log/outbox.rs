@@ -80,6 +80,10 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 /// and its supervisor is waiting.
 pub(crate) const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
+/// A node that stops counts its messages as lost once one of them has waited this long. It keeps trying to append them,
+/// but it could not report the loss after its time for the shutdown is over.
+const LAST_WAIT: Duration = Duration::from_secs(2);
+
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
@@ -120,6 +124,10 @@ pub(crate) struct Outbox<C> {
     permit: WritePermit,
     /// When the broker last confirmed an entry.
     confirmed_at: Instant,
+    /// The messages that the node has given up, until it [takes](Self::take_lost) them.
+    lost: Vec<LogMessage>,
+    /// The value of `added` when a shutdown last counted the unconfirmed messages as lost.
+    presumed_lost: u64,
     /// Whether the adapter is closed.
     is_closed: bool,
 }
@@ -201,6 +209,16 @@ struct PendingEntry<C> {
     confirms: Vec<C>,
 }
 
+impl<C> PendingEntry<C> {
+    /// The messages of senders. The node's own entries have none.
+    fn messages(&self) -> Vec<LogMessage> {
+        if self.confirms.is_empty() {
+            return Vec::new();
+        }
+        EntryContent::decode(&self.entry.entry).expect("this node has encoded it").messages
+    }
+}
+
 impl<C> Outbox<C> {
     /// An outbox for a log that keeps its entries for `max_age`. Waiting messages count in `account`.
     pub(crate) fn new(max_age: Duration, account: QueueAccount, now: Instant) -> Self {
@@ -223,6 +241,8 @@ impl<C> Outbox<C> {
             batch_bytes: MAX_BATCH_BYTES,
             permit: WritePermit::Broadcasts,
             confirmed_at: now,
+            lost: Vec::new(),
+            presumed_lost: 0,
             is_closed: false,
         }
     }
@@ -355,6 +375,7 @@ impl<C> Outbox<C> {
     pub(crate) fn handle_unstorable(&mut self, now: Instant) -> Vec<C> {
         let Some(pending) = self.last_call().entries.pop_front() else { return Vec::new() };
         self.unread.lock().forget_unconfirmed(pending.mark);
+        self.lost.extend(pending.messages());
         // The node makes its own entries again, and must not do so in a tight loop.
         if pending.confirms.is_empty() {
             self.last_call().retry_at = Some(now + RETRY_DELAY);
@@ -373,6 +394,22 @@ impl<C> Outbox<C> {
         self.last_call().retry_at = Some(now + (waited / 4).clamp(RETRY_DELAY, ANSWER_TIMEOUT));
         // Keep appending entries even if no message waits, to notice whether the broker accepts broadcasts.
         self.broadcasts.retry_at.get_or_insert(now);
+    }
+
+    /// Returns the messages that the node has given up since the last call. The broker may have some of them.
+    pub(super) fn take_lost(&mut self) -> Vec<LogMessage> {
+        std::mem::take(&mut self.lost)
+    }
+
+    /// Call this while the node stops; see [`LAST_WAIT`].
+    pub(super) fn presume_lost(&mut self, now: Instant) {
+        let sending = self.broadcasts.entries.iter().find(|entry| !entry.confirms.is_empty());
+        let oldest = sending.map(|entry| entry.since).or(self.waiting.front().map(|next| next.since));
+        if self.presumed_lost < self.added && oldest.is_some_and(|since| now >= since + LAST_WAIT) {
+            self.presumed_lost = self.added;
+            self.lost.extend(self.broadcasts.entries.iter().flat_map(PendingEntry::messages));
+            self.lost.extend(self.waiting.iter().map(|next| next.message.clone()));
+        }
     }
 
     /// The number of messages that are neither confirmed nor given up.
@@ -432,17 +469,24 @@ impl<C> Outbox<C> {
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
         let mut expired = Vec::new();
+        let known_lost = self.lost.len();
         for entries in [&mut self.control_call.entries, &mut self.broadcasts.entries] {
             let count = entries.iter().take_while(|next| is_expired(next.since)).count();
             for pending in entries.drain(..count) {
                 self.unread.lock().forget_unconfirmed(pending.mark);
+                self.lost.extend(pending.messages());
                 expired.extend(pending.confirms);
             }
         }
         while self.waiting.front().is_some_and(|next| is_expired(next.since))
             && let Some(next) = self.pop_waiting()
         {
+            self.lost.push(next.message);
             expired.push(next.confirm);
+        }
+        // Do not report a message again that a shutdown has already counted as lost.
+        if self.presumed_lost == self.added {
+            self.lost.truncate(known_lost);
         }
         expired
     }

@@ -260,8 +260,8 @@ impl HistoryClient {
         topic == self.topic && author != Some(self.index)
     }
 
-    /// Checks that the client has got a message that the broker has confirmed, or else a gap. This holds even if the
-    /// log lost the message before any node had read it.
+    /// Checks that the client has got a message that the broker has confirmed or a node has given up, or else a gap.
+    /// This holds even if the log lost the message before any node had read it.
     pub(super) fn check_confirmed(&self, number: u64, world: &HistoryWorld) -> Result<(), String> {
         match self.is_due(number, world) && number >= self.loaded_after && !self.numbers.contains(&number) {
             true => Err(format!("{} lacks the confirmed message {number}, without a gap", self.index)),

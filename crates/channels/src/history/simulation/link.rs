@@ -71,7 +71,10 @@ impl HistoryNode {
 
     /// Takes one step of each loop. Returns `false` if all wait.
     pub(super) fn work(&mut self, broker: Option<&mut HistoryBroker>, world: &mut HistoryWorld) -> bool {
-        broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world) | self.maintain(broker, world))
+        match broker {
+            Some(broker) => self.send(broker, world) | self.read(broker, world) | self.maintain(broker, world),
+            None => self.report_alone(world),
+        }
     }
 
     /// Shuts down in order, within [`STOP_WITHIN`].
@@ -133,7 +136,10 @@ impl HistoryNode {
     pub(super) fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
         let entries = match self.poll_append(broker, world) {
             AppendStep::Append { entries, .. } => entries,
-            AppendStep::GiveUp(_) => return true,
+            AppendStep::GiveUp(messages) => {
+                self.note_given_up(messages);
+                return true;
+            }
             AppendStep::Wait(_) => return false,
         };
         if broker.is_full_for(&entries[0]) {
@@ -146,7 +152,7 @@ impl HistoryNode {
         true
     }
 
-    fn poll_append(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> AppendStep<SentMessage> {
+    pub(super) fn poll_append(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> AppendStep<SentMessage> {
         let mut random = SeededRandom::new(world.random.next_u64());
         self.log.poll_append(&self.cluster(broker, world), world.moment(), || random.next_u64())
     }

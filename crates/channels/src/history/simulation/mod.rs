@@ -12,6 +12,7 @@ mod broker;
 mod client;
 mod crashes;
 mod deploys;
+mod give_ups;
 mod hiccups;
 mod link;
 mod loss_reports;
@@ -87,6 +88,8 @@ enum HistoryFault {
     CountsStoppedNodes,
     /// A node that stops only asks for the log's bounds. [`stops`] tries this fault.
     TrustsBounds,
+    /// A node does not report a broadcast that a full queue has rejected. [`give_ups`] tries this fault.
+    HidesLoss,
 }
 
 const FAULTS: [HistoryFault; 10] = [
@@ -110,6 +113,8 @@ struct HistoryWorld {
     fault: Option<HistoryFault>,
     /// Whether the broker still loses answers.
     has_faults: bool,
+    /// Whether nodes [give up broadcasts](give_ups).
+    has_give_ups: bool,
     connection: ConnectionId,
     instances: u32,
     topics: Vec<Topic>,
@@ -166,6 +171,7 @@ impl HistoryWorld {
             now: start,
             fault,
             has_faults: true,
+            has_give_ups: false,
             connection,
             instances: 0,
             topics: TOPICS.map(Topic::from).into(),
@@ -202,7 +208,10 @@ impl HistoryWorld {
 
 /// Runs one schedule. `Err` says which rule was broken.
 fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Result<HistoryCoverage, String> {
-    let world = &mut HistoryWorld::new(seed, fault, connection);
+    run_in(&mut HistoryWorld::new(seed, fault, connection))
+}
+
+fn run_in(world: &mut HistoryWorld) -> Result<HistoryCoverage, String> {
     let has_broker = world.random.chance(70);
     let mut broker = has_broker.then(HistoryBroker::default);
     let count = if has_broker { world.random.within(1..4) } else { 1 };
@@ -220,6 +229,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
         let (node, client) = (world.random.index(nodes.len()), world.random.index(clients.len()));
         let (worker, topic) = (world.random.index(nodes[node].workers.len()), world.random.index(TOPICS.len()));
         match world.random.within(0..100) {
+            0..2 if world.has_give_ups => nodes[node].give_up(topic, broker.as_mut(), world),
             0..12 => clients[client].say(&mut nodes, world),
             12..17 => nodes[node].broadcast(topic, None, world),
             17..20 => nodes[node].announce(node, topic, &mut clients, world)?,
@@ -251,6 +261,9 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
     broker.iter_mut().for_each(HistoryBroker::recover);
     pass_quiet_time(broker.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
+    for number in nodes.iter().flat_map(|node| &node.given_up) {
+        clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;
+    }
     // Check confirmed messages only if the log has lost entries at most once, and has dropped no old ones. A second
     // loss can remove the report of the first, and a node that is behind cannot tell dropped entries from lost ones.
     if broker.is_some_and(|broker| !broker.has_dropped()) && world.reach.lost_ends + world.reach.flushes <= 1 {

@@ -48,6 +48,8 @@ pub(super) struct HistoryNode {
     pub(super) logouts: RefCell<Vec<Topic>>,
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
+    /// The messages that this node has given up.
+    pub(super) given_up: Vec<u64>,
     /// When the other nodes have had time to announce themselves.
     pub(super) answered_at: Instant,
     pub(super) max_entry_bytes: usize,
@@ -103,9 +105,10 @@ impl HistoryNode {
             max_entry_bytes: MAX_ENTRY_BYTES,
             others_share_bytes: 0,
             confirmed: Vec::new(),
+            given_up: Vec::new(),
             has_broker,
             _running: running,
-            is_old: has_broker && world.random.chance(20),
+            is_old: has_broker && !world.has_give_ups && world.random.chance(20),
         }
     }
 

@@ -3,7 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use wingbeat_phoenix::Topic;
+
 use super::{ClusterView, LogNode, Readiness, Shutdown};
+use crate::envelope::Envelope;
 use crate::history::moment::Moment;
 use crate::history::shared_log::broker::LogLimits;
 use crate::history::shared_log::checkpoints::WritePermit;
@@ -18,7 +21,7 @@ use crate::history::shared_log::write_plan::{WritePlan, WriterView};
 const MAX_PART_BYTES: usize = 512 << 10;
 
 /// How often a node checks whether it must append a control message. `BUSY_INTERVAL` applies while a checkpoint or a
-/// report of bypassed broadcasts is pending, and `IDLE_INTERVAL` otherwise.
+/// report of strays is pending, and `IDLE_INTERVAL` otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -62,8 +65,13 @@ impl<C> LogNode<C> {
         {
             outbox.request_empty_entry();
         }
+        if self.is_stopping() {
+            outbox.presume_lost(now.instant);
+        }
         let step = outbox.poll_step(now.instant, || self.entry_ids.next_u64());
+        let lost = outbox.take_lost();
         drop(outbox);
+        self.record_lost(&lost);
 
         match step {
             AppendStep::Wait(until) if writes_control => AppendStep::Wait(until.min(self.control_due_at(now.instant))),
@@ -76,7 +84,7 @@ impl<C> LogNode<C> {
     pub(crate) fn handle_append(&mut self, answer: AppendAnswer<'_>, now: Instant) -> Vec<C> {
         match answer {
             AppendAnswer::Confirmed { are_new } => return self.outbox.lock().handle_confirmed(are_new, now),
-            AppendAnswer::TooLarge => return self.outbox.lock().handle_unstorable(now),
+            AppendAnswer::TooLarge => return self.handle_too_large(now),
             AppendAnswer::Full => {
                 self.upkeep.handle_full(now);
                 self.feed.state().checkpoints.handle_full(now);
@@ -98,6 +106,31 @@ impl<C> LogNode<C> {
     /// The share of the broker that this node relies on, once it knows that. The other nodes need it for their limits.
     pub(crate) fn share_bytes(&self) -> Option<usize> {
         self.knows_log().then(|| self.feed.share_bytes())
+    }
+
+    fn handle_too_large(&mut self, now: Instant) -> Vec<C> {
+        let mut outbox = self.outbox.lock();
+        let confirms = outbox.handle_unstorable(now);
+        let lost = outbox.take_lost();
+        drop(outbox);
+        self.record_lost(&lost);
+        if confirms.is_empty() {
+            self.feed.strays().handle_too_large();
+        }
+        confirms
+    }
+
+    /// Makes the clients get a gap for the `messages` that the outbox has given up.
+    fn record_lost(&self, messages: &[LogMessage]) {
+        for message in messages {
+            if let Ok(envelope) = Envelope::decode(&message.envelope, usize::MAX) {
+                self.feed.handle_lost(&Topic::from(envelope.topic()), envelope.event());
+            }
+        }
+    }
+
+    fn is_stopping(&self) -> bool {
+        !matches!(self.shutdown, Shutdown::Running)
     }
 
     fn writer_view(&self, cluster: &impl ClusterView) -> WriterView {
@@ -122,7 +155,7 @@ impl<C> LogNode<C> {
     /// When to check again for a control message, and whether the wait for a checkpoint is over.
     fn control_due_at(&self, now: Instant) -> Instant {
         let is_busy = self.feed.state().checkpoints.is_busy(now);
-        let is_idle = self.readiness == Readiness::Ready && !is_busy && self.feed.strays().is_empty();
+        let is_idle = self.readiness == Readiness::Ready && !is_busy && !self.feed.has_unreported();
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
@@ -149,7 +182,8 @@ impl<C> LogNode<C> {
         let may_bid = may_continue && self.readiness == Readiness::Ready;
 
         // Take the first control message that is due, in this order.
-        let mut control: Option<ControlMessage> = self.feed.strays().poll_control(now.instant, &mut random);
+        let mut control: Option<ControlMessage> =
+            self.feed.strays().poll_control(part_bytes, self.is_stopping(), now.instant, &mut random);
         if control.is_none() {
             control = state.checkpoints.poll_histories(now.instant);
         }
@@ -160,6 +194,10 @@ impl<C> LogNode<C> {
             control = state.checkpoints.poll_bid(&contents, now.instant, &mut random);
         }
         drop(state);
-        control?.to_entry(plan.view.max_entry_bytes, random(), now.wall)
+        let entry = control?.to_entry(plan.view.max_entry_bytes, random(), now.wall);
+        if entry.is_none() {
+            self.feed.strays().handle_too_large();
+        }
+        entry
     }
 }

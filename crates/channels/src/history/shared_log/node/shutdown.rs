@@ -86,13 +86,16 @@ impl<C> LogNode<C> {
     }
 
     /// Whether this node has begun a checkpoint that is not complete yet, or still has to write what the log has lost,
-    /// or to report broadcasts that bypassed the log.
+    /// or to report broadcasts that are not in the log.
     fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.feed.state();
         let contents = state.contents(now);
         let is_writing = state.checkpoints.is_writing(&contents, now.instant)
             || state.revocations().is_some_and(|revocations| revocations.is_writing());
-        (is_writing && self.readiness.has_been_ready()) || !self.feed.strays().is_empty()
+        drop(state);
+        // If messages are left after the flush, the broker has already been silent for too long.
+        let may_report = self.outbox.lock().unconfirmed() == 0;
+        (is_writing && self.readiness.has_been_ready()) || (may_report && self.feed.has_unreported())
     }
 
     fn revocation_count(&self) -> usize {

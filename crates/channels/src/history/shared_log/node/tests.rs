@@ -96,6 +96,8 @@ is gone        | 0 s   | 2 s         | gap      | gap";
 /// The last check interrupts a read only if the reader is in step. So a node that still reads old entries notices an
 /// emptied log only when its read times out. If it has less time than that, it ends with a warning. Its time of
 /// reading also counts towards the second for which it waits for a broker that is away.
+///
+/// A full broker confirms the report of the waiting broadcast after 2 s, and the node's 5 s of patience begin then.
 const STOPPING: &str = "\
 state              | event            | takes | warning      | revocation
 New                | away             | 0 s   |              | stored
@@ -130,7 +132,7 @@ Ready              | full             | 0 s   |              | stored
 Ready              | restored, jammed | 10 s  | Lost(1)      | lost
 Ready              | away             | 1 s   | Unchecked(1) | stored
 Ready              | sends            | 0 s   |              | stored
-Ready              | sends, full      | 5 s   |              | stored
+Ready              | sends, full      | 7 s   |              | stored
 Ready              | sends, away      | 5 s   | Unchecked(1) | stored
 Ready              | sends, closed    | 0 s   | Unchecked(1) | stored
 Rereads            | nothing          | 0 s   |              | stored
