@@ -71,6 +71,19 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
     assert.doesNotMatch(old.output, /malformed/);
   });
 
+  test(`a node of ${release} delivers the plain broadcasts of calls with a key unchanged`, { ...limit, skip }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name, { WINGBEAT_PUBLIC: "news:*" });
+    const [old, node] = [await startOld(), await startNew()];
+    const user = await User.connect(old, sign({ sub: "ann" }));
+    await user.join("news:1");
+    const message = { topic: "news:1", event: "note", payload: { text: 'é"', list: [1.5, null] } };
+    await api(node, "broadcast", message, { "idempotency-key": "one" });
+    await api(node, "batch", { messages: [message, { ...message, event: "end" }] }, { "idempotency-key": "two" });
+    await user.first("news:1", "end");
+    assert.deepEqual(user.heard, [message, message, { ...message, event: "end" }]);
+    assert.doesNotMatch(old.output, /did not reach|malformed|ERROR/);
+  });
+
   // The log holds 144 MiB, and on NATS a quarter more.
   for (const [log, megabytes] of Object.entries({ short: 0, full: 200 })) {
     test(`a ${log} log of ${release} opens whole, also after the new release has used it`, { ...limit, skip }, async (t) => {

@@ -1,17 +1,17 @@
 //! Recognises the retry of a call by its `Idempotency-Key`.
 //!
-//! A node remembers the keys of the calls that it has received. Other nodes do not know these keys. But they compute
-//! the same id for the call's entry in the shared log, and the broker appends each id only once. The same id also makes
-//! it safe to retry a call whose outcome is unknown.
+//! A node remembers the keys of the calls that it has received. Other nodes do not know these keys, but they compute
+//! the same id for the call. The broker appends each id to the shared log only once, and each node delivers a bundle
+//! with an id only once. The same id also makes it safe to retry a call whose outcome is unknown.
 
-use std::collections::{HashMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use http::HeaderMap;
 use sha2::{Digest as _, Sha256};
 
 use super::failure::ApiFailure;
 use super::request::InvalidField;
+use crate::cluster::recent::{KNOWN_FOR, RecentHashes, held_at_rate};
 use crate::cluster::{BatchMessage, ConfirmReceiver};
 use crate::pubsub::{BatchAttempt, BatchError};
 
@@ -19,34 +19,31 @@ pub(super) const HEADER: &str = "Idempotency-Key";
 
 const MAX_KEY_BYTES: usize = 255;
 
-/// How long a key is remembered: as long as a broker remembers the id of an entry.
-const KNOWN_FOR: Duration = Duration::from_secs(120);
-
-/// The most idempotency keys that are remembered; they take about 50 MiB. At the limit, the node refuses new keys,
-/// because forgetting a key early would make a retry unsafe.
-const MAX_KEYS: usize = 400_000;
-
-type KeyHash = [u8; 16];
+/// The most idempotency keys that are remembered; they take about 50 MiB. That is enough for the API's default rate
+/// limit, with its burst. At the limit, the node rejects new keys, because forgetting a key early would make a retry
+/// unsafe.
+const MAX_KEYS: usize = held_at_rate(11_000);
 
 /// A call with an `Idempotency-Key`. Nodes of all releases must compute the same `id` for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeyedCall {
-    key: KeyHash,
-    /// The id of the call's entry in the shared log: a hash of the key and the messages. With a hash of the key alone,
-    /// the broker would drop different messages that reuse the key, and still confirm them.
+    /// A hash of the key.
+    key: u64,
+    /// A hash of the key and the messages. With a hash of the key alone, the broker and the other nodes would drop
+    /// different messages that reuse the key, although the call has succeeded.
     id: u64,
 }
 
 /// The keys of this node's recent calls.
 #[derive(Default)]
 pub(super) struct RecentCalls {
-    calls: HashMap<KeyHash, RememberedCall>,
-    /// When each key is forgotten, oldest first.
-    expiries: VecDeque<(Instant, KeyHash)>,
+    calls: RecentHashes<RememberedCall>,
 }
 
+#[derive(Clone, Copy)]
 struct RememberedCall {
-    id: u64,
+    /// Unlike a `u64`, bytes need no padding.
+    id: [u8; 8],
     /// Whether the messages are known to be sent. If the broker must confirm them, this is `false` until a request has
     /// seen that confirmation.
     is_sent: bool,
@@ -73,7 +70,7 @@ impl KeyedCall {
                 call.update(part);
             }
         }
-        Ok(Some(Self { key: prefix(&key), id: u64::from_be_bytes(prefix(&call.finalize())) }))
+        Ok(Some(Self { key: prefix(&key), id: prefix(&call.finalize()) }))
     }
 }
 
@@ -86,29 +83,21 @@ impl RecentCalls {
         now: Instant,
         send: impl FnOnce(BatchAttempt) -> Result<Option<ConfirmReceiver>, BatchError>,
     ) -> Result<Option<ConfirmReceiver>, ApiFailure> {
-        while let Some(&(expires_at, oldest)) = self.expiries.front()
-            && expires_at <= now
-        {
-            self.expiries.pop_front();
-            self.calls.remove(&oldest);
-        }
-        match self.calls.get(&key) {
-            Some(begun) if begun.id != id => Err(ApiFailure::key_reused()),
+        match self.calls.find(key, now).copied() {
+            Some(begun) if begun.id != id.to_ne_bytes() => Err(ApiFailure::key_reused()),
             Some(begun) if begun.is_sent => Ok(None),
             Some(_) => send(BatchAttempt { id: Some(id), is_retry: true }).map_err(|error| {
                 ApiFailure::unavailable(format!(
                     "the first call may still be sent, try again with the same key: {error}"
                 ))
             }),
-            None if self.expiries.len() >= MAX_KEYS => {
+            None if self.calls.len() >= MAX_KEYS => {
                 let why = format!("expected at most {MAX_KEYS} calls with an {HEADER} in {KNOWN_FOR:?}, found more");
-                let (first_expiry, _) = self.expiries[0];
-                Err(ApiFailure::rate_limited(&why, first_expiry - now))
+                Err(ApiFailure::rate_limited(&why, self.calls.next_release().unwrap_or(now) - now))
             }
             None => {
                 let confirmed = send(BatchAttempt { id: Some(id), is_retry: false })?;
-                self.calls.insert(key, RememberedCall { id, is_sent: confirmed.is_none() });
-                self.expiries.push_back((now + KNOWN_FOR, key));
+                self.calls.insert(key, RememberedCall { id: id.to_ne_bytes(), is_sent: confirmed.is_none() }, now);
                 Ok(confirmed)
             }
         }
@@ -117,29 +106,32 @@ impl RecentCalls {
     /// Records that the broker has confirmed the messages of `call`. A retry then succeeds without contacting the
     /// broker.
     pub(super) fn handle_confirmed(&mut self, call: KeyedCall) {
-        if let Some(begun) = self.calls.get_mut(&call.key)
-            && begun.id == call.id
+        if let Some(begun) = self.calls.find(call.key, Instant::now())
+            && begun.id == call.id.to_ne_bytes()
         {
             begun.is_sent = true;
         }
     }
 }
 
-fn prefix<const N: usize>(hash: &[u8]) -> [u8; N] {
-    std::array::from_fn(|index| hash[index])
+fn prefix(hash: &[u8]) -> u64 {
+    u64::from_be_bytes(std::array::from_fn(|index| hash[index]))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::value::RawValue;
+    use wingbeat_base::SeededRandom;
 
     use super::*;
 
     /// Begins a call with the idempotency key `key`. Returns whether its messages are sent, or the HTTP status of its
     /// error.
-    fn sends(recent: &mut RecentCalls, key: u8, now: Instant) -> Result<bool, u16> {
+    fn sends(recent: &mut RecentCalls, key: u64, now: Instant) -> Result<bool, u16> {
         let mut is_sent = false;
-        let begun = recent.begin(KeyedCall { key: [key; 16], id: 1 }, now, |_| {
+        let begun = recent.begin(KeyedCall { key, id: 1 }, now, |_| {
             is_sent = true;
             Ok(None)
         });
@@ -150,10 +142,14 @@ mod tests {
     fn a_key_is_known_for_two_minutes_even_if_there_are_too_many() {
         let (mut recent, start) = (RecentCalls::default(), Instant::now());
         assert_eq!(sends(&mut recent, 1, start), Ok(true));
-        recent.expiries.resize(MAX_KEYS, (start + 2 * KNOWN_FOR, [0; 16]));
+        let mut random = SeededRandom::new(1);
+        for _ in 1..MAX_KEYS {
+            recent.calls.insert(random.next_u64(), RememberedCall { id: [0; 8], is_sent: true }, start);
+        }
         let late = start + KNOWN_FOR - Duration::from_millis(1);
         assert_eq!([2, 1].map(|key| sends(&mut recent, key, late)), [Err(429), Ok(false)]);
-        assert_eq!(sends(&mut recent, 1, start + KNOWN_FOR), Ok(true));
+        let freed_at = recent.calls.next_release().unwrap();
+        assert_eq!([2, 1].map(|key| sends(&mut recent, key, freed_at)), [Ok(true); 2]);
     }
 
     #[test]

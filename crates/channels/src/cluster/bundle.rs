@@ -1,5 +1,8 @@
 //! Packs the broadcasts of a batch into one envelope, so that another node gets all of them or none, whatever the
 //! adapter does. The payload of the envelope is `{"messages":[[topic, event, payload], ..]}`.
+//!
+//! If the call has an idempotency key, the payload also has the call's [`id`](super::delivered), and even a single
+//! message is sent in a bundle. Nodes up to `399604a6` ignore that field.
 
 use std::borrow::Cow;
 
@@ -33,6 +36,8 @@ pub(crate) struct BatchMessage {
 struct Bundle<'a> {
     #[serde(borrow)]
     messages: Vec<(Cow<'a, str>, Cow<'a, str>, &'a RawValue)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id: Option<u64>,
 }
 
 impl BatchMessage {
@@ -42,30 +47,40 @@ impl BatchMessage {
     }
 }
 
-/// Returns one envelope for `messages`, with its topic. A single message needs no bundle.
-pub(crate) fn encode<'a>(cluster: &Cluster, messages: &'a [BatchMessage]) -> Result<(&'a str, Bytes), TooLarge> {
-    if let [message] = messages {
+/// Returns the topic, the event and the payload of one envelope for `messages`.
+pub(super) fn pack<'a>(messages: &'a [BatchMessage], id: Option<u64>) -> (&'static str, &'static str, Payload) {
+    let parts = |message: &'a BatchMessage| (message.topic.as_str().into(), (&message.event).into(), &*message.payload);
+    let bundle = Bundle { messages: messages.iter().map(parts).collect(), id };
+    (TOPIC, EVENT, Payload::json(&bundle).expect("strings and JSON"))
+}
+
+/// Returns one envelope for `messages`, with its topic. A single message without an `id` needs no bundle.
+pub(crate) fn encode<'a>(
+    cluster: &Cluster,
+    messages: &'a [BatchMessage],
+    id: Option<u64>,
+) -> Result<(&'a str, Bytes), TooLarge> {
+    if let ([message], None) = (messages, id) {
         return Ok((&message.topic, message.envelope(cluster)?));
     }
-    let parts = |message: &'a BatchMessage| (message.topic.as_str().into(), (&message.event).into(), &*message.payload);
-    let payload = Payload::json(&Bundle { messages: messages.iter().map(parts).collect() }).expect("strings and JSON");
-    Ok((TOPIC, cluster.envelope(TOPIC, EVENT, payload.borrow())?))
+    let (topic, event, payload) = pack(messages, id);
+    Ok((topic, cluster.envelope(topic, event, payload.borrow())?))
 }
 
 pub(super) fn is_bundle(envelope: &Envelope) -> bool {
     envelope.event() == EVENT && envelope.topic() == TOPIC
 }
 
-/// Reads the messages of a bundle; none of them if one is malformed.
-pub(super) fn decode(envelope: &Envelope) -> Result<Vec<BatchMessage>, EnvelopeError> {
-    let Bundle { messages } = envelope.payload().parse().map_err(|_| EnvelopeError::Payload)?;
+/// Reads the messages and the id of a bundle; none of the messages if one is malformed.
+pub(super) fn decode(envelope: &Envelope) -> Result<(Vec<BatchMessage>, Option<u64>), EnvelopeError> {
+    let Bundle { messages, id } = envelope.payload().parse().map_err(|_| EnvelopeError::Payload)?;
     let message = |(topic, event, payload): (Cow<'_, str>, Cow<'_, str>, &RawValue)| {
         if !payload.get().starts_with('{') {
             return Err(EnvelopeError::Payload);
         }
         Ok(BatchMessage { topic: Topic::from(&*topic), event: event.into_owned(), payload: payload.to_owned() })
     };
-    messages.into_iter().map(message).collect()
+    Ok((messages.into_iter().map(message).collect::<Result<_, _>>()?, id))
 }
 
 #[cfg(test)]
@@ -89,11 +104,17 @@ mod tests {
             payload: RawValue::from_string(json.into()).unwrap(),
         };
         let messages = [message("a\"", r#"{"n":1.0,"cut":"\ud83d"}"#), message("b", "{}")];
-        let (_, bytes) = encode(&cluster(), &messages).unwrap();
+        let (_, bytes) = encode(&cluster(), &messages, None).unwrap();
         let envelope = Envelope::decode(&bytes, usize::MAX).unwrap();
         let expected = r#"{"messages":[["a\"","e",{"n":1.0,"cut":"\ud83d"}],["b","e",{}]]}"#;
         assert_eq!((is_bundle(&envelope), envelope.payload().as_json()), (true, Some(expected)));
-        assert_eq!(format!("{:?}", decode(&envelope).unwrap()), format!("{messages:?}"));
+        assert_eq!(format!("{:?}", decode(&envelope).unwrap().0), format!("{messages:?}"));
+
+        let (_, bytes) = encode(&cluster(), &messages[1..], Some(u64::MAX)).unwrap();
+        let envelope = Envelope::decode(&bytes, usize::MAX).unwrap();
+        assert_eq!(envelope.payload().as_json(), Some(r#"{"messages":[["b","e",{}]],"id":18446744073709551615}"#));
+        assert_eq!(decode(&envelope).unwrap().1, Some(u64::MAX));
+
         for json in ["{}", r#"{"messages":[["a","e",{}],["a","e",1]]}"#, r#"{"messages":[["a","e"]]}"#] {
             let bytes = message(TOPIC, json).envelope(&cluster()).unwrap();
             assert!(decode(&Envelope::decode(&bytes, usize::MAX).unwrap()).is_err(), "{json}");

@@ -10,6 +10,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
 use super::bundle;
+use super::delivered::DeliveredCalls;
 use super::nodes::Nodes;
 use super::subsystem::{Subsystem, SubsystemHandlers};
 use crate::delivery::Broadcast;
@@ -22,6 +23,7 @@ pub struct Inbound {
     pub(crate) local: Arc<LocalDelivery>,
     pub(super) handlers: Arc<SubsystemHandlers>,
     pub(crate) nodes: Arc<Nodes>,
+    pub(super) delivered: Arc<DeliveredCalls>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,
 }
@@ -81,7 +83,11 @@ impl Inbound {
             return Ok(());
         }
         if bundle::is_bundle(&envelope) {
-            for message in bundle::decode(&envelope)? {
+            let (messages, id) = bundle::decode(&envelope)?;
+            if !self.delivered.admit(id) {
+                return Ok(());
+            }
+            for message in messages {
                 let payload = Payload::Json(message.payload);
                 broadcasts.push(self.broadcast(&envelope, message.topic, &message.event, payload));
             }

@@ -11,6 +11,8 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
+use super::bundle::{self, BatchMessage};
+use super::delivered::DeliveredCalls;
 use super::health::Health;
 use super::inbound::{COPY_ORIGIN, Inbound};
 use super::inbox::{Inbox, InboxSender};
@@ -28,6 +30,7 @@ pub(crate) struct Cluster {
     local: Arc<LocalDelivery>,
     handlers: Arc<SubsystemHandlers>,
     nodes: Arc<Nodes>,
+    delivered: Arc<DeliveredCalls>,
     leases: OnceLock<Option<Arc<dyn Leases>>>,
     pub(super) health: Mutex<Vec<Weak<dyn Health>>>,
 }
@@ -38,11 +41,16 @@ impl Cluster {
         let handlers = Arc::<SubsystemHandlers>::default();
         let receiver = nodes.clone();
         handlers.register(Subsystem::Nodes, Box::new(move |envelope| receiver.handle_envelope(&envelope)));
-        Self { adapter, local, handlers, nodes, leases: OnceLock::new(), health: Mutex::default() }
+        let delivered = Arc::default();
+        Self { adapter, local, handlers, nodes, delivered, leases: OnceLock::new(), health: Mutex::default() }
     }
 
     pub(crate) fn nodes(&self) -> &Arc<Nodes> {
         &self.nodes
+    }
+
+    pub(crate) fn delivered(&self) -> &DeliveredCalls {
+        &self.delivered
     }
 
     pub(crate) fn adapter(&self) -> &Arc<dyn Adapter> {
@@ -80,6 +88,7 @@ impl Cluster {
             local: self.local.clone(),
             handlers: self.handlers.clone(),
             nodes: self.nodes.clone(),
+            delivered: self.delivered.clone(),
             node: self.adapter.node_name().into(),
             max_bytes: self.adapter.max_envelope_bytes(),
         })
@@ -132,7 +141,27 @@ impl Cluster {
     /// must not retry.
     pub(crate) fn send_copies(&self, topic: &str, event: &str, payload: PayloadRef<'_>) {
         let _ = self.forward(topic, event, payload);
-        for node in self.nodes.without_log() {
+        self.send_copy_to(self.nodes.without_log(), topic, event, payload);
+    }
+
+    /// As [`send_copies`](Self::send_copies), for a call of the HTTP API with this `id`.
+    pub(crate) fn send_batch_copies(&self, messages: &[BatchMessage], id: Option<u64>) {
+        let Some(id) = id else {
+            for BatchMessage { topic, event, payload } in messages {
+                self.send_copies(topic, event, PayloadRef::Json(payload));
+            }
+            return;
+        };
+        self.forward_batch(messages);
+        let nodes = self.nodes.without_log();
+        if !nodes.is_empty() {
+            let (topic, event, payload) = bundle::pack(messages, Some(id));
+            self.send_copy_to(nodes, topic, event, payload.borrow());
+        }
+    }
+
+    fn send_copy_to(&self, nodes: Vec<String>, topic: &str, event: &str, payload: PayloadRef<'_>) {
+        for node in nodes {
             let copy = Envelope::encode(COPY_ORIGIN, topic, event, payload, self.adapter.max_envelope_bytes());
             let sent = match copy {
                 Ok(copy) => self.adapter.direct_broadcast(&node, topic, copy),
@@ -153,6 +182,14 @@ impl Cluster {
             self.local.context.telemetry.shared_tally().phoenix_dropped.increment();
         }
         forwarded.map(drop)
+    }
+
+    /// Sends `messages` to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because
+    /// Wingbeat nodes never depend on Phoenix.
+    pub(crate) fn forward_batch(&self, messages: &[BatchMessage]) {
+        for BatchMessage { topic, event, payload } in messages {
+            let _ = self.forward(topic, event, PayloadRef::Json(payload));
+        }
     }
 
     /// Waits for the adapter to send its queue. Returns whether the broker has taken the envelopes for all nodes, and

@@ -44,10 +44,11 @@ pub(crate) enum BatchError {
     Unconfirmed,
 }
 
-/// Identifies the retries of a batch, so that the shared log stores the batch only once.
+/// Identifies the retries of a batch, so that clients get the batch only once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BatchAttempt {
-    /// The id of the batch's entry in the shared log. Set if all attempts, on any node, must use the same id.
+    /// The id of the batch's bundle, or of its entry in the shared log. Set if all attempts, on any node, must use
+    /// the same id.
     pub(crate) id: Option<u64>,
     /// Whether this node has queued the batch for the shared log before.
     pub(crate) is_retry: bool,
@@ -78,7 +79,12 @@ impl PubSub {
             self.warn_if_too_large_for_broker(&first.topic, parts);
         }
         if let Some(cluster) = self.cluster() {
-            send_bundle(cluster, &messages)?;
+            // Send a retry, too, because the earlier attempt may have reached only some nodes.
+            send_bundle(cluster, &messages, attempt.id)?;
+            if !cluster.delivered().admit(attempt.id) {
+                return Ok(None);
+            }
+            cluster.forward_batch(&messages);
         }
         for message in messages {
             self.deliver_always(message);
@@ -132,8 +138,8 @@ impl PubSub {
         if attempt.is_retry {
             return Ok(confirmed);
         }
+        cluster.send_batch_copies(&messages, attempt.id);
         for BatchMessage { topic, event, payload } in messages {
-            cluster.send_copies(&topic, &event, PayloadRef::Json(&payload));
             self.telemetry().note_broadcast(&topic, &event, &Payload::Json(payload));
         }
         Ok(confirmed)
@@ -152,16 +158,11 @@ pub(super) fn check_log(cluster: &Cluster, driver: &SharedLogDriver) -> Result<(
 }
 
 /// Sends `messages` to the other nodes in one envelope.
-fn send_bundle(cluster: &Cluster, messages: &[BatchMessage]) -> Result<(), BatchError> {
-    let (bundle_topic, envelope) = bundle::encode(cluster, messages)?;
+fn send_bundle(cluster: &Cluster, messages: &[BatchMessage], id: Option<u64>) -> Result<(), BatchError> {
+    let (bundle_topic, envelope) = bundle::encode(cluster, messages, id)?;
     match routing_topic(cluster, messages) {
         Some(topic) => cluster.adapter().topic_broadcast(topic, envelope)?,
         None => cluster.adapter().broadcast(bundle_topic, envelope)?,
-    }
-    // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because
-    // Wingbeat nodes never depend on Phoenix.
-    for BatchMessage { topic, event, payload } in messages {
-        let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
     }
     Ok(())
 }
