@@ -281,8 +281,9 @@ components:
       name: Idempotency-Key
       in: header
       description: >-
-        For two minutes, calls with the same key and the same messages send them once. This holds on one node, and across nodes if a history keeps one of the messages.
-        If a retry reaches another node, the clients of Phoenix servers, and those of a node without any history, can still get the messages twice.
+        For two minutes, calls with the same key and the same messages deliver them once, even if they reach different nodes.
+        If a retry reaches another node, the clients of Phoenix servers can still get the messages twice.
+        A node sustains 11,000 calls with a key per second. Beyond 30,000 such calls to plain topics per second in a cluster, nodes remember them for less than two minutes.
         A key must be unique among all callers, even if they use different API keys.
         Up to 256 calls with a key can wait for the next round trip to the broker, and further ones get 503.
       schema: { type: string, minLength: 1, maxLength: 255 }
@@ -495,7 +496,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     RateLimited:
-      description: Callers exceed the rate limit, or this node remembers 400,000 values of Idempotency-Key already.
+      description: Callers exceed the rate limit, or this node remembers 1,485,000 values of Idempotency-Key already.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:
