@@ -112,11 +112,11 @@ async function retryElsewhere(t, flags, link) {
 const NAME = "a retry on another node arrives once, whether the first node runs, is frozen or is killed";
 
 for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
-  for (const routing of name === "nats" ? ["all-nodes", "by-topic"] : ["all-nodes"]) {
-    test(`${NAME}, on ${name} with ${routing}`, { ...limit, skip }, async (t) => {
+  for (const routing of name === "nats" ? ["", "--routing by-topic"] : [""]) {
+    test(`${NAME}, on ${name} ${routing}`.trim(), { ...limit, skip }, async (t) => {
       const broker = await Broker.start(t, /** @type {import("../kit/brokers.js").Name} */ (name));
       const proxy = await FaultyProxy.start(broker.port, t);
-      const flags = (/** @type {string} */ url) => `--routing ${routing} ${optionOf(name)} ${url}`;
+      const flags = (/** @type {string} */ url) => `${routing} ${optionOf(name)} ${url}`;
       await retryElsewhere(t, flags(broker.url), { flags: flags(proxy.reroute(broker.url)), proxy });
     });
   }
