@@ -90,6 +90,8 @@ impl WorkerProgress {
                 FeedItem::Passed(position) => self.move_to(position, feed, members),
                 FeedItem::Gap(upto) => {
                     self.release_overtaken(upto, feed, members);
+                    // The history may still have all that a replay asks for, so the replay would send no gap.
+                    self.standings.borrow_mut().remove_behind();
                     must_begin |= self.owe_gaps(upto);
                 }
                 FeedItem::Lost(lost) => self.deliver_lost(&lost, feed, members),

@@ -1,5 +1,5 @@
-//! The members of one worker that are not at its position in the log. After a deploy these can be all members, so no
-//! method visits them all. This file does no IO.
+//! The members of one worker that are not at its position in the log. After a deploy these can be all members, so only
+//! a loss visits them all. This file does no IO.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -83,6 +83,14 @@ impl Standings {
             self.ahead_by_check.remove(&(at, id));
         }
         Some(AheadMember { topic, member, heard })
+    }
+
+    /// Removes all members that are behind.
+    pub(super) fn remove_behind(&mut self) {
+        let behind = self.members.iter().filter(|(_, (.., standing))| matches!(standing, Standing::Behind { .. }));
+        for id in Vec::from_iter(behind.map(|(id, _)| *id)) {
+            self.remove(id);
+        }
     }
 
     /// Removes a member that is ahead of the worker, but before `next`.

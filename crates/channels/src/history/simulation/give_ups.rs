@@ -14,6 +14,10 @@ impl HistoryNode {
             world.messages.push((topic, None));
             self.given_up.push(number);
             if !world.has(HistoryFault::HidesLoss) {
+                if world.random.chance(30) {
+                    // The node has no space for another topic, so it reports the whole history.
+                    self.feed.strays().add(None, "log:*");
+                }
                 self.feed.handle_lost(&world.topics[topic], &number.to_string());
             }
             return;

@@ -261,13 +261,15 @@ fn run_in(world: &mut HistoryWorld) -> Result<HistoryCoverage, String> {
     broker.iter_mut().for_each(HistoryBroker::recover);
     pass_quiet_time(broker.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
-    for number in nodes.iter().flat_map(|node| &node.given_up) {
-        clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;
-    }
     // Check confirmed messages only if the log has lost entries at most once, and has dropped no old ones. A second
     // loss can remove the report of the first, and a node that is behind cannot tell dropped entries from lost ones.
-    if broker.is_some_and(|broker| !broker.has_dropped()) && world.reach.lost_ends + world.reach.flushes <= 1 {
-        for number in nodes.iter().flat_map(|node| &node.confirmed) {
+    let log_losses = world.reach.lost_ends + world.reach.flushes;
+    let are_losses_noticed = broker.is_some_and(|broker| !broker.has_dropped()) && log_losses <= 1;
+    for node in &nodes {
+        let confirmed = if are_losses_noticed { &node.confirmed[..] } else { &[] };
+        // The log can lose the report of a message that a node has given up, just as it can lose a confirmed message.
+        let given_up = if are_losses_noticed || log_losses == 0 { &node.given_up[..] } else { &[] };
+        for number in confirmed.iter().chain(given_up) {
             clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;
         }
     }
