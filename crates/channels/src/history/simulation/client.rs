@@ -133,8 +133,9 @@ impl HistoryClient {
     /// Broadcasts a message to all other clients, or to all.
     pub(super) fn say(&self, nodes: &mut [HistoryNode], world: &mut HistoryWorld) {
         let Some(link) = self.link.as_ref().filter(|link| link.has_answer) else { return };
-        let from =
-            world.random.chance(50).then_some((self.index, SubscriberId::channel(link.member.id, link.request.author)));
+        // A node remembers a sender for only a minute, and the outages of `give_ups` can delay a read for longer.
+        let is_for_others = !world.has_give_ups && world.random.chance(50);
+        let from = is_for_others.then_some((self.index, SubscriberId::channel(link.member.id, link.request.author)));
         nodes[link.node].broadcast(self.topic, from, world);
     }
 
