@@ -37,6 +37,7 @@ mod memory_shares;
 mod middleware;
 mod model;
 mod mounted;
+mod new_socket;
 mod one_order;
 mod online;
 mod ordering;

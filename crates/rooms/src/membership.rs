@@ -28,6 +28,9 @@ use crate::slot::{OfferResult, RoomSlot, WithdrawGuard};
 /// The client then gets each later broadcast of the room once and in order, also if `join` waits for something else
 /// before it returns. If that is not possible, or the server ends the room, the channel ends with `phx_error`.
 ///
+/// If a [renewal](wingbeat_channels::Socket::reauth) repeats `join` with the same `meta`, the member stays in the room,
+/// and the snapshot is an empty object. With another `meta`, this returns an error, and the client rejoins.
+///
 /// This function does not compile for a channel that [intercepts](Channel::INTERCEPT) broadcasts, because intercepting
 /// would change their order. Use [`RoomContext::push`](crate::RoomContext::push) for messages that only some members
 /// may see.
@@ -43,16 +46,34 @@ pub async fn enter<R: Room>(
     meta: impl IntoPayload,
 ) -> Result<(Membership<R>, Payload), Refusal> {
     let recipient = recipient(cx);
+    let meta = meta.into_payload().map_err(Refusal::internal)?;
+    let (seat, snapshot) = if cx.is_repeating_join() {
+        // A new member would need a snapshot, which the client can get only by rejoining.
+        let seat = cx.take_earlier_seat(&meta).and_then(|seat| seat.downcast().ok());
+        (seat.ok_or_else(|| Refusal::reason("the member's meta has changed"))?, Payload::empty())
+    } else {
+        let (stay, snapshot) = enter_as_new_member::<R>(cx, meta.clone(), &recipient).await?;
+        (Arc::new(Seat { stay, recipient }), snapshot)
+    };
+    cx.note_seat(Arc::<Seat>::downgrade(&seat), meta);
+    Ok((Membership { seat, forwarder: None, room: PhantomData }, snapshot))
+}
+
+async fn enter_as_new_member<R: Room>(
+    cx: &mut Context<impl Channel>,
+    meta: Payload,
+    recipient: &Recipient,
+) -> Result<(MembershipGuard, Payload), Refusal> {
     let member = Member {
         // A placeholder: `join` gives the member a new id for each attempt.
         id: 0,
         socket_id: cx.socket_id().map(Into::into),
-        meta: meta.into_payload().map_err(Refusal::internal)?,
+        meta,
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
-    let entered = timeout(search.kind.options.timeout, join(search, member, &recipient)).await;
+    let entered = timeout(search.kind.options.timeout, join(search, member, recipient)).await;
     let (snapshot, stay) = entered.map_err(|_| ServerRefusal::Unavailable)??;
-    Ok((Membership { stay, recipient, room: PhantomData }, snapshot))
+    Ok((stay, snapshot))
 }
 
 fn recipient<C: Channel>(cx: &Context<C>) -> Recipient {
@@ -146,12 +167,19 @@ async fn join(
 /// ```
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
+    seat: Arc<Seat>,
+    /// Set if the room is on another node, and the channel sends its pushes ahead.
+    forwarder: Option<Arc<dyn PushForwarder>>,
+    room: PhantomData<fn() -> R>,
+}
+
+/// The part of a membership that continues when a renewal repeats the channel's `join`.
+struct Seat {
     /// Keeps the member in the room, until it is dropped.
     stay: MembershipGuard,
     /// The handle through which the room reaches the client. If the room ends before the join has its reply, only this
     /// handle shows that the membership is over.
     recipient: Recipient,
-    room: PhantomData<fn() -> R>,
 }
 
 /// Makes the member leave its room when it is dropped.
@@ -181,21 +209,13 @@ impl MembershipGuard {
             recipient: recipient.clone(),
             line: CallLine::default(),
         };
-        let room = RemoteRoom { member: Arc::new(member), forwarder: None };
-        Self { id, room: RoomLocation::Elsewhere(Box::new(room)) }
+        Self { id, room: RoomLocation::Elsewhere(Arc::new(member)) }
     }
 }
 
 enum RoomLocation {
     Here(Arc<RoomSlot>),
-    Elsewhere(Box<RemoteRoom>),
-}
-
-/// A room on another node.
-struct RemoteRoom {
-    member: Arc<RemoteMember>,
-    /// Set if the channel sends its pushes ahead.
-    forwarder: Option<Arc<dyn PushForwarder>>,
+    Elsewhere(Arc<RemoteMember>),
 }
 
 impl<R: Room> Membership<R> {
@@ -218,24 +238,25 @@ impl<R: Room> Membership<R> {
     /// # Panics
     /// If `call` has to be [serialized](Room::In), and that fails.
     pub async fn call(&self, call: R::In) -> Outcome {
-        if self.recipient.has_ended() {
+        let Seat { stay, recipient } = &*self.seat;
+        if recipient.has_ended() {
             return ServerRefusal::Unavailable.into();
         }
-        match &self.stay.room {
+        match &stay.room {
             RoomLocation::Here(slot) => {
                 let (sender, mut answer) = oneshot::channel();
                 let call = slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
-                let request = RoomRequest::Call(CallOrigin::Member(self.stay.id), call, WaitingCaller::Here(sender));
-                let offered = slot.offer_from(Some(&self.recipient), request, Runner::start_here);
+                let request = RoomRequest::Call(CallOrigin::Member(stay.id), call, WaitingCaller::Here(sender));
+                let offered = slot.offer_from(Some(recipient), request, Runner::start_here);
                 let answer = match answered_here(offered, &mut answer) {
-                    None => Box::pin(wait_here(slot, offered, answer, &self.recipient)).await,
+                    None => Box::pin(wait_here(slot, offered, answer, recipient)).await,
                     answer => answer,
                 };
-                settle(answer, &slot.kind, &self.recipient)
+                settle(answer, &slot.kind, recipient)
             }
             RoomLocation::Elsewhere(remote) => {
-                let order = if remote.forwarder.is_some() { CallOrder::InLine } else { CallOrder::Alone };
-                remote.member.send::<R>(&call, order).await
+                let order = if self.forwarder.is_some() { CallOrder::InLine } else { CallOrder::Alone };
+                remote.send::<R>(&call, order).await
             }
         }
     }
@@ -243,9 +264,9 @@ impl<R: Room> Membership<R> {
     /// If the room is on another node, sends the pushes that wait for the channel of `cx` ahead, unless `filter`
     /// refuses them. The channel's `handle_in` must do nothing but ask the returned filter, and [call](Self::call).
     pub(crate) fn forward_pushes(&mut self, cx: &Context<impl Channel>, filter: CallFilter<R>) -> CallFilter<R> {
-        let RoomLocation::Elsewhere(remote) = &mut self.stay.room else { return filter };
-        let forwarder = Arc::new(CallForwarder::<R>::new(remote.member.clone(), filter));
-        hooks::add_forwarder(cx, Arc::downgrade(remote.forwarder.insert(forwarder.clone())));
+        let RoomLocation::Elsewhere(remote) = &self.seat.stay.room else { return filter };
+        let forwarder = Arc::new(CallForwarder::<R>::new(remote.clone(), filter));
+        hooks::add_forwarder(cx, Arc::downgrade(self.forwarder.insert(forwarder.clone())));
         Box::new(move |call| forwarder.allows(call))
     }
 }
@@ -320,13 +341,13 @@ impl Drop for MembershipGuard {
             RoomLocation::Here(slot) => {
                 slot.post(RoomRequest::Leave(self.id));
             }
-            RoomLocation::Elsewhere(remote) => remote.member.leave(),
+            RoomLocation::Elsewhere(remote) => remote.leave(),
         }
     }
 }
 
 impl<R> std::fmt::Debug for Membership<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Membership").field("member", &self.stay.id).finish_non_exhaustive()
+        f.debug_struct("Membership").field("member", &self.seat.stay.id).finish_non_exhaustive()
     }
 }

@@ -2,7 +2,6 @@
 //! timers, and from callbacks that ran as tasks.
 
 use std::sync::Weak;
-use std::time::SystemTime;
 
 use wingbeat_phoenix::RefBuf;
 
@@ -13,6 +12,7 @@ use super::info::Info;
 use super::question::Question;
 use super::task::TaskReport;
 use crate::refusal::Refusal;
+use crate::socket::Renewed;
 
 /// A command to the handler of a connection, for one of its channels.
 pub(crate) enum ChannelCommand {
@@ -43,5 +43,5 @@ pub(crate) enum ChannelCommand {
 /// The result of checking a socket's new credentials, and the ref of the `reauth` message that carried them.
 pub(crate) struct RenewalResult {
     pub(crate) message_ref: RefBuf,
-    pub(crate) expires_at: Result<Option<SystemTime>, Refusal>,
+    pub(crate) renewed: Result<Renewed, Refusal>,
 }

@@ -18,6 +18,7 @@ use super::alarm::{Alarm, ChannelAlarms};
 use super::expiry::{ChannelExpiry, ExpiryPlan};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
+use super::repeatable::RepeatableJoin;
 use super::task::is_dismissed;
 use crate::callback::stop_at_next_wait;
 use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
@@ -121,6 +122,8 @@ pub(crate) struct RareChannelState {
     pub(super) tracked: Vec<Tracked>,
     /// Identifies the client across reconnects, in a topic with history.
     author: Option<Author>,
+    /// Set if a renewal may replace the socket.
+    pub(super) repeatable: Option<Box<RepeatableJoin>>,
 }
 
 impl RareChannelState {
@@ -131,8 +134,11 @@ impl RareChannelState {
 }
 
 impl<C: Channel> Context<C> {
-    /// The connected client, as [`Socket::connect`] returned it.
+    /// The connected client, as [`Socket::connect`] returned it. A [renewal](Socket::reauth) may replace it.
     pub fn socket(&self) -> &C::Socket {
+        if let Some(repeatable) = self.repeatable() {
+            repeatable.note_socket_read();
+        }
         &self.client.socket
     }
 
@@ -184,7 +190,9 @@ impl<C: Channel> Context<C> {
 
     /// A handle to this join, with which other tasks can send it messages.
     pub fn handle(&self) -> ChannelHandle {
-        ChannelHandle { connection: self.client.connection.clone(), instance: self.instance, author: self.author() }
+        let connection = self.client.connection.clone();
+        let lineage = self.repeatable().map(RepeatableJoin::lineage);
+        ChannelHandle { connection, instance: self.instance, author: self.author(), lineage }
     }
 
     /// Calls [`Channel::handle_timeout`] once, when the time `after` has passed without an event from the client and
@@ -525,17 +533,31 @@ impl<C: Channel> Context<C> {
     /// The channel already has [`MountOptions::max_subscriptions`](crate::MountOptions::max_subscriptions), or the
     /// inbox of its worker is full.
     pub fn subscribe(&mut self, topic: impl Into<Topic>) -> Result<(), SubscribeError> {
+        let topic = topic.into();
+        if !self.repeatable_mut().is_some_and(|repeatable| repeatable.take_earlier_subscription(&topic)) {
+            self.add_subscription(topic.clone())?;
+        }
+        if let Some(repeatable) = self.repeatable_mut() {
+            repeatable.note_subscribed(topic);
+        }
+        Ok(())
+    }
+
+    fn add_subscription(&mut self, topic: Topic) -> Result<(), SubscribeError> {
         let me = self.member();
         let max = self.client.mounted.options.max_subscriptions;
         let pubsub = self.client.endpoint().handle.pubsub();
         let subscriptions = &mut self.rare.get_or_insert_default().subscriptions;
-        subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic.into(), max)
+        subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic, max)
     }
 
     /// Ends all subscriptions of this channel to `topic`. Earlier broadcasts may still arrive.
     pub fn unsubscribe(&mut self, topic: &str) {
         if let Some(subscriptions) = self.rare.as_mut().and_then(|rare| rare.subscriptions.as_mut()) {
             subscriptions.unsubscribe(topic);
+        }
+        if let Some(repeatable) = self.repeatable_mut() {
+            repeatable.note_unsubscribed(topic);
         }
     }
 

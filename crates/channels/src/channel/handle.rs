@@ -10,6 +10,7 @@ use wingbeat_transport::{ConnectionHandle, SendError, timeout};
 
 use super::command::ChannelCommand;
 use super::info::Info;
+use super::lineage::Lineage;
 use super::outcome::Reply;
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::serializers::encode;
@@ -39,6 +40,8 @@ pub struct ChannelHandle {
     pub(super) instance: u32,
     /// Identifies the client across reconnects, in a topic with history.
     pub(super) author: Option<Author>,
+    /// Set if a renewal of the socket may repeat the channel's `join`.
+    pub(super) lineage: Option<Arc<Lineage>>,
 }
 
 wingbeat_base::unwind_safe!(ChannelHandle);
@@ -54,7 +57,16 @@ impl ChannelHandle {
     /// # Errors
     /// The worker has stopped, or its inbox is full.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
-        post::info(&self.connection, ChannelCommand::HandleInfo(self.instance, Info::new(info)))
+        let mut info = Info::new(info);
+        if let Some(lineage) = &self.lineage {
+            let Some(routed) = lineage.route(self.member(), info)? else { return Ok(()) };
+            info = routed;
+        }
+        post::info(&self.connection, ChannelCommand::HandleInfo(self.instance, info))
+    }
+
+    fn member(&self) -> MemberId {
+        MemberId { connection: self.connection.id(), instance: self.instance }
     }
 
     /// Sends the channel a question and waits for the answer, for up to 5 s. `question` creates the value that arrives
@@ -110,8 +122,7 @@ impl ChannelHandle {
 
 impl From<&ChannelHandle> for SubscriberId {
     fn from(channel: &ChannelHandle) -> Self {
-        let member = MemberId { connection: channel.connection.id(), instance: channel.instance };
-        Self::channel(member, channel.author)
+        Self::channel(channel.member(), channel.author)
     }
 }
 

@@ -18,9 +18,12 @@ mod handle;
 mod info;
 pub(crate) mod joined;
 mod last_work;
+mod lineage;
 mod outcome;
 mod question;
 pub(crate) mod raw;
+mod repeat;
+mod repeatable;
 mod right;
 mod task;
 mod tracking;
@@ -152,6 +155,8 @@ pub trait Channel: Sized + Send + 'static {
     /// client is gone before the reply. In the second case, the channel still handles its queued messages, and runs
     /// `terminate`.
     ///
+    /// `join` also runs when a [renewal replaces the socket](Socket::reauth).
+    ///
     /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply or
     /// for a push, the client misses a change that happens between that read and the reply. There are two ways to avoid
     /// this:
@@ -237,8 +242,8 @@ pub trait Channel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
-    /// Runs after the client has [renewed its socket](Socket::reauth), and before its later pushes. If a renewal can
-    /// take rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
+    /// Runs after your own [`Socket::reauth`] has accepted a renewal, and before the client's later pushes. If a renewal
+    /// can take rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
     fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }

@@ -2,6 +2,7 @@
 //! panic in a callback is caught, and ends only that raw channel.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -22,6 +23,9 @@ use crate::socket::{Client, Socket, TypedClient};
 /// for work that waits, and send its result back through [`RawContext::handle`]. The client gets broadcasts to the
 /// topic as the client of a channel does. If a callback panics, the raw channel ends with `phx_error`. The answer to an
 /// open [question](ChannelHandle::ask) goes to the task that has asked, and not to the raw channel.
+///
+/// If a [renewal replaces the socket](Socket::reauth), a raw channel that has called [`RawContext::socket`] ends with
+/// `phx_error`, and its client rejoins.
 pub trait RawChannel: Sized + Send + 'static {
     /// The socket whose clients join.
     type Socket: Socket;
@@ -48,8 +52,7 @@ pub trait RawChannel: Sized + Send + 'static {
 /// The context of a [`RawChannel`]: its socket and topic, and the method to send to the client.
 pub struct RawContext<'a, S: Socket> {
     client: &'a TypedClient<S>,
-    topic: &'a Topic,
-    instance: u32,
+    join: &'a RawJoin,
     send: SendFrame<'a>,
 }
 
@@ -59,6 +62,7 @@ pub(crate) type SendFrame<'a> = &'a mut dyn FnMut(&Outgoing<'_>);
 impl<'a, S: Socket> RawContext<'a, S> {
     /// The connected client, as [`Socket::connect`] returned it.
     pub fn socket(&self) -> &'a S {
+        self.join.has_read_socket.set(true);
         &self.client.socket
     }
 
@@ -69,12 +73,17 @@ impl<'a, S: Socket> RawContext<'a, S> {
 
     /// The topic joined.
     pub fn topic(&self) -> &'a Topic {
-        self.topic
+        &self.join.topic
     }
 
     /// A handle to this raw channel, with which other tasks can send it messages.
     pub fn handle(&self) -> ChannelHandle {
-        ChannelHandle { connection: self.client.connection.clone(), instance: self.instance, author: None }
+        ChannelHandle {
+            connection: self.client.connection.clone(),
+            instance: self.join.instance,
+            author: None,
+            lineage: None,
+        }
     }
 
     /// Sends a message, encoded by the client's serializer.
@@ -92,6 +101,9 @@ pub(crate) trait AnyRawChannel: Send {
     ) -> Result<ControlFlow<()>, RawChannelPanic>;
     fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, RawChannelPanic>;
     fn handle_end(self: Box<Self>, reason: Reason, send: SendFrame<'_>);
+    /// Gives the channel `client`, whose socket replaces the old one. Returns `false` if the channel has read the old
+    /// socket, and so may have a permission from it.
+    fn replace_socket(&mut self, client: &dyn Any) -> bool;
 }
 
 /// A callback panicked.
@@ -101,6 +113,7 @@ pub(crate) struct RawChannelPanic;
 pub(crate) struct RawJoin {
     pub(crate) topic: Topic,
     pub(crate) instance: u32,
+    pub(crate) has_read_socket: Cell<bool>,
 }
 
 /// Runs `R::join`. Returns the raw channel, or `None` if `join` has refused the client.
@@ -117,7 +130,7 @@ pub(crate) fn join_raw<R: RawChannel>(
 
 impl RawJoin {
     fn context<'a, S: Socket>(&'a self, client: &'a TypedClient<S>, send: SendFrame<'a>) -> RawContext<'a, S> {
-        RawContext { client, topic: &self.topic, instance: self.instance, send }
+        RawContext { client, join: self, send }
     }
 }
 
@@ -145,6 +158,11 @@ impl<R: RawChannel> AnyRawChannel for JoinedRawChannel<R> {
         // A panic in `handle_end` changes nothing, because the channel ends in any case.
         let _ = guard(&self.client, || self.channel.handle_end(reason, &mut self.join.context(&self.client, send)));
         discard(self);
+    }
+
+    fn replace_socket(&mut self, client: &dyn Any) -> bool {
+        discard(std::mem::replace(&mut self.client, TypedClient::of(client)));
+        !self.join.has_read_socket.get()
     }
 }
 

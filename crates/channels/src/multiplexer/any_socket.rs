@@ -3,16 +3,15 @@
 use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use wingbeat_phoenix::{PayloadRef, Topic};
 
 use super::slots::TopicSlots;
 use crate::refusal::Refusal;
-use crate::socket::{KeptRequest, Renewal, Socket, TypedClient, WeakClient};
+use crate::socket::{KeptRequest, Renewal, Renewed, Socket, TypedClient, WeakClient};
 
-/// A future that checks a client's new credentials, and returns the socket's new expiry time.
-type CredentialCheck = Pin<Box<dyn Future<Output = Result<Option<SystemTime>, Refusal>> + Send>>;
+/// A future that checks a client's new credentials.
+type CredentialCheck = Pin<Box<dyn Future<Output = Result<Renewed, Refusal>> + Send>>;
 
 /// The application's socket of one client, with its type erased. A join gets the concrete type back with
 /// [`TypedClient::of`].

@@ -46,7 +46,11 @@ impl OpenSocket<'_> {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
             Notification::Alarm(alarm) => matches!(alarm, FiredAlarm::Expiry(_)),
-            Notification::Info(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => false,
+            Notification::Info(_)
+            | Notification::Broadcast(_)
+            | Notification::End(_)
+            | Notification::Renewal
+            | Notification::NewSocket(_) => false,
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
@@ -58,6 +62,13 @@ impl OpenSocket<'_> {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
                     Notification::Renewal => actor.handle_socket_renewal(),
+                    Notification::NewSocket(old_expiry) => match actor.replace_socket(self.socket, old_expiry) {
+                        Ok(activation) => activation,
+                        Err(actor) => {
+                            self.slots[index].stage = SlotStage::Idle(join, actor);
+                            return;
+                        }
+                    },
                     Notification::Broadcast(intercepted) => actor.handle_out(intercepted),
                     Notification::End(reason) if reason.is_graceful() => {
                         return self.close(index, &join, actor, reason, cx);
@@ -80,6 +91,7 @@ impl OpenSocket<'_> {
             }
             SlotStage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
+                Notification::NewSocket(_) => self.renew_raw(index, join, raw, cx),
                 // Raw channels ignore these notifications: they set no alarms, intercept no broadcasts, enter no rooms,
                 // and have no callback for renewals.
                 Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => {
@@ -210,6 +222,11 @@ impl OpenSocket<'_> {
         let (actor, outcome) = match done {
             CallbackEnd::Handled(actor, outcome) => (actor, outcome),
             CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
+            CallbackEnd::NotRenewed => {
+                self.unsubscribe(index, &join, &Reason::Expired, cx);
+                self.block_replies_if_dismissed(join.instance, &Reason::Expired, cx);
+                return self.remove_with_error(index, &join.join_ref, Reason::Expired.error(), cx);
+            }
             // The channel has not come back, for example because its task was dropped, so `terminate` cannot be called.
             _ => {
                 self.unsubscribe(index, &join, &Reason::Crashed, cx);

@@ -23,7 +23,7 @@ use crate::channel::{
 };
 use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::{KeptRequest, MountState, story};
+use crate::socket::{KeptRequest, MountState, Renewed, story};
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
@@ -45,6 +45,15 @@ pub(super) struct Expiry {
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
+    /// Set from the end of a renewal until the `Multiplexer`, which owns the socket, has replaced it.
+    replacement: Option<Box<Replacement>>,
+}
+
+/// The socket that replaces the client's socket.
+pub(super) struct Replacement {
+    /// The application's socket, with its type erased.
+    pub(super) socket: Info,
+    pub(super) old_deadline: ExpiryTime,
 }
 
 /// The alarm of a socket needs no data: its connection has only one.
@@ -60,7 +69,7 @@ impl Expiry {
     pub(super) fn new(expires_at: SystemTime, request: KeptRequest, cx: &mut transport::Context<'_>) -> Self {
         let deadline = deadline_of(Some(expires_at));
         let alarm = next_alarm(deadline, cx);
-        Self { deadline, alarm, request, renewals: Bucket::default(), check: None }
+        Self { deadline, alarm, request, renewals: Bucket::default(), check: None, replacement: None }
     }
 
     fn renew(&mut self, expires_at: Option<SystemTime>, cx: &mut transport::Context<'_>) {
@@ -167,8 +176,8 @@ impl OpenSocket<'_> {
         // The reason of a refusal may quote the credentials, so the log needs them to mask it.
         let for_story = story::is_enabled().then(|| (self.socket.downgrade(), message.payload.to_payload()));
         let task = tokio::spawn(async move {
-            let checked = RenewalResult { message_ref, expires_at: check.await };
-            if let Err(refusal) = &checked.expires_at
+            let checked = RenewalResult { message_ref, renewed: check.await };
+            if let Err(refusal) = &checked.renewed
                 && let Some((client, sent)) = for_story
             {
                 client.visit(|client| story::refused_renewal(client, None, refusal, &sent));
@@ -183,17 +192,18 @@ impl OpenSocket<'_> {
     pub(super) fn finish_reauth(&mut self, checked: RenewalResult, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
         expiry.check = None;
-        let (status, payload) = match checked.expires_at {
-            Ok(expires_at) => {
+        let (status, payload) = match checked.renewed {
+            Ok(Renewed { expires_at, socket }) => {
+                let old_deadline = expiry.deadline;
+                expiry.replacement = socket.map(|socket| Box::new(Replacement { socket, old_deadline }));
                 expiry.renew(expires_at, cx);
                 story::renewed(self.client);
                 let mut response = expiry.remaining();
                 if self.client.mounted.options.renews_channels {
                     response["renews_channels"] = true.into();
                 }
-                let instances: Vec<u32> = self.slots.iter().filter_map(TopicSlot::instance).collect();
-                for instance in instances {
-                    self.notify(instance, Notification::Renewal, cx);
+                if expiry.replacement.is_none() {
+                    self.notify_all(|_| Notification::Renewal, cx);
                 }
                 ("ok", Payload::json(&response).ok())
             }
@@ -205,6 +215,32 @@ impl OpenSocket<'_> {
         let message_ref = checked.message_ref.as_ref();
         let topic = &Name::from(events::PHOENIX);
         self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
+    }
+
+    /// Whether a renewal may replace the socket, so that channels must be able to repeat their `join`. The standalone
+    /// server, which renews channels, is known to implement `reauth`.
+    pub(super) fn may_replace_socket(&self) -> bool {
+        let is_renewable = self.expiry().is_some() && self.client.id.is_some() && !self.client.is_sse();
+        is_renewable && !self.client.mounted.options.renews_channels
+    }
+
+    #[inline]
+    pub(super) fn take_replacement(&mut self) -> Option<Box<Replacement>> {
+        self.rare.as_mut()?.expiry.as_mut()?.replacement.take()
+    }
+
+    /// Passes a socket that has just replaced the old one to all channels, which must pass `join` again with it.
+    pub(super) fn handle_new_socket(&mut self, old_deadline: ExpiryTime, cx: &mut transport::Context<'_>) {
+        let connection = &self.client.connection;
+        let old_expiry = |instance| ChannelExpiry::start(connection, instance, ExpiryPlan::End(old_deadline));
+        self.notify_all(|instance| Notification::NewSocket(old_expiry(instance)), cx);
+    }
+
+    fn notify_all(&mut self, notification: impl Fn(u32) -> Notification, cx: &mut transport::Context<'_>) {
+        let instances: Vec<u32> = self.slots.iter().filter_map(TopicSlot::instance).collect();
+        for instance in instances {
+            self.notify(instance, notification(instance), cx);
+        }
     }
 
     /// Logs a refused renewal. The line explains why a connection closes at its expiry. So it has at least the level

@@ -27,7 +27,7 @@ impl OpenSocket<'_> {
     ) {
         let instance = self.new_instance();
         let interest = self.add_interest(&topic);
-        let request = RawJoin { topic: topic.clone(), instance };
+        let request = RawJoin { topic: topic.clone(), instance, has_read_socket: false.into() };
         match join(self.socket, request, message, &mut |outgoing| self.send(outgoing, cx)) {
             Ok(Some(raw)) => {
                 let id = MemberId { connection: self.client.connection.id(), instance };
@@ -94,6 +94,24 @@ impl OpenSocket<'_> {
                 self.slots.remove(index);
             }
         }
+    }
+
+    /// Gives a raw channel the renewed socket. Its `join` cannot be repeated unnoticed, because it sends its own reply. So
+    /// if the channel depends on the old socket, the client has to rejoin.
+    pub(super) fn renew_raw(
+        &mut self,
+        index: usize,
+        join: ActiveJoin,
+        mut raw: Box<dyn AnyRawChannel>,
+        cx: &mut transport::Context<'_>,
+    ) {
+        if raw.replace_socket(self.socket) {
+            self.slots[index].stage = SlotStage::Raw(join, raw);
+            return;
+        }
+        self.unsubscribe(index, &join, &Reason::Expired, cx);
+        raw.handle_end(Reason::Expired, &mut |outgoing| self.send(outgoing, cx));
+        self.remove_with_error(index, &join.join_ref, Reason::Expired.error(), cx);
     }
 
     pub(super) fn kick_raw(

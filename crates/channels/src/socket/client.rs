@@ -38,6 +38,20 @@ impl<S: Socket> TypedClient<S> {
         Self { socket, client }
     }
 
+    /// The same client with a renewed socket. Each channel keeps the old value until its running callback has ended.
+    pub(crate) fn with_socket(&self, socket: S) -> Self {
+        let client = Client {
+            id: self.id.clone(),
+            logged_out: self.logged_out.load(Ordering::Relaxed).into(),
+            checked: self.checked.clone(),
+            heartbeat_ms: self.heartbeat_ms.load(Ordering::Relaxed).into(),
+            connection: self.connection.clone(),
+            mounted: self.mounted.clone(),
+            ..self.client
+        };
+        Self { socket, client }
+    }
+
     /// Restores the type of `client`, which routes get with its type erased.
     pub(crate) fn of(client: &dyn Any) -> Arc<Self> {
         client.downcast_ref().cloned().expect("a route gets only the clients of its socket")

@@ -20,7 +20,7 @@ pub use drainer::{DrainOptions, Drainer};
 pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::{ErrorHandler, MountOptions};
-pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
+pub(crate) use renewal::{KeptRequest, Renewal, Renewed, expiry_of};
 pub(crate) use routes::{JoinChannel, JoinFunction, JoinRaw, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
@@ -102,19 +102,26 @@ pub trait Socket: Sized + Send + Sync + 'static {
         None
     }
 
-    /// Accepts or refuses the renewal of this socket. `renewed` is the result of `connect` for the client's new
-    /// credentials, and has the same [`id`](Self::id). After `Ok`, this socket stays until `renewed`
-    /// [expires](Self::expires_at). Default: accepts.
+    /// Accepts or rejects the renewal of this socket. `renewed` is the result of `connect` for the client's new
+    /// credentials, and has the same [`id`](Self::id).
     ///
-    /// **Channels keep seeing `self`**, with the roles of its first token. If roles can change, or several users share
-    /// an id, compare them here and refuse: the socket then ends at its old expiry, and the client reconnects. Or keep
-    /// the roles behind a lock, replace them here, and check them in
-    /// [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
+    /// By default, `renewed` replaces this socket, and each channel that has called
+    /// [`Context::socket`](crate::Context::socket) must pass [`join`](crate::Channel::join) again:
+    ///
+    /// - The old channel terminates with [`Reason::Duplicate`](crate::Reason::Duplicate), and the channel that `join`
+    ///   returns takes its place. The client stays in the topic, and keeps its presence and its place in a room.
+    /// - The reply of `join` is dropped, and so is what both callbacks push or broadcast through their context.
+    /// - If `join` fails, the client gets `phx_error` with the reason `token_expired`, and rejoins.
+    ///
+    /// Implement this method to keep the state of your channels instead. After `Ok`, `self` then stays until `renewed`
+    /// [expires](Self::expires_at), and no `join` runs. So compare the roles here, and reject a change: the socket ends
+    /// at its old expiry, and the client reconnects. Or keep the roles behind a lock, replace them here, and check them
+    /// in [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
     ///
     /// # Errors
     /// The client gets the refusal as the reply `error`.
     fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
-        let _ = renewed;
+        renewal::replace_with(renewed);
         Ok(())
     }
 

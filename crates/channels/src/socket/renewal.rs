@@ -3,7 +3,7 @@
 //! connection, and could otherwise renew it for ever.
 
 use std::any::type_name;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use wingbeat_transport::{PathParams, timeout};
 
 use super::{ConnectInfo, LoginTime, MountState, Socket, TypedClient};
 use crate::callback::catch;
+use crate::channel::Info;
 use crate::params::Params;
 use crate::refusal::Refusal;
 use crate::token::TokenError;
@@ -48,6 +49,16 @@ thread_local! {
     /// The URI and the path variables of the last client that connected on this thread. Most clients have the same
     /// ones, and so can share one copy.
     static LAST_TARGET: RefCell<Arc<ConnectTarget>> = RefCell::default();
+    /// The new socket, on its way from the default `Socket::reauth` back to its caller. The method takes the socket by
+    /// value, and nothing else shows whether the application has implemented it.
+    static REPLACEMENT: Cell<Option<Info>> = const { Cell::new(None) };
+}
+
+/// An accepted renewal.
+pub(crate) struct Renewed {
+    pub(crate) expires_at: Option<SystemTime>,
+    /// The socket that replaces the old one, with its type erased. `None` if the application's `reauth` has taken it.
+    pub(crate) socket: Option<Info>,
 }
 
 /// The payload of a `reauth` (protocol.md). The fields are named so that the log and the inspector mask their values as
@@ -117,17 +128,17 @@ impl<S: Socket> Renewal<S> {
         Ok(Self { params, info })
     }
 
-    /// Checks the new credentials with `connect` and `Socket::reauth`, and returns the new expiry of `client`.
-    pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Option<SystemTime>, Refusal> {
+    /// Checks the new credentials with `connect` and `Socket::reauth`.
+    pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Renewed, Refusal> {
         let checked = pin!(Some(async {
             let renewed = S::connect(&self.params, &self.info).await?;
             let expires_at = expiry_of(&renewed)?;
             check_same_user(client.id.as_deref(), renewed.id().as_deref())?;
-            client.socket.reauth(renewed)?;
-            Ok::<_, Refusal>(expires_at)
+            let socket = call_reauth(&client.socket, renewed)?;
+            Ok::<_, Refusal>(Renewed { expires_at, socket })
         }));
         match timeout(TIME_LIMIT, catch(checked)).instrument(client.span()).await {
-            Ok(Some(Ok(expires_at))) => Ok(expires_at),
+            Ok(Some(Ok(renewed))) => Ok(renewed),
             Ok(Some(Err(refusal))) => {
                 let _client = client.name_in_log();
                 refusal.log("reauth", type_name::<S>(), None);
@@ -136,6 +147,25 @@ impl<S: Socket> Renewal<S> {
             Ok(None) => Err(Refusal::reason("reauth crashed")),
             Err(_) => Err(Refusal::reason("reauth timeout")),
         }
+    }
+}
+
+/// The default of `Socket::reauth`.
+pub(super) fn replace_with<S: Socket>(renewed: S) {
+    REPLACEMENT.set(Some(Info::new(renewed)));
+}
+
+/// Calls `Socket::reauth`. Returns `renewed` if the socket does not implement that method.
+fn call_reauth<S: Socket>(socket: &S, renewed: S) -> Result<Option<Info>, Refusal> {
+    // A call from elsewhere, such as a unit test of the application, may have left a socket behind.
+    REPLACEMENT.set(None);
+    let accepted = socket.reauth(renewed);
+    let replacement = REPLACEMENT.take();
+    accepted?;
+    match replacement {
+        // `reauth` has passed the call on to the default of a socket that it wraps, so nobody has applied the new rights.
+        Some(inner) if !inner.is::<S>() => Err(Refusal::reason("reauth is not supported")),
+        replacement => Ok(replacement),
     }
 }
 
