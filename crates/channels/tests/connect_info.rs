@@ -346,6 +346,20 @@ fn refusals_can_be_sent_to_browsers_as_close_codes() {
 }
 
 #[test]
+fn by_default_a_client_that_asks_learns_of_its_rejection_but_not_the_reason() {
+    let (_running, address) = serve(MountOptions::new());
+    for why in ["unauthorized", "forbidden", "plain"] {
+        for (query, headers) in [("&_wingbeat_refusal=1", ""), ("", "sec-websocket-protocol: wingbeat.refusal\r\n")] {
+            let (mut client, _) = Client::connect_with(address, &format!("{TARGET}&refuse={why}{query}"), headers);
+            let frame = client.recv_close();
+            assert_eq!((u16::from(frame.code()), frame.reason()), (3003, ""), "{why}");
+        }
+    }
+    assert!(refused(address, "forbidden").starts_with("http/1.1 403"));
+    assert!(refused(address, "rate&_wingbeat_refusal=1").starts_with("http/1.1 429"));
+}
+
+#[test]
 fn a_mount_can_disable_websockets() {
     let (_running, address) = serve(MountOptions::new().with_websocket(false));
     assert_eq!(status(address, TARGET, ""), 404);

@@ -34,7 +34,7 @@ impl Client {
             .with_auth_token(true)
             .with_longpoll(LongPollOptions::new())
             .with_sse()
-            .with_refusals_on_request()
+            .with_public_reasons()
             .with_channel_renewals()
             // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
             // reply and does not end the connection.

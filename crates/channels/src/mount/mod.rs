@@ -322,11 +322,11 @@ impl MountState {
         if self.options.tells_refusals {
             return accept(head, subprotocol, Box::new(RefusalHandler::new(refusal)), self.socket_options.clone());
         }
-        if self.options.tells_refusals_on_request && refusal.status() == StatusCode::FORBIDDEN {
+        if matches!(refusal.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
             let offered = offers(&head.headers).find(|offered| *offered == refused::SUBPROTOCOL);
             let mut pairs = head.uri.query().unwrap_or_default().split('&');
             if offered.is_some() || pairs.any(|pair| pair == refused::QUERY_PAIR) {
-                let handler = Box::new(RefusalHandler::on_request(refusal));
+                let handler = Box::new(RefusalHandler::on_request(refusal, self.options.has_public_reasons));
                 return accept(head, offered.or(subprotocol), handler, self.socket_options.clone());
             }
         }

@@ -6,7 +6,7 @@ use wingbeat_websocket::CloseCode;
 
 use crate::refusal::{Refusal, to_millis};
 
-/// The subprotocol with which a client asks for a Close frame in place of the status 403. The server selects it only for
+/// The subprotocol with which a client asks for a Close frame in place of a 401 or 403. The server selects it only for
 /// a refusal, so the client knows at once that the connection is of no use.
 pub(super) const SUBPROTOCOL: &str = "wingbeat.refusal";
 
@@ -39,9 +39,10 @@ impl RefusalHandler {
     }
 
     /// For a client that has asked. The code is not 4403, at which pages show their login: the client first tries a
-    /// fresh token.
-    pub(super) fn on_request(refusal: &Refusal) -> Self {
-        Self { code: CloseCode::new(FORBIDDEN).unwrap_or(CloseCode::POLICY), ..Self::new(refusal) }
+    /// fresh token. Anybody can ask, so the client gets the reason only if it `is_public`.
+    pub(super) fn on_request(refusal: &Refusal, is_public: bool) -> Self {
+        let reason = if is_public { Self::new(refusal).reason } else { String::new() };
+        Self { code: CloseCode::new(FORBIDDEN).unwrap_or(CloseCode::POLICY), reason }
     }
 }
 

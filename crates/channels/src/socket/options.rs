@@ -153,7 +153,8 @@ pub struct MountOptions {
     pub error_handler: Option<ErrorHandler>,
     /// Whether the server accepts a refused connection, and closes it at once with the reason. The close code is 4000
     /// plus the [status](Refusal::status), such as 4403. A page in a browser can read the reason of a Close, but
-    /// neither the status nor the body of a failed upgrade. Default: no.
+    /// neither the status nor the body of a failed upgrade. Default: no. A client that asks, as Wingbeat's clients do,
+    /// then learns of a 401 or 403 from the close code 3003, without a reason.
     pub tells_refusals: bool,
     /// The level at which connecting and refused clients are logged. Default: info. `None`: not at all.
     /// A refused renewal is logged at info, unless this level is more severe or `None`.
@@ -164,8 +165,8 @@ pub struct MountOptions {
     pub drainer: Drainer,
     /// Whether the mount serves server-sent events, see [`with_sse`](Self::with_sse). Default: no.
     pub(crate) sse: bool,
-    /// Whether a client can ask to get the status 403 as a Close frame. Default: no.
-    pub(crate) tells_refusals_on_request: bool,
+    /// Whether a client that asks to get a rejection as a Close frame also gets the reason. Default: no.
+    pub(crate) has_public_reasons: bool,
     /// Whether every channel takes a `reauth` that the server has not asked for. Default: no.
     pub(crate) renews_channels: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
@@ -202,7 +203,7 @@ impl Default for MountOptions {
             longpoll: None,
             error_handler: None,
             tells_refusals: false,
-            tells_refusals_on_request: false,
+            has_public_reasons: false,
             renews_channels: false,
             log: Some(Level::INFO),
             transport_log: None,
@@ -417,12 +418,12 @@ impl MountOptions {
         Self { tells_refusals, ..self }
     }
 
-    /// Lets a client ask to get the status 403 as a Close frame. This is a hook for the standalone server, whose reasons
-    /// are public.
+    /// Gives the reason to a client that asks to get a rejection as a Close frame. This is a hook for the standalone
+    /// server, whose reasons are public.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_refusals_on_request(self) -> Self {
-        Self { tells_refusals_on_request: true, ..self }
+    pub fn with_public_reasons(self) -> Self {
+        Self { has_public_reasons: true, ..self }
     }
 
     /// Tells clients that they may send `reauth` on every channel. This is a hook for the standalone server. Other
