@@ -66,6 +66,25 @@ fn ws_p6_sec6_a_half_open_peer_is_found() {
     peer.expect_fin();
 }
 
+/// 2^32 ticks of 20 ms are 994 days. The peer connects shortly before that, right at it, or long after it.
+#[test]
+fn a_silent_peer_is_found_on_time_after_years_of_uptime() {
+    let limit = Duration::from_millis(20 << 32);
+    for uptime in [limit - 2 * MS_100, limit, 2 * limit - 2 * MS_100] {
+        let keep_alive = KeepAlive::new(MS_100, 2 * MS_100);
+        let (server, events, clock) = paused_server(options().with_keep_alive(keep_alive), silent);
+        clock.jump(uptime);
+        let mut peer = server.open("/").rude();
+        events.opened();
+        clock.advance(3 * MS_100);
+        assert!(events.rest().is_empty(), "the timeout of the Ping is not over");
+        clock.advance(2 * PRECISION);
+        assert_eq!(events.closed().cause, Cause::Idle);
+        ping(&mut peer);
+        peer.expect_close(1001);
+    }
+}
+
 #[test]
 fn ws_p6_a_busy_peer_is_never_cut_although_it_answers_no_ping() {
     let keep_alive = KeepAlive::new(MS_100, 12 * MS_100).with_when_busy(true);

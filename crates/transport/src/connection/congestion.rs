@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use crate::connection::ConnectionMut;
+use crate::connection::deadlines::PackedTick;
 use crate::connection::pending_line::ClientEvent;
 use crate::connection::turn_state::DeferredEvent;
 use crate::output::policy::DroppedMessages;
@@ -66,11 +67,11 @@ impl ConnectionMut<'_> {
         let Some(rare) = &mut connection.rare else { return false };
         if rare.missed.is_empty()
             || connection.output.undroppable_bytes() > drained_bytes
-            || deadlines.now < rare.report_drops_at
+            || deadlines.now < rare.report_drops_at.get()
         {
             return false;
         }
-        rare.report_drops_at = deadlines.after(DROP_REPORT_INTERVAL);
+        rare.report_drops_at = PackedTick::new(deadlines.after(DROP_REPORT_INTERVAL));
         true
     }
 

@@ -17,10 +17,35 @@ pub(crate) const TICK: Duration = Duration::from_millis(TICK_MS);
 pub(crate) const TICKS_PER_SECOND: u64 = 1000 / TICK_MS;
 
 /// A point in time, counted in ticks from the worker's start.
-pub(crate) type Tick = u32;
+pub(crate) type Tick = u64;
 
-/// No deadline.
-pub(crate) const NEVER: Tick = Tick::MAX;
+/// No deadline. This is the largest [`PackedTick`], almost 700 years after the start.
+pub(crate) const NEVER: Tick = (1 << 40) - 1;
+
+/// A [`Tick`] in five bytes without alignment, for the fields of a connection. A plain `Tick` would make every idle
+/// connection larger, and four bytes would last only 994 days.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct PackedTick([u8; 5]);
+
+impl PackedTick {
+    #[inline]
+    pub(crate) fn new(tick: Tick) -> Self {
+        let [bytes @ .., _, _, _] = tick.min(NEVER).to_le_bytes();
+        Self(bytes)
+    }
+
+    #[inline]
+    pub(crate) fn get(self) -> Tick {
+        let [a, b, c, d, e] = self.0;
+        Tick::from_le_bytes([a, b, c, d, e, 0, 0, 0])
+    }
+}
+
+impl std::fmt::Debug for PackedTick {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.get().fmt(f)
+    }
+}
 
 /// When the worker has to check each connection, by its index in the slab.
 pub(crate) struct DeadlineQueue {
@@ -52,7 +77,7 @@ impl DeadlineQueue {
     /// The tick that contains `now`.
     pub(crate) fn tick(&self, now: Instant) -> Tick {
         let ticks = now.saturating_duration_since(self.start).as_millis() as u64 / TICK_MS;
-        Tick::try_from(ticks).unwrap_or(NEVER).min(NEVER - 1)
+        ticks.min(NEVER - 1)
     }
 
     /// The first tick at which `time` has certainly passed.
@@ -74,7 +99,7 @@ impl DeadlineQueue {
 
     /// When `tick` begins.
     pub(crate) fn instant(&self, tick: Tick) -> Instant {
-        self.start + Duration::from_millis(u64::from(tick) * TICK_MS)
+        self.start + duration(tick)
     }
 
     /// When the next entry is due.
@@ -97,7 +122,12 @@ pub(crate) fn after(now: Tick, time: Duration) -> Tick {
 /// The number of ticks to wait so that at least `time` passes, even if the wait begins at the end of a tick.
 pub(crate) fn ticks(time: Duration) -> Tick {
     let ticks = (time.as_millis() as u64).div_ceil(TICK_MS) + 1;
-    Tick::try_from(ticks).map_or(NEVER - 1, |ticks| ticks.min(NEVER - 1))
+    ticks.min(NEVER - 1)
+}
+
+/// The time that this number of ticks takes.
+pub(crate) fn duration(ticks: Tick) -> Duration {
+    Duration::from_millis(ticks.saturating_mul(TICK_MS))
 }
 
 #[cfg(test)]
@@ -112,7 +142,7 @@ mod tests {
         deadlines.insert(later, 7);
         deadlines.insert(soon, 3);
         deadlines.insert(soon, 4);
-        assert_eq!(deadlines.next(), Some(start + Duration::from_millis(u64::from(soon) * TICK_MS)));
+        assert_eq!(deadlines.next(), Some(start + duration(soon)));
         let mut due_after = |time| {
             deadlines.now = deadlines.tick(start + time);
             deadlines.take_due()
@@ -121,6 +151,14 @@ mod tests {
         assert_eq!(due_after(Duration::from_millis(120)), Some((soon, vec![3, 4])));
         assert_eq!(due_after(Duration::from_millis(120)), None);
         assert_eq!(due_after(Duration::from_secs(61)), Some((later, vec![7])));
+    }
+
+    #[test]
+    fn a_packed_tick_keeps_its_value_up_to_never() {
+        for tick in [0, 1, u32::MAX.into(), 1 << 32, NEVER - 1, NEVER] {
+            assert_eq!(PackedTick::new(tick).get(), tick);
+        }
+        assert_eq!(PackedTick::new(NEVER + 1).get(), NEVER);
     }
 
     #[test]

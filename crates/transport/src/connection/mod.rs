@@ -34,7 +34,7 @@ use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{self as websocket, Role};
 
 use crate::closed::EndLimit;
-use crate::connection::deadlines::{NEVER, Tick};
+use crate::connection::deadlines::{NEVER, PackedTick};
 use crate::connection::deflate_pools::PoolId;
 use crate::connection::life::{Life, OpeningStep, Phase};
 use crate::connection::pending_line::ClientEvent;
@@ -83,10 +83,10 @@ pub(crate) struct Connection {
     /// congestion ends.
     pub(crate) congested: bool,
     pub(crate) life: Life,
-    /// When the deadline queue checks this connection next.
-    scheduled: Tick,
     /// How much the stream has accepted since the last input, up to 64 KiB.
     written_since_input: u16,
+    /// When the deadline queue checks this connection next.
+    scheduled: PackedTick,
     /// A loop has asked for the message that is arriving, so the server reads it even if the input budget is short.
     pub(crate) is_asked_for: bool,
     /// The socket may have something to read.
@@ -200,7 +200,7 @@ impl Connection {
             rare: None,
             generation,
             life: Life::new(),
-            scheduled: NEVER,
+            scheduled: PackedTick::new(NEVER),
             written_since_input: 0,
             is_asked_for: false,
             listener: 0,

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use crate::budget::{ArrivingMessage, InputCharge, MessageState};
-use crate::connection::deadlines::Tick;
+use crate::connection::deadlines::PackedTick;
 use crate::connection::fragments::UnfinishedMessage;
 use crate::connection::{Connection, SpaceNotifier};
 use crate::observer::RequestHead;
@@ -20,14 +20,14 @@ pub(crate) struct RareConnectionState {
     /// The reservation for the message that is arriving. `input` is `Some` as long as this is.
     pub(crate) arrival: Option<Box<ArrivingMessage>>,
     /// When the worker next checks the wait or the pace of `arrival`.
-    pub(crate) check_at: Tick,
+    pub(crate) check_at: PackedTick,
     /// The number of dropped messages.
     pub(crate) dropped: u64,
     /// For each message group (see `Shedding`): its number, and how many of its messages were dropped since the handler
     /// last fetched this count with `take_missed`.
     pub(crate) missed: Vec<(u32, u64)>,
     /// The earliest time to notify the handler of dropped messages again while the connection stays congested.
-    pub(crate) report_drops_at: Tick,
+    pub(crate) report_drops_at: PackedTick,
     /// The negotiated subprotocol, if there is one.
     pub(crate) subprotocol: Option<Box<str>>,
     /// The message that is being sent in fragments, while there is one.

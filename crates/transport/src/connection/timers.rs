@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::connection::deadlines::{NEVER, Tick};
+use crate::connection::deadlines::{NEVER, PackedTick, Tick};
 use crate::connection::life::{EndAction, PeerProgress, Queues, StalledOutput, Timer};
 use crate::connection::pending_line::ClientEvent;
 use crate::connection::{Connection, ConnectionMut};
@@ -13,7 +13,7 @@ pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 impl Connection {
     /// Whether the entry for `tick` in the deadline queue is still this connection's next check.
     pub(crate) fn is_scheduled_for(&self, tick: Tick) -> bool {
-        self.scheduled == tick
+        self.scheduled.get() == tick
     }
 
     pub(super) fn queues(&self) -> Queues {
@@ -43,8 +43,8 @@ impl Connection {
 impl ConnectionMut<'_> {
     /// Makes the worker check the connection at `at` or earlier.
     pub(super) fn schedule(&mut self, at: Tick) {
-        if at < self.connection.scheduled {
-            self.connection.scheduled = at;
+        if at < self.connection.scheduled.get() {
+            self.connection.scheduled = PackedTick::new(at);
             self.turn.deadlines.insert(at, self.index);
         }
     }
@@ -56,7 +56,7 @@ impl ConnectionMut<'_> {
             at => at.min(self.turn.deadlines.after(PROBE_INTERVAL)),
         };
         let arrival_check_at = match &self.rare {
-            Some(rare) if rare.arrival.is_some() && self.life.is_open() => rare.check_at,
+            Some(rare) if rare.arrival.is_some() && self.life.is_open() => rare.check_at.get(),
             _ => NEVER,
         };
         let next = self.life.next_timer().min(probe_at).min(arrival_check_at);
@@ -91,7 +91,7 @@ impl ConnectionMut<'_> {
 
     /// Call this after `check`. Plans the next check.
     pub(crate) fn end_check(&mut self) {
-        self.connection.scheduled = NEVER;
+        self.connection.scheduled = PackedTick::new(NEVER);
         self.schedule_timers();
     }
 

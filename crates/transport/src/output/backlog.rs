@@ -26,9 +26,9 @@ pub(super) struct Backlog {
     pub(super) is_budget_short: bool,
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
     /// refused output.
-    pub(super) progressed_at: Option<u32>,
+    pub(super) progressed_at: Option<u64>,
     /// The tick in which the socket first refused output.
-    pub(super) blocked_at: Option<u32>,
+    pub(super) blocked_at: Option<u64>,
     /// The chunks of the store into which this connection's output is copied.
     open: OpenChunks,
     /// The size of the received input that the connection cannot handle yet, and keeps while this output waits. It

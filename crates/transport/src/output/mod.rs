@@ -157,12 +157,12 @@ impl Output {
 
     /// The last tick in which the socket accepted some of this queue. If it has accepted nothing yet, the tick in which
     /// it first refused output.
-    pub(crate) fn progressed_at(&self) -> Option<u32> {
+    pub(crate) fn progressed_at(&self) -> Option<u64> {
         self.backlog.as_ref()?.progressed_at
     }
 
     /// The tick in which the socket first refused some of this queue.
-    pub(crate) fn blocked_at(&self) -> Option<u32> {
+    pub(crate) fn blocked_at(&self) -> Option<u64> {
         self.backlog.as_ref()?.blocked_at
     }
 
@@ -173,7 +173,7 @@ impl Output {
 
     /// Records that a write in the tick `now` has left output in the queue. Ends a burst if the queue has shrunk to
     /// half of `limits`.
-    pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits, is_budget_short: bool) {
+    pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u64, limits: OutputLimits, is_budget_short: bool) {
         let has_caught_up = self.undroppable_bytes() <= limits.max_bytes / 2;
         let Some(backlog) = &mut self.backlog else { return };
         backlog.is_budget_short = is_budget_short;

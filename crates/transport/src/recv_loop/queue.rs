@@ -15,7 +15,7 @@ use wingbeat_websocket::{Fragment, OwnedMessage};
 
 use crate::budget::{InputBudget, InputCharge};
 use crate::closed::{Cause, Closed};
-use crate::connection::deadlines::Tick;
+use crate::connection::deadlines::{PackedTick, Tick};
 use crate::connection::life::{CloseStyle, LoopProgress, PauseReason};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
@@ -103,7 +103,7 @@ pub(crate) struct LoopQueue {
     pub(crate) taken_bytes: u32,
     last_take: LastTake,
     /// Since when messages wait without the task taking one.
-    waiting_since: Tick,
+    waiting_since: PackedTick,
     waker: Option<Waker>,
     /// The number of Pings and Pongs in `messages`, if they have a limit of their own and so never pause reading.
     control_frames: Option<u8>,
@@ -183,9 +183,9 @@ impl LoopQueue {
     fn note_time(&mut self, now: Tick) {
         if self.last_take == LastTake::Recent {
             self.last_take = LastTake::Earlier;
-            self.waiting_since = now;
+            self.waiting_since = PackedTick::new(now);
         } else if self.waiting() == 0 {
-            self.waiting_since = now;
+            self.waiting_since = PackedTick::new(now);
         }
     }
 
@@ -194,7 +194,7 @@ impl LoopQueue {
         LoopProgress {
             queued: self.messages.iter().filter(|incoming| !incoming.is_control()).count(),
             has_taken: self.last_take != LastTake::Never,
-            waiting_since: self.waiting_since,
+            waiting_since: self.waiting_since.get(),
         }
     }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::budget::output::{Arrears, KeepsOutput};
 use crate::clock;
-use crate::connection::deadlines::TICK;
+use crate::connection::deadlines::duration;
 use crate::worker::turn::Turn;
 
 /// A client that has read nothing for this long has stopped. The server sees a slow client's progress only in steps, so
@@ -160,7 +160,7 @@ impl Turn {
     #[inline]
     fn arrears_of_connection(&self, index: u32) -> Option<Arrears> {
         let output = &self.slots[index as usize].connection.output;
-        let silence = TICK * self.state.deadlines.now.saturating_sub(output.progressed_at()?);
+        let silence = duration(self.state.deadlines.now.saturating_sub(output.progressed_at()?));
         let has_read = output.progressed_at() != output.blocked_at();
         Some(Arrears { silence, has_read, bytes: output.held(), charged_bytes: output.charged_bytes() })
     }

@@ -7,7 +7,7 @@
 use crate::budget::{ArrivingMessage, InputBudget, InputCharge, MAX_WAIT, MessageProgress, MessageState};
 use crate::closed::EndLimit;
 use crate::connection::Connection;
-use crate::connection::deadlines::TICK;
+use crate::connection::deadlines::{PackedTick, duration};
 use crate::connection::life::{PauseReason, Recipient};
 use crate::context::Context;
 use crate::stream::Stream;
@@ -137,11 +137,11 @@ impl Context<'_> {
         let now = self.turn.state.deadlines.now;
         let next = self.turn.state.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
         let mut connection = self.connection();
-        let is_due = connection.rare.as_ref().is_some_and(|rare| rare.arrival.is_some() && rare.check_at <= now);
+        let is_due = connection.rare.as_ref().is_some_and(|rare| rare.arrival.is_some() && rare.check_at.get() <= now);
         if !is_due {
             return;
         }
-        connection.rare_mut().check_at = next;
+        connection.rare_mut().check_at = PackedTick::new(next);
         if connection.life.waits_until_asked() {
             if connection.turn.input_budget.is_short() {
                 return self.change_arrival(ArrivingMessage::check_unasked);
@@ -153,7 +153,7 @@ impl Context<'_> {
         let is_paused = connection.life.is_paused() || (connection.readable && connection.may_read());
         // A message waits for memory for at most a sixth of the idle timeout, which is `MAX_WAIT` by default. The
         // client's heartbeats wait behind it, and a client with a shorter timeout gives up on them sooner.
-        let max_wait = MAX_WAIT.min(TICK * connection.life.max_silence() / 6);
+        let max_wait = MAX_WAIT.min(duration(connection.life.max_silence()) / 6);
         self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
 
@@ -194,7 +194,8 @@ impl Context<'_> {
                 message.wait_while_queue_moves();
             }
             let mut connection = self.connection();
-            connection.rare_mut().check_at = connection.turn.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
+            connection.rare_mut().check_at =
+                PackedTick::new(connection.turn.deadlines.after(ArrivingMessage::CHECK_INTERVAL));
             connection.rare_mut().arrival = Some(message);
             connection.schedule_timers();
         }

@@ -81,6 +81,15 @@ impl Clock {
         });
     }
 
+    /// Moves the clocks by `time` in one step. Timers that were due meanwhile fire late.
+    pub(crate) fn jump(&self, time: Duration) {
+        self.on_each(settle);
+        self.on_each(move || async move {
+            tokio::time::advance(time).await;
+            settle().await;
+        });
+    }
+
     /// Lets time pass until `is_true` returns `true`, but no more than [`PATIENCE`]. Returns how much has passed.
     #[track_caller]
     pub(crate) fn advance_until(&self, what: &str, mut is_true: impl FnMut() -> bool) -> Duration {

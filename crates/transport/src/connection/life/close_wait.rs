@@ -13,7 +13,7 @@ use super::liveness::{Liveness, ReadActivity};
 use super::phase::{Ending, OutputState};
 use super::{Action, EndAction, Life, LifeMut, PauseReason, PeerProgress, Phase, Queues, Recipient};
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{NEVER, Tick, ticks};
+use crate::connection::deadlines::{NEVER, PackedTick, Tick, ticks};
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. It is shorter than
 /// the close timeout, because a silent peer has already used up one close timeout by not answering the server's Close.
@@ -54,7 +54,7 @@ impl Life {
     /// reads, to find the peer's Close.
     #[inline]
     pub(crate) fn drops_input(&self, now: Tick) -> bool {
-        self.timers.as_ref().and_then(|timers| timers.input_until).is_some_and(|until| until <= now)
+        self.timers.as_ref().and_then(|timers| timers.input_until).is_some_and(|until| until.get() <= now)
     }
 
     /// Whether the application has lost a message that way, or another limit has ended its input.
@@ -173,7 +173,7 @@ impl LifeMut<'_> {
     pub(super) fn limit_late_input(&mut self) {
         if !self.options.is_for_channels {
             let until = self.after(self.options.close_timeout);
-            self.life.timers_mut().input_until.get_or_insert(until);
+            self.life.timers_mut().input_until.get_or_insert(PackedTick::new(until));
         }
     }
 
@@ -187,7 +187,7 @@ impl LifeMut<'_> {
     /// Starts the close timeout again, but not beyond the delivery timeout, which the first call starts.
     pub(super) fn prolong_closing(&mut self) {
         let latest = self.options.delivery_timeout.map_or(NEVER, |timeout| self.after(timeout));
-        let delivered_by = *self.life.timers_mut().delivered_by.get_or_insert(latest);
+        let delivered_by = self.life.timers_mut().delivered_by.get_or_insert(PackedTick::new(latest)).get();
         self.check_close_at(self.after(self.options.close_timeout).min(delivered_by));
     }
 
@@ -195,7 +195,7 @@ impl LifeMut<'_> {
     #[inline]
     fn has_delivery_time_left(&self) -> bool {
         let delivered_by = self.life.timers.as_ref().and_then(|timers| timers.delivered_by);
-        delivered_by.is_some_and(|at| at > self.now)
+        delivered_by.is_some_and(|at| at.get() > self.now)
     }
 
     /// Chooses what the server waits for, by the way in which the connection ends.
@@ -217,7 +217,7 @@ impl LifeMut<'_> {
 
     fn check_close_at(&mut self, at: Tick) {
         if let Some(ending) = self.life.ending_mut() {
-            ending.check_at = at;
+            ending.check_at = PackedTick::new(at);
         }
     }
 }

@@ -146,7 +146,7 @@ impl LifeMut<'_> {
 
     /// Whether input has arrived in the last second, so that the loop may still be answering it.
     fn has_recent_input(&self) -> bool {
-        matches!(self.life.phase, Phase::Open { quiet_since } if self.now < after(quiet_since, SHORT_HOLD))
+        matches!(self.life.phase, Phase::Open { quiet_since } if self.now < after(quiet_since.get(), SHORT_HOLD))
     }
 
     pub(super) fn close_spared(&mut self) {

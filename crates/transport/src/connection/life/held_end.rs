@@ -18,7 +18,7 @@ use std::time::Duration;
 use super::recipient::{LoopProgress, MESSAGE_TIME, Recipient, SendingTime};
 use super::{Action, Life, LifeMut, PauseReason, Queues};
 use crate::closed::EndLimit;
-use crate::connection::deadlines::{TICK, Tick, after};
+use crate::connection::deadlines::{Tick, after, duration};
 
 /// The time that every loop gets for its next step.
 pub(super) const SHORT_HOLD: Duration = Duration::from_secs(1);
@@ -80,7 +80,9 @@ impl HeldEnd {
     fn wait_for_loop(&mut self, now: Tick, sending: SendingTime) {
         let short = after(now, SHORT_HOLD);
         let until = match self.progress {
-            LoopProgress { queued: 0, .. } => after(now, MESSAGE_TIME.min(SHORT_HOLD + TICK * 2 * self.longest_step)),
+            LoopProgress { queued: 0, .. } => {
+                after(now, MESSAGE_TIME.min(SHORT_HOLD + duration(2 * self.longest_step)))
+            }
             LoopProgress { has_taken: true, .. } => after(now, MESSAGE_TIME),
             LoopProgress { has_taken: false, .. } => self.progress.expected_until(sending).unwrap_or(short),
         };

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::Life;
-use crate::connection::deadlines::{Tick, ticks};
+use crate::connection::deadlines::{PackedTick, Tick, ticks};
 use crate::options::keep_alive::KeepAlive;
 
 /// The payload of the server's Pings begins with this; a number follows.
@@ -16,11 +16,11 @@ const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
 /// The state of the server's Pings on one connection.
 #[derive(Debug)]
 pub(crate) struct KeepAliveState {
-    interval: Tick,
-    pub(super) timeout: Tick,
-    pub(super) ping_at: Tick,
+    interval: PackedTick,
+    pub(super) timeout: PackedTick,
+    pub(super) ping_at: PackedTick,
     /// When a Ping was last due. It was not sent if the socket was full.
-    last_ping_at: Option<Tick>,
+    last_ping_at: Option<PackedTick>,
     /// The number of the last Ping and when it was sent, until its Pong arrives.
     unanswered: Option<(u32, Instant)>,
     pings: u32,
@@ -42,9 +42,9 @@ impl KeepAliveState {
     pub(super) fn new(keep_alive: KeepAlive, now: Tick) -> Self {
         let interval = ticks(keep_alive.interval).max(MIN_INTERVAL);
         Self {
-            interval,
-            timeout: ticks(keep_alive.timeout),
-            ping_at: now.saturating_add(interval),
+            interval: PackedTick::new(interval),
+            timeout: PackedTick::new(ticks(keep_alive.timeout)),
+            ping_at: PackedTick::new(now + interval),
             last_ping_at: None,
             unanswered: None,
             pings: 0,
@@ -55,12 +55,13 @@ impl KeepAliveState {
 
     /// Ticks of silence after which the connection ends.
     pub(super) fn max_silence(&self) -> Tick {
-        self.interval.saturating_add(self.timeout)
+        self.interval.get() + self.timeout.get()
     }
 
     /// When the timeout of the last Ping is over; `None` if the peer has sent something since.
     fn ping_timeout_at(&self, heard: Tick) -> Option<Tick> {
-        self.last_ping_at.filter(|at| *at > heard).map(|at| at.saturating_add(self.timeout))
+        let at = self.last_ping_at?.get();
+        (at > heard).then(|| at + self.timeout.get())
     }
 
     /// When a peer that has sent nothing since `heard` has had its time. `None` until a Ping was due, so the peer gets
@@ -71,21 +72,21 @@ impl KeepAliveState {
 
     /// Whether to send a Ping now. `heard` is when the peer last sent something. Also sets when to check again.
     pub(super) fn is_due(&mut self, heard: Tick, now: Tick) -> bool {
-        if self.ping_at > now {
+        if self.ping_at.get() > now {
             return false;
         }
         // The last Ping is not answered yet, so send no other before its timeout is over.
         if let Some(at) = self.ping_timeout_at(heard) {
-            self.ping_at = at.max(now).saturating_add(1);
+            self.ping_at = PackedTick::new(at.max(now) + 1);
             return false;
         }
-        let silent_at = heard.saturating_add(self.interval);
+        let silent_at = heard + self.interval.get();
         if !self.when_busy && silent_at > now {
-            self.ping_at = silent_at;
+            self.ping_at = PackedTick::new(silent_at);
             return false;
         }
-        self.ping_at = now.saturating_add(self.interval);
-        self.last_ping_at = Some(now);
+        self.ping_at = PackedTick::new(now + self.interval.get());
+        self.last_ping_at = Some(PackedTick::new(now));
         true
     }
 

@@ -11,7 +11,7 @@ use super::close_wait::CloseWait;
 use super::liveness::SilenceRule;
 use super::{EndAction, Life, LifeMut, PeerProgress, Queues, Timer};
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{TICK, Tick};
+use crate::connection::deadlines::{Tick, duration};
 
 impl Life {
     /// Whether a check must look at the link. It need not while new input arrives and the socket accepts all output.
@@ -42,7 +42,7 @@ impl LifeMut<'_> {
         if self.has_default_times()
             && let Some(delivery) = peer.delivery
         {
-            if watch.is_lost(delivery, TICK * self.now) {
+            if watch.is_lost(delivery, duration(self.now)) {
                 return true;
             }
             if watch.next_check().is_some() {

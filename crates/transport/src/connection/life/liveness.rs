@@ -22,7 +22,7 @@ use wingbeat_websocket::CloseCode;
 use super::keep_alive::KeepAliveState;
 use super::{Action, EndAction, Life, LifeMut, PeerProgress, Phase, Queues, StalledOutput};
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
+use crate::connection::deadlines::{NEVER, PackedTick, Tick, duration, ticks};
 use crate::options::DEFAULT_IDLE_TIMEOUT;
 use crate::system::SentBytes;
 
@@ -55,7 +55,7 @@ pub(super) enum SilenceRule {
     /// The application has set nothing. The peer gets a Ping after each 30 s, until it counts as dead.
     Default,
     /// The peer gets no Ping, and a Close after this time, unless it is reading.
-    Idle(Tick),
+    Idle(PackedTick),
     /// The default of channels, whose clients send heartbeats: like `Idle` with 60 s, but a lost link counts, too.
     Heartbeats,
     /// The peer gets Pings as the option `keep_alive` says. It must answer each in time, unless it is reading.
@@ -66,7 +66,7 @@ pub(super) enum SilenceRule {
 
 impl SilenceRule {
     fn of_idle_timeout(timeout: Option<Duration>) -> Self {
-        timeout.map_or(Self::Off, |timeout| Self::Idle(ticks(timeout)))
+        timeout.map_or(Self::Off, |timeout| Self::Idle(PackedTick::new(ticks(timeout))))
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) enum ReadActivity {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
     /// The latest time at which the peer may have shown that it is alive.
-    alive_at: Tick,
+    alive_at: PackedTick,
     sent: SentBytes,
     /// The peer has been behind with reading since its last input.
     was_behind: bool,
@@ -109,7 +109,7 @@ impl Life {
     #[inline]
     pub(crate) fn restart_silence(&mut self, now: Tick) {
         if let Phase::Open { quiet_since } = &mut self.phase {
-            *quiet_since = now;
+            *quiet_since = PackedTick::new(now);
         }
     }
 
@@ -130,7 +130,7 @@ impl Life {
         if let Some(timers) = &mut self.timers
             && let Some(silence) = &mut timers.silence
         {
-            silence.alive_at = now;
+            silence.alive_at = PackedTick::new(now);
         }
     }
 
@@ -138,7 +138,7 @@ impl Life {
     pub(crate) fn max_silence(&self) -> Tick {
         match self.silence_rule {
             SilenceRule::Default | SilenceRule::Heartbeats => ticks(DEFAULT_IDLE_TIMEOUT),
-            SilenceRule::Idle(timeout) => timeout,
+            SilenceRule::Idle(timeout) => timeout.get(),
             SilenceRule::KeepAlive => self.keep_alive().map_or(NEVER, KeepAliveState::max_silence),
             SilenceRule::Off => NEVER,
         }
@@ -228,7 +228,7 @@ impl LifeMut<'_> {
                 return None;
             }
             SilenceRule::KeepAlive => {
-                let timeout = self.life.keep_alive()?.timeout;
+                let timeout = self.life.keep_alive()?.timeout.get();
                 if !is_kept_waiting && self.check_reading(timeout, peer) == ReadActivity::NotReading {
                     return Some(self.give_up_on_pings(queues));
                 }
@@ -277,9 +277,9 @@ impl LifeMut<'_> {
         }
 
         // The first check that finds unread input starts the interval.
-        let due_at = *ping_at.get_or_insert(next);
+        let due_at = ping_at.get_or_insert(PackedTick::new(next)).get();
         if due_at <= self.now {
-            *ping_at = Some(next);
+            *ping_at = Some(PackedTick::new(next));
             self.actions.push(Action::SendPing);
         }
     }
@@ -288,7 +288,7 @@ impl LifeMut<'_> {
     pub(super) fn ping_to_keep_alive(&mut self, queues: &Queues) {
         if let Phase::Open { quiet_since } = self.life.phase
             && let Some(keep_alive) = self.life.keep_alive_mut()
-            && keep_alive.is_due(quiet_since, self.now)
+            && keep_alive.is_due(quiet_since.get(), self.now)
             && !queues.is_blocked
         {
             self.actions.push(Action::SendKeepAlivePing);
@@ -303,7 +303,7 @@ impl LifeMut<'_> {
         let alive_at = self.last_sign_of_life(last_check, silent_for, queues, sent);
         let is_behind = queues.is_blocked || peer.outstanding_bytes().cast_signed() >= MIN_READ_BYTES;
         let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
-        self.life.timers_mut().silence = Some(Silence { alive_at, sent, was_behind });
+        self.life.timers_mut().silence = Some(Silence { alive_at: PackedTick::new(alive_at), sent, was_behind });
 
         let timeout = if was_behind { READER_TIMEOUT } else { DEFAULT_IDLE_TIMEOUT };
         if self.now.saturating_sub(alive_at) >= ticks(timeout) { Liveness::Dead } else { Liveness::Alive }
@@ -325,7 +325,7 @@ impl LifeMut<'_> {
         }
         match last_check {
             Some(silence) if silence.has_read_since(sent) => self.now,
-            Some(silence) => silence.alive_at,
+            Some(silence) => silence.alive_at.get(),
             // Only the next check shows whether this output moves.
             None if sent.unacknowledged > 0 => self.now,
             None => self.now.saturating_sub(ticks(silent_for)),
@@ -339,7 +339,7 @@ impl LifeMut<'_> {
             return ReadActivity::Reading;
         }
         let Some(delivery) = peer.delivery else { return ReadActivity::NotReading };
-        if self.life.is_output_lost() || delivery.silence > TICK * timeout {
+        if self.life.is_output_lost() || delivery.silence > duration(timeout) {
             return ReadActivity::NotReading;
         }
 

@@ -5,6 +5,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::{Life, LifeMut, Queues};
 use crate::closed::{Cause, EndLimit};
+use crate::connection::deadlines::PackedTick;
 
 impl Life {
     pub(crate) fn has_message_timeout(&self) -> bool {
@@ -22,7 +23,7 @@ impl Life {
 impl LifeMut<'_> {
     pub(crate) fn start_message_timeout(&mut self) {
         if let Some(timeout) = self.options.message_timeout {
-            self.life.timers_mut().message_by = Some(self.after(timeout));
+            self.life.timers_mut().message_by = Some(PackedTick::new(self.after(timeout)));
         }
     }
 

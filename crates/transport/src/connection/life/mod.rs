@@ -54,7 +54,7 @@ pub(crate) use self::recipient::{LoopProgress, Recipient};
 pub(crate) use self::timers::Timer;
 use self::timers::TimerState;
 use crate::closed::EndLimit;
-use crate::connection::deadlines::{NEVER, Tick};
+use crate::connection::deadlines::{NEVER, PackedTick, Tick};
 use crate::options::SocketOptions;
 
 /// The state that decides how a connection goes on. `phase` comes first, because a broadcast reads it.
@@ -115,7 +115,7 @@ pub(crate) enum EndAction {
 impl Life {
     pub(crate) fn new() -> Self {
         Self {
-            phase: Phase::Opening { step: OpeningStep::Head, until: NEVER },
+            phase: Phase::Opening { step: OpeningStep::Head, until: PackedTick::new(NEVER) },
             silence_rule: SilenceRule::Off,
             pauses: PauseReasons::NONE,
             recipient: Recipient::Callbacks,

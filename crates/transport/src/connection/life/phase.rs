@@ -18,7 +18,7 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use super::{Action, EndAction, InputEnd, Life, LifeMut, PauseReason, PauseReasons, Queues};
 use crate::closed::{Cause, Closed, EndLimit};
-use crate::connection::deadlines::{NEVER, Tick};
+use crate::connection::deadlines::{NEVER, PackedTick};
 
 /// The phase of a connection. `repr(u8)` puts the variant into the first byte, so that a broadcast loads only that byte
 /// to see whether the connection is open.
@@ -26,10 +26,10 @@ use crate::connection::deadlines::{NEVER, Tick};
 #[repr(u8)]
 pub(crate) enum Phase {
     /// The opening handshake, which must be done at `until`.
-    Opening { step: OpeningStep, until: Tick },
+    Opening { step: OpeningStep, until: PackedTick },
     /// Both sides can send messages. `quiet_since` is the time of the last input, of the last progress of blocked
     /// output, or of the last check that has given a silent peer more time.
-    Open { quiet_since: Tick },
+    Open { quiet_since: PackedTick },
     /// The output has ended, with the server's Close (§7.1.3) or because it was lost. The server still receives.
     Closing(Ending),
     /// The server ignores all input. It writes the queued output and then a FIN, and waits for the peer's FIN, because
@@ -56,7 +56,7 @@ pub(crate) struct Ending {
     pub(super) sent: Option<CloseCode>,
     pub(super) output: OutputState,
     /// When the server next decides whether to go on waiting.
-    pub(super) check_at: Tick,
+    pub(super) check_at: PackedTick,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,7 +204,12 @@ impl Life {
     }
 
     fn ending_or(&self, cause: Cause, sent: Option<CloseCode>) -> Ending {
-        self.ending().copied().unwrap_or(Ending { cause, sent, output: OutputState::Writing, check_at: NEVER })
+        self.ending().copied().unwrap_or(Ending {
+            cause,
+            sent,
+            output: OutputState::Writing,
+            check_at: PackedTick::new(NEVER),
+        })
     }
 
     /// Records why the connection ends, unless it is ending already.
@@ -220,7 +225,7 @@ impl Life {
 
 impl LifeMut<'_> {
     pub(crate) fn begin_handshake(&mut self, step: OpeningStep, timeout: Duration) {
-        self.life.phase = Phase::Opening { step, until: self.after(timeout) };
+        self.life.phase = Phase::Opening { step, until: PackedTick::new(self.after(timeout)) };
     }
 
     /// Gives the connection up because the output budget needs its memory. The worker must then drop the socket.
@@ -230,7 +235,7 @@ impl LifeMut<'_> {
     }
 
     pub(crate) fn open(&mut self) {
-        self.life.phase = Phase::Open { quiet_since: self.now };
+        self.life.phase = Phase::Open { quiet_since: PackedTick::new(self.now) };
         self.choose_silence_rule();
         self.start_rate_limit();
     }

@@ -6,7 +6,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::{Action, EndAction, Life, LifeMut, PauseReason};
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{TICKS_PER_SECOND, Tick};
+use crate::connection::deadlines::{NEVER, PackedTick, TICKS_PER_SECOND, Tick};
 use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
 
 /// A token bucket that is refilled once per tick. It counts time in units of one tick divided by `per_second`, so that
@@ -26,13 +26,13 @@ impl TickBucket {
     /// Removes `count` tokens, even if the bucket has fewer, because input is counted after it was received. The peer
     /// then has to wait longer.
     fn take(&mut self, count: usize, now: Tick) {
-        self.bucket.charge(self.refill(), count, u64::from(now) * self.units_per_tick());
+        self.bucket.charge(self.refill(), count, now.saturating_mul(self.units_per_tick()));
     }
 
     /// The number of ticks until the bucket holds at least one token.
     fn ticks_to_one(&self, now: Tick) -> Tick {
-        let wait = self.bucket.wait(self.refill(), 1, u64::from(now) * self.units_per_tick());
-        Tick::try_from(wait.div_ceil(self.units_per_tick())).unwrap_or(Tick::MAX)
+        let wait = self.bucket.wait(self.refill(), 1, now.saturating_mul(self.units_per_tick()));
+        wait.div_ceil(self.units_per_tick()).min(NEVER)
     }
 
     fn refill(&self) -> Refill {
@@ -51,22 +51,26 @@ pub(super) struct RateMeter {
     bytes: TickBucket,
     action: RateLimitAction,
     /// The end of the pause for the rate limit; `None` if there is no such pause.
-    pub(super) paused_until: Option<Tick>,
+    pub(super) paused_until: Option<PackedTick>,
+    /// The buckets count from this tick. At the highest rates, the time since the worker's start would overflow them.
+    started_at: PackedTick,
 }
 
 impl RateMeter {
-    fn new(limit: RateLimit) -> Self {
+    fn new(limit: RateLimit, now: Tick) -> Self {
         Self {
             messages: TickBucket::new(limit.messages),
             bytes: TickBucket::new(limit.bytes),
             action: limit.action,
             paused_until: None,
+            started_at: PackedTick::new(now),
         }
     }
 
     /// Ticks until the next message may be received; 0 if it may be received now.
     fn ticks_to_wait(&self, now: Tick) -> Tick {
-        self.messages.ticks_to_one(now).max(self.bytes.ticks_to_one(now))
+        let age = now - self.started_at.get();
+        self.messages.ticks_to_one(age).max(self.bytes.ticks_to_one(age))
     }
 }
 
@@ -83,8 +87,9 @@ impl Life {
 
     pub(crate) fn count_input(&mut self, messages: usize, bytes: usize, now: Tick) {
         if let Some(meter) = self.meter_mut() {
-            meter.messages.take(messages, now);
-            meter.bytes.take(bytes, now);
+            let age = now - meter.started_at.get();
+            meter.messages.take(messages, age);
+            meter.bytes.take(bytes, age);
         }
     }
 
@@ -111,7 +116,7 @@ impl LifeMut<'_> {
         let is_open = self.life.is_open();
         let meter = self.life.meter_mut()?;
         if is_open && meter.action == RateLimitAction::Pause {
-            meter.paused_until = Some(self.now.saturating_add(meter.ticks_to_wait(self.now)));
+            meter.paused_until = Some(PackedTick::new(self.now + meter.ticks_to_wait(self.now)));
             self.life.pause(PauseReason::Rate);
             self.actions.push(Action::ReportLimit(EndLimit::Rate));
             return None;
@@ -123,7 +128,7 @@ impl LifeMut<'_> {
 
     pub(super) fn start_rate_limit(&mut self) {
         if let Some(limit) = self.options.rate_limit {
-            self.life.timers_mut().meter = Some(RateMeter::new(limit));
+            self.life.timers_mut().meter = Some(RateMeter::new(limit, self.now));
         }
     }
 
@@ -147,14 +152,14 @@ mod tests {
             bucket.take(1, 0);
         }
         assert_eq!([0, 4, 5].map(|now| bucket.ticks_to_one(now)), [5, 1, 0], "a tenth of a second");
-        let late = Tick::MAX;
+        let late = NEVER;
         bucket.take(3, late);
         assert_eq!(bucket.ticks_to_one(late), 5, "no more than the burst was saved up");
         bucket.take(10, late);
         assert_eq!(bucket.ticks_to_one(late), 55, "what was too much is paid for");
         bucket.take(usize::MAX, late);
         bucket.take(usize::MAX, late);
-        assert_eq!(bucket.ticks_to_one(late), Tick::MAX);
+        assert_eq!(bucket.ticks_to_one(late), NEVER);
     }
 
     #[test]
@@ -162,6 +167,6 @@ mod tests {
         let mut bucket = TickBucket::new(Allowance { per_second: 0, burst: 0 });
         assert_eq!(bucket.ticks_to_one(0), 0);
         bucket.take(1, 0);
-        assert_eq!(bucket.ticks_to_one(0), TICKS_PER_SECOND as Tick);
+        assert_eq!(bucket.ticks_to_one(0), TICKS_PER_SECOND);
     }
 }

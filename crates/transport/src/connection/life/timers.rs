@@ -14,7 +14,7 @@ use super::keep_alive::KeepAliveState;
 use super::liveness::Silence;
 use super::rate_limit::RateMeter;
 use super::{EndAction, Life, LifeMut, PeerProgress, Phase, Queues};
-use crate::connection::deadlines::{NEVER, Tick, after, ticks};
+use crate::connection::deadlines::{NEVER, PackedTick, Tick, after, ticks};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
@@ -48,11 +48,11 @@ pub(super) struct TimerState {
     pub(super) keep_alive: Option<KeepAliveState>,
     pub(super) meter: Option<RateMeter>,
     /// When the message that is arriving must be complete.
-    pub(super) message_by: Option<Tick>,
+    pub(super) message_by: Option<PackedTick>,
     pub(super) held_end: Option<Box<HeldEnd>>,
     pub(super) spared: Option<Box<SparedClose>>,
     /// When a peer whose input waits gets its next Ping.
-    pub(super) busy_ping_at: Option<Tick>,
+    pub(super) busy_ping_at: Option<PackedTick>,
     /// What the default rule for a silent peer has found at its last check.
     pub(super) silence: Option<Silence>,
     /// How much the peer had acknowledged at the last check by a fixed timeout, if more was waiting.
@@ -60,9 +60,9 @@ pub(super) struct TimerState {
     /// Watches output that the peer has not acknowledged, although its window is open.
     pub(super) link: Option<LinkWatch>,
     /// When the messages of a connection that the application has closed stop being delivered.
-    pub(super) input_until: Option<Tick>,
+    pub(super) input_until: Option<PackedTick>,
     /// When the server drops a closing connection, even if the peer still reads.
-    pub(super) delivered_by: Option<Tick>,
+    pub(super) delivered_by: Option<PackedTick>,
 }
 
 impl Life {
@@ -109,14 +109,14 @@ impl Life {
     fn time_of(&self, timer: Timer) -> Option<Tick> {
         let timers = self.timers.as_deref();
         match (&self.phase, timer) {
-            (Phase::Opening { until, .. }, Timer::Handshake) => Some(*until),
-            (Phase::Open { .. }, Timer::RatePause) => timers?.meter.as_ref()?.paused_until,
-            (Phase::Open { .. }, Timer::KeepAlivePing) => Some(timers?.keep_alive.as_ref()?.ping_at),
-            (Phase::Open { .. }, Timer::Message) => timers?.message_by,
+            (Phase::Opening { until, .. }, Timer::Handshake) => Some(until.get()),
+            (Phase::Open { .. }, Timer::RatePause) => timers?.meter.as_ref()?.paused_until.map(PackedTick::get),
+            (Phase::Open { .. }, Timer::KeepAlivePing) => Some(timers?.keep_alive.as_ref()?.ping_at.get()),
+            (Phase::Open { .. }, Timer::Message) => timers?.message_by.map(PackedTick::get),
             (Phase::Open { .. }, Timer::HeldEnd) => self.hold()?.until(),
-            (Phase::Open { quiet_since }, Timer::Silence) => self.silence_ends_at(*quiet_since),
-            (Phase::Closing(_), Timer::LateInput) if self.is_paused() => timers?.input_until,
-            (Phase::Closing(ending) | Phase::Lingering(ending), Timer::Close) => Some(ending.check_at),
+            (Phase::Open { quiet_since }, Timer::Silence) => self.silence_ends_at(quiet_since.get()),
+            (Phase::Closing(_), Timer::LateInput) if self.is_paused() => timers?.input_until.map(PackedTick::get),
+            (Phase::Closing(ending) | Phase::Lingering(ending), Timer::Close) => Some(ending.check_at.get()),
             (_, Timer::Link) => timers?.link?.next_check().map(ticks),
             _ => None,
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::closed::{Cause, Closed};
-use crate::connection::deadlines::{TICK, TICKS_PER_SECOND, Tick};
+use crate::connection::deadlines::{TICKS_PER_SECOND, Tick, duration};
 use crate::connection::life::*;
 use crate::system::{DeliveryProgress, SentBytes};
 use crate::{KeepAlive, RateLimit, RateLimitAction};
@@ -254,7 +254,7 @@ impl Case {
             Event::LoopDropsInput => self.change(|life| life.finish_loop()),
             Event::SenderWaits => self.queues.has_waiting_sender = true,
             Event::Space => self.change(|life| life.handle_space()),
-            Event::Wait(seconds) => self.wait(self.now + seconds * TICKS_PER_SECOND as Tick),
+            Event::Wait(seconds) => self.wait(self.now + seconds * TICKS_PER_SECOND),
         }
         self.end(end);
         self.read();
@@ -322,7 +322,7 @@ impl Case {
                 return PeerProgress { sent, written_since_input: written, ..PeerProgress::default() };
             }
             Network::Lost { since } => {
-                let silence = TICK * (self.now - since);
+                let silence = duration(self.now - since);
                 DeliveryProgress { silence, input_silence: silence, is_window_open: true, ..waiting }
             }
             Network::ClosedWindow => waiting,
@@ -400,7 +400,7 @@ impl Case {
     }
 
     fn note_decision(&mut self, text: String) {
-        self.log.push(((TICK * self.now).as_secs(), text));
+        self.log.push((duration(self.now).as_secs(), text));
     }
 }
 
