@@ -53,7 +53,8 @@ async function chatAcrossCut(t, browser) {
 
 async function inspectHeader(t, browser) {
   const { server } = await enterChat(t, browser);
-  await browser.open(`${server.url}/inspector?show=frames`);
+  const [, token] = (await server.untilPrints(/inspecting at .*/)).split("#");
+  await browser.open(`${server.url}/inspector?show=frames#${token}`);
   await browser.click("[data-kind=text]");
   await browser.shows(".upright", "FIN");
   const { tops, size } = await browser.run(() => {

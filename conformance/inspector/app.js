@@ -30,7 +30,20 @@ export class App {
    */
   static async start(t, ...options) {
     const program = new Program([BINARY, ...options], { t });
-    return /** @type {App} */ (Object.assign(new App(program), await program.untilPrintsJson()));
+    const app = /** @type {App} */ (Object.assign(new App(program), await program.untilPrintsJson()));
+    // The inspector of the proxy starts last.
+    if (!options.includes("--token")) await program.untilPrints(new RegExp(`inspecting at http://${app.page}/`));
+    return app;
+  }
+
+  /**
+   * The URL that the inspector at `address` has printed, with its generated token.
+   * @param {string} address
+   * @param {string} [search]
+   */
+  inspector(address, search = "") {
+    const printed = this.#program.output.split(/\s/).find((word) => word.startsWith(`http://${address}/inspector#`));
+    return String(printed).replace("#", `${search}#`);
   }
 
   stop() {

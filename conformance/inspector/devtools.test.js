@@ -85,7 +85,7 @@ test("cl_har7_har8_har9_har10_har11_what_chromium_has_seen_opens_here", async (t
   };
   for (const [name, buffer] of Object.entries(files)) {
     const onlooker = new Onlooker(await (await browser.newContext({ viewport: WIDE })).newPage());
-    await onlooker.open(`http://${app.app}/inspector`);
+    await onlooker.open(app.inspector(app.app));
     const { page } = onlooker;
     await page.getByRole("button", { name: "Files…" }).click();
     const file = { name, mimeType: "application/json", buffer };

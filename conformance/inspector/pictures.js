@@ -17,7 +17,7 @@ mkdirSync(FOLDER, { recursive: true });
 try {
   await talk(app.app);
   await talk(app.proxy);
-  await picture("frames", `http://${app.app}/inspector`, "light", async ({ page, grid, lines }) => {
+  await picture("frames", app.inspector(app.app), "light", async ({ page, grid, lines }) => {
     await grid.evaluate((element) => element.scrollTo(0, 0));
     await lines("kettle").first().click();
     await page.getByRole("button", { name: /^Payload len/ }).hover();
@@ -26,7 +26,7 @@ try {
   });
   await picture(
     "fragments",
-    `http://${app.page}/inspector?show=frames&connection=3`,
+    app.inspector(app.page, "?show=frames&connection=3"),
     "dark",
     async ({ page, lines }) => {
       await lines("3 frames").first().click();

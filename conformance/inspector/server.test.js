@@ -26,7 +26,7 @@ test("cl_in1_in2_a_room_from_inside_and_through_a_proxy", async (t) => {
   assert.equal(await ada.push("fail", {}), "error");
   const seen = [];
   for (const address of [app.app, app.page]) {
-    const onlooker = await look(`http://${address}/inspector`);
+    const onlooker = await look(app.inspector(address));
     await onlooker.lines("phx_reply error").waitFor();
     const said = onlooker.grid.locator("[data-kind=text]");
     const cells = await said.evaluateAll((lines) =>
@@ -47,7 +47,7 @@ test("cl_in3_in6_fragments_a_ping_between_them_and_a_broken_rule", async (t) => 
   const carl = await RawClient.open(app.proxy, "/socket/websocket?vsn=2.0.0&user=carl");
   carl.fragments('[null,"1","phoenix","heartbeat",{}]');
   carl.frame(0x91, "this bit means nothing");
-  const onlooker = await look(`http://${app.page}/inspector?show=frames`);
+  const onlooker = await look(app.inspector(app.page, "?show=frames"));
   await onlooker.lines("§5.2").or(onlooker.lines("violation")).first().waitFor();
   const lines = await onlooker.grid
     .locator("[data-from=client]")
@@ -64,7 +64,7 @@ test("cl_in3_in6_fragments_a_ping_between_them_and_a_broken_rule", async (t) => 
 test("cl_in10_secrets_are_never_shown", async (t) => {
   const app = await App.start(t);
   await app.visit(browser, "ada");
-  const onlooker = await look(`http://${app.app}/inspector?connection=1&open=1`);
+  const onlooker = await look(app.inspector(app.app, "?connection=1&open=1"));
   await onlooker.page.getByText("sec-websocket-accept").waitFor();
   await onlooker.lines("phx_join").click();
   await onlooker.page.getByRole("tab", { name: "Text" }).click();
@@ -80,7 +80,7 @@ test("cl_in7_the_language_of_filters_says_where_it_is_wrong", async (t) => {
   const app = await App.start(t);
   const ada = await app.visit(browser, "ada");
   await ada.push("say", { text: "Hello" });
-  const onlooker = await look(`http://${app.app}/inspector`);
+  const onlooker = await look(app.inspector(app.app));
   await onlooker.filter.fill("event:say $.text=Hello");
   await onlooker.counts("1 line");
   await onlooker.filter.fill("event:say size:>many");
@@ -95,7 +95,7 @@ test("cl_in7_the_language_of_filters_says_where_it_is_wrong", async (t) => {
 test("cl_in14_what_is_sent_is_heard_and_marked", async (t) => {
   const app = await App.start(t);
   const ada = await app.visit(browser, "ada", app.proxy);
-  const onlooker = await look(`http://${app.page}/inspector?connection=1`);
+  const onlooker = await look(app.inspector(app.page, "?connection=1"));
   const { page } = onlooker;
   await page.getByRole("button", { name: "Send…" }).click();
   await page.getByRole("combobox", { name: "Topic" }).fill("room:lobby");
@@ -119,7 +119,7 @@ test("cl_in14_what_is_sent_is_heard_and_marked", async (t) => {
 test("cl_in14_a_client_is_kicked_and_closed", async (t) => {
   const app = await App.start(t);
   const ada = await app.visit(browser, "ada");
-  const onlooker = await look(`http://${app.app}/inspector?open=1`);
+  const onlooker = await look(app.inspector(app.app, "?open=1"));
   const { page } = onlooker;
   const closed = ada.page.evaluate(
     () =>
@@ -140,7 +140,7 @@ test("cl_in14_a_client_is_kicked_and_closed", async (t) => {
 
 test("cl_in15_in16_faults_on_purpose", async (t) => {
   const app = await App.start(t);
-  const onlooker = await look(`http://${app.page}/inspector?tab=faults`);
+  const onlooker = await look(app.inspector(app.page, "?tab=faults"));
   const { page } = onlooker;
   await page.getByRole("textbox", { name: "Rules" }).fill('hold client "careful"');
   await page.getByRole("button", { name: "Apply" }).click();
@@ -160,7 +160,7 @@ test("cl_in10_a_recording_leaves_and_comes_back", async (t) => {
   const app = await App.start(t);
   const ada = await app.visit(browser, "ada");
   await ada.push("say", { text: "Remember this" });
-  const onlooker = await look(`http://${app.app}/inspector`);
+  const onlooker = await look(app.inspector(app.app));
   const { page } = onlooker;
   await onlooker.lines("Remember this").first().waitFor();
   await page.getByRole("button", { name: "Files…" }).click();
@@ -173,6 +173,19 @@ test("cl_in10_a_recording_leaves_and_comes_back", async (t) => {
   await page.getByText("1 socket read from again.har.").waitFor();
   await page.getByRole("dialog").getByRole("button", { name: "Close" }).click();
   await page.getByRole("option", { name: "2 /socket/websocket" }).waitFor();
+});
+
+test("cl_in10_by_default_only_the_printed_url_opens_the_inspector", async (t) => {
+  const app = await App.start(t);
+  await app.visit(browser, "ada");
+  const onlooker = new Onlooker(await (await browser.newContext({ viewport: WIDE })).newPage());
+  await onlooker.page.goto(`http://${app.app}/inspector`);
+  await onlooker.page.getByRole("dialog", { name: "This inspector needs a token" }).waitFor();
+  // Only the fragment of the URL changes.
+  await onlooker.open(app.inspector(app.app));
+  assert.doesNotMatch(onlooker.page.url(), /token/);
+  await onlooker.page.reload();
+  await onlooker.lines("phx_join").waitFor();
 });
 
 test("cl_in10_who_has_no_token_sees_nothing", async (t) => {

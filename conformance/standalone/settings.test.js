@@ -148,6 +148,15 @@ test("the start does not print the inspector's token from a variable or a file",
   }
 });
 
+test("without a token, the start prints one that the inspector requires", limit, async (t) => {
+  const server = await serve(t, "", { WINGBEAT_INSPECT: "true" });
+  await server.untilPrints(/inspecting at/);
+  const [, page, token] = /inspecting at (\S+)#token=(\w{32})\b/.exec(server.output);
+  const status = async (query) => (await fetch(`${page}/socket/websocket?vsn=2.0.0${query}`)).status;
+  assert.equal(await status(""), 403);
+  assert.notEqual(await status(`&token=${token}`), 403);
+});
+
 test("the start prints the rules of --check, which are those of the manual", limit, async (t) => {
   const [, flags, printed] = /^\$ wingbeat serve --check (.*?)\n(.*?)```/ms.exec(read("docs/guide/environment.md"));
   const line = flags.replaceAll("'", "");

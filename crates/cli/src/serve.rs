@@ -39,7 +39,7 @@ pub(crate) struct Serve {
     /// the process exits at most 3 seconds later; not intended for a single server
     #[arg(long, value_name = "TIME", env = "WINGBEAT_DRAIN_TIME", value_parser = timeout_seconds)]
     drain_time: Option<Duration>,
-    /// Disable the demo chat (its page, login, and socket), which is open to anyone
+    /// Disable the demo chat (its page, login, and socket), which is open to anyone; implied by --supabase
     #[arg(long, env = "WINGBEAT_NO_CHAT")]
     no_chat: bool,
     /// Serve Prometheus metrics at /metrics, plus /ready and /live, on this address or local port; uses 127.0.0.1:9464
@@ -47,7 +47,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "ADDR", env = "WINGBEAT_METRICS")]
     #[arg(num_args = 0..=1, default_missing_value = metrics::DEFAULT)]
     metrics: Option<String>,
-    /// Show every frame on a web page at /inspector; without TOKEN, only browsers on this machine can open it
+    /// Show every frame on a web page at /inspector; without TOKEN, prints a URL with a random token that works only
+    /// from this machine
     #[arg(long, value_name = "TOKEN", num_args = 0..=1, default_missing_value = "", require_equals = true)]
     #[arg(env = "WINGBEAT_INSPECT", hide_env_values = true)]
     inspect: Option<Secret>,
@@ -134,7 +135,7 @@ impl Serve {
         let is_standalone = self.standalone.are_given();
         let config = if is_standalone { self.standalone.configure(config)? } else { config };
         let transport = config.transport.clone();
-        let has_chat = !is_standalone && !self.no_chat;
+        let has_chat = !is_standalone && realtime.is_none() && !self.no_chat;
         let endpoint = if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) };
         let endpoint = self.nodes.attach(endpoint, &mut rules)?;
         let application = if is_standalone {
@@ -196,16 +197,12 @@ impl Serve {
     }
 }
 
-/// The address of the inspector's page. It shows the token only if no variable has set it, because the output of a
-/// service goes into logs.
+/// The address of the inspector's page. It hides a token that a variable has set, because the output of a service goes
+/// into logs.
 fn inspector_address(place: &str, access: &Access) -> String {
-    let address = inspect::address(place, access);
     let has_variable =
         variables::value("WINGBEAT_INSPECT").or_else(|| variables::value("WINGBEAT_INSPECT_FILE")).is_some();
-    match address.split_once("#token=") {
-        Some((page, _)) if has_variable => format!("{page}#token=TOKEN"),
-        _ => address,
-    }
+    inspect::address(place, access, has_variable)
 }
 
 async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>, drain_time: Duration) -> Result<(), BoxError> {

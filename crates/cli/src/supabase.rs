@@ -1,4 +1,4 @@
-//! `wingbeat serve --supabase`: serves clients of Supabase Realtime beside the chat.
+//! `wingbeat serve --supabase`: serves clients of Supabase Realtime.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -24,7 +24,8 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// Options for Supabase clients and their tokens.
 #[derive(Args, Debug)]
 pub(crate) struct SupabaseArgs {
-    /// Also serve Supabase Realtime clients at /realtime/v1, with broadcast and presence in public channels
+    /// Serve Supabase Realtime clients at /realtime/v1, with broadcast and presence in public channels; disables the demo
+    /// chat
     #[arg(long, env = "WINGBEAT_SUPABASE")]
     supabase: bool,
     /// Signing secret for Supabase client tokens, at least 32 bytes; if unset, the server generates a random secret and

@@ -166,15 +166,17 @@ fn empty_variables_count_as_not_set() {
 }
 
 #[test]
-fn no_chat_leaves_out_only_the_chat() {
-    let args = ["serve", "--listen", "127.0.0.1:0", "--no-chat", "--supabase", "--api-key", "0123456789abcdef"];
-    let server = Program::listening(&mut wingbeat(&args));
-    for path in ["/", "/page/chat.js", "/login", "/session", "/socket/websocket", "/socket/longpoll"] {
-        assert_eq!(status(&get(&server, path)), "404", "{path}");
-    }
-    assert_eq!(status(&get(&server, "/ready")), "200");
-    for path in ["/api/broadcast", "/realtime/v1/api/broadcast"] {
-        assert_eq!(status(&post(&server, path, "application/json", "{}")), "401", "{path}");
+fn no_chat_and_supabase_leave_out_only_the_chat() {
+    for flags in [&["--no-chat"][..], &["--supabase"], &["--no-chat", "--supabase"]] {
+        let args = [&["serve", "--listen", "127.0.0.1:0", "--api-key", "0123456789abcdef"], flags].concat();
+        let server = Program::listening(&mut wingbeat(&args));
+        for path in ["/", "/page/chat.js", "/login", "/session", "/socket/websocket", "/socket/longpoll"] {
+            assert_eq!(status(&get(&server, path)), "404", "{path}");
+        }
+        assert_eq!(status(&get(&server, "/ready")), "200");
+        assert_eq!(status(&post(&server, "/api/broadcast", "application/json", "{}")), "401");
+        let realtime = post(&server, "/realtime/v1/api/broadcast", "application/json", "{}");
+        assert_eq!(status(&realtime), if flags.contains(&"--supabase") { "401" } else { "404" });
     }
 }
 

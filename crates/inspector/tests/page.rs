@@ -52,6 +52,12 @@ impl Channel for Room {
     }
 }
 
+const TOKEN: &str = "of-this-machine";
+
+fn local_token() -> Access {
+    Access::LocalToken(TOKEN.into())
+}
+
 fn serve(access: Access) -> Running {
     let config = Config::new().with_listen("127.0.0.1:0".parse().unwrap());
     let endpoint = Endpoint::new(config).socket::<User>("/socket").with_history("room:*", History::new());
@@ -74,7 +80,7 @@ struct Page {
 
 impl Page {
     async fn open(running: &Running) -> Self {
-        let (socket, channel) = join(running, "/inspector/socket", "inspector", &[]);
+        let (socket, channel) = join(running, "/inspector/socket", "inspector", &[("token", TOKEN)]);
         let welcome: Value = channel.join().parse().await.expect("it may look");
         assert_eq!((&welcome["source"], &welcome["can"]["toServer"]), (&json!("server"), &json!(false)));
         Self { _socket: socket, channel }
@@ -98,7 +104,7 @@ impl Page {
 
 #[tokio::test]
 async fn a_page_sees_what_clients_say_and_are_told() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let (_ada, room) = join(&running, "/socket", "room:a", &[("name", "ada"), ("token", "of the url")]);
     room.join().await.unwrap();
     let page = Page::open(&running).await;
@@ -140,7 +146,7 @@ async fn a_page_sees_what_clients_say_and_are_told() {
 
 #[tokio::test]
 async fn a_page_shows_positions_and_recoveries_as_what_they_are() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let page = Page::open(&running).await;
     let (socket, _) = join(&running, "/socket", "room:a", &[("name", "ada")]);
     // Join with a position that the server's history does not know.
@@ -158,7 +164,7 @@ async fn a_page_shows_positions_and_recoveries_as_what_they_are() {
 /// Secrets in URLs, headers and messages are masked before they reach the page.
 #[tokio::test]
 async fn secrets_never_reach_a_page() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let (_ada, room) = join(&running, "/socket", "room:a", &[("name", "ada"), ("token", "of the url")]);
     room.join().await.unwrap();
     room.push("say", json!({ "password": "hunter2", "nested": r#"{"apikey":"k1234"}"# })).await.unwrap();
@@ -181,7 +187,7 @@ async fn secrets_never_reach_a_page() {
 
 #[tokio::test]
 async fn cl_in14_a_page_speaks_to_clients_and_ends_them() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let url = format!("ws://{}/socket/websocket?name=ada", running.local_addr());
     let mut ada = WebSocket::connect(&url, &ConnectOptions::default()).await.unwrap();
     let page = Page::open(&running).await;
@@ -212,7 +218,7 @@ async fn cl_in14_a_page_speaks_to_clients_and_ends_them() {
 /// HAR files of browsers have no end for a connection. Imported connections count as closed all the same.
 #[tokio::test]
 async fn cl_in10_what_was_imported_is_not_open() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let page = Page::open(&running).await;
     let opening = json!({ "kind": "open", "connection": 7, "time": 1.5, "url": "wss://example.org/", "status": 101 });
     page.ask("import", json!({ "text": opening.to_string() })).await;
@@ -225,7 +231,7 @@ async fn cl_in10_what_was_imported_is_not_open() {
 
 #[tokio::test]
 async fn kicks_and_disconnects() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let (ada, room) = join(&running, "/socket", "room:a", &[("name", "ada")]);
     room.join().await.unwrap();
     let (closed, mut is_closed) = tokio::sync::mpsc::unbounded_channel();
@@ -243,7 +249,7 @@ async fn kicks_and_disconnects() {
 /// A new filter replaces the old one at once, even while the page waits for rows.
 #[tokio::test]
 async fn a_new_filter_does_not_wait_for_the_old_one() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     let page = Page::open(&running).await;
     page.ask("watch", json!({ "query": "topic:nothing" })).await;
     let waiting = page.channel.push_within("next", json!({ "max": 10 }), Duration::from_secs(60));
@@ -266,10 +272,11 @@ fn connect(running: &Running, query: &str, headers: &[(&str, &str)]) -> String {
 /// Rejects requests from other origins, with other host names, through proxies and without the token.
 #[test]
 fn only_who_may_look_can() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
+    let token = &format!("&token={TOKEN}");
     let own = format!("http://{}", running.local_addr());
-    assert_eq!(connect(&running, "", &[]), "101");
-    assert_eq!(connect(&running, "", &[("Origin", &own)]), "101");
+    assert_eq!(connect(&running, token, &[]), "101");
+    assert_eq!(connect(&running, token, &[("Origin", &own)]), "101");
     for (name, value) in [
         ("Origin", "https://evil.example"),
         ("Origin", "null"),
@@ -278,11 +285,11 @@ fn only_who_may_look_can() {
         ("Forwarded", "for=10.1.2.3"),
         ("Via", "1.1 proxy"),
     ] {
-        assert_eq!(connect(&running, "", &[(name, value)]), "403", "{name}: {value}");
+        assert_eq!(connect(&running, token, &[(name, value)]), "403", "{name}: {value}");
     }
     // DNS rebinding: a foreign host name that resolves to this machine.
     let rebound = [("Host", "evil.example:4000"), ("Origin", "http://evil.example:4000")];
-    assert_eq!(connect(&running, "", &rebound), "403");
+    assert_eq!(connect(&running, token, &rebound), "403");
 
     let running = serve(Access::Token("0123456789abcdef".into()));
     assert_eq!(connect(&running, "&token=0123456789abcdef", &[]), "101");
@@ -293,10 +300,19 @@ fn only_who_may_look_can() {
     assert_eq!(connect(&running, "&token=0123456789abcdef", &foreign), "403");
 }
 
+/// Such a request is what a reverse proxy on this machine sends if it adds no headers.
+#[test]
+fn by_default_a_request_that_looks_local_needs_the_token() {
+    let running = serve(Access::default());
+    for query in ["", "&token=", "&token=guessed"] {
+        assert_eq!(connect(&running, query, &[]), "403", "{query}");
+    }
+}
+
 /// Browsers with HTTP/2 send `:authority` instead of a `Host` header.
 #[tokio::test]
 async fn the_page_is_there_over_http2() {
-    let running = serve(Access::Loopback);
+    let running = serve(local_token());
     for (host, status) in [(running.local_addr().to_string(), 200), ("evil.example".to_owned(), 403)] {
         let stream = TcpStream::connect(running.local_addr()).await.unwrap();
         let (client, connection) = h2::client::handshake(stream).await.unwrap();
@@ -313,7 +329,8 @@ async fn a_recording_has_neither_tokens_nor_the_secrets_of_the_application() {
     config.transport = config.transport.with_redaction(Redaction::default().with_secret("invitation"));
     let options = RecorderOptions::default().with_redaction(Some(Redaction::default().with_secret("voucher")));
     let endpoint = Endpoint::new(config).socket::<User>("/socket");
-    let running = Inspector::of_server(options).mount(endpoint).start(not_found()).expect("it starts");
+    let running =
+        Inspector::of_server(options).with_access(local_token()).mount(endpoint).start(not_found()).expect("it starts");
     let (_ada, room) =
         join(&running, "/socket", "room:a", &[("name", "ada"), ("access", "eyJhbGciOiJIUzI1NiJ9.hunter2")]);
     room.join().await.unwrap();

@@ -1,4 +1,4 @@
-//! Access to the inspector's page: for browsers on this machine, or with a token.
+//! Access to the inspector's page: with a generated token for this machine, or with the user's token.
 
 use wingbeat::Endpoint;
 pub(crate) use wingbeat::inspector::Access;
@@ -7,10 +7,10 @@ use wingbeat::inspector::{Inspector, RecorderOptions};
 /// Minimum length of a token, in bytes. A shorter one could be guessed.
 const MIN_TOKEN_BYTES: usize = 16;
 
-/// Parses the value of `--inspect`. Without a token, only browsers on this machine have access.
+/// Parses the value of `--inspect`. Without a token, this generates one that works only from this machine.
 pub(crate) fn access(token: &str) -> Result<Access, String> {
     match token.len() {
-        0 => Ok(Access::Loopback),
+        0 => Ok(Access::generate()),
         MIN_TOKEN_BYTES.. => Ok(Access::Token(token.to_owned())),
         short => Err(format!("--inspect has a token of {short} bytes, at least {MIN_TOKEN_BYTES} are needed")),
     }
@@ -21,10 +21,10 @@ pub(crate) fn mount(endpoint: Endpoint, access: &Access, title: &str) -> Endpoin
     Inspector::of_server(RecorderOptions::default()).with_access(access.clone()).with_title(title).mount(endpoint)
 }
 
-/// The URL of the inspector's page. The token is in the fragment, which browsers do not send to servers.
-pub(crate) fn address(place: &str, access: &Access) -> String {
+/// The URL of the inspector's page. A token that the user has chosen is left out if it `is_secret`.
+pub(crate) fn address(place: &str, access: &Access, is_secret: bool) -> String {
     match access {
-        Access::Loopback => format!("{place}/inspector"),
-        Access::Token(token) => format!("{place}/inspector#token={token}"),
+        Access::Token(_) if is_secret => Access::Token("TOKEN".into()).url(place),
+        _ => access.url(place),
     }
 }

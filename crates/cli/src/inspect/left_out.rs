@@ -36,6 +36,6 @@ pub(crate) fn mount(_: Endpoint, access: &Access, _title: &str) -> Endpoint {
     match *access {}
 }
 
-pub(crate) fn address(_place: &str, access: &Access) -> String {
+pub(crate) fn address(_place: &str, access: &Access, _is_secret: bool) -> String {
     match *access {}
 }

@@ -8,7 +8,6 @@ use axum::routing::get;
 use wingbeat::inspector::{Access, Inspector};
 use wingbeat::{Config, Endpoint, Running};
 
-use super::access::address;
 use crate::exit::Failure;
 use crate::output;
 use crate::secret::random_secret;
@@ -22,10 +21,10 @@ pub(super) fn serve(inspector: impl Fn() -> Inspector, listen: Option<SocketAddr
     let random =
         || random_secret().map_err(|error| Failure::input(format!("cannot get random bytes from the system: {error}")));
     let secret = random()?;
-    // If other machines can reach the page, it needs a token.
+    // With an address for other machines, the user has asked for a token that works from there.
     let access = match listen {
         Some(listen) if !listen.ip().is_loopback() => Access::Token(random()?),
-        _ => Access::Loopback,
+        _ => Access::generate(),
     };
     let start = |listen: SocketAddr| {
         let config = Config::new().with_listen(listen).with_threads(1).with_secret_key_base(secret.clone());
@@ -41,6 +40,6 @@ pub(super) fn serve(inspector: impl Fn() -> Inspector, listen: Option<SocketAddr
     let place = listen.unwrap_or(DEFAULT);
     let running = running.map_err(|error| Failure::input(format!("cannot serve the page at {place}: {error}")))?;
     let place = format!("http://{}", running.local_addr());
-    output::remark(format_args!("inspecting at {}", address(&place, &access)));
+    output::remark(format_args!("inspecting at {}", access.url(&place)));
     Ok(running)
 }

@@ -1,21 +1,30 @@
 //! Decides who may load the inspector's page, and who may see the recording. A connection from this machine is not
-//! enough: a page from any website can open such a connection in a local browser. So the request's `Host` must be
-//! local, too.
+//! enough. A page from any website can open one in a local browser, so the request's `Host` must be local, too. A
+//! reverse proxy on this machine may make every visitor look local, so the recording always needs a token.
 
 use std::fmt;
 use std::net::SocketAddr;
 
 use http::uri::Authority;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use subtle::ConstantTimeEq as _;
+use wingbeat_base::random::random_bytes;
+
+use super::PATH;
+
+/// The page reads the fragment as a query, in which characters such as `+` and `&` have a meaning.
+const NOT_IN_FRAGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// Who may use the inspector. Pages of other origins never can.
 #[derive(Clone, Default)]
 pub enum Access {
-    /// Browsers on this machine: the connection must come from a loopback address and request `localhost` or a loopback
-    /// address. Requests with headers of a proxy are refused. **A proxy on this machine that adds no headers would give
-    /// everyone access**: behind such a proxy, use a token.
+    /// As [`LocalToken`](Self::LocalToken), with a random token. When the server starts, the inspector prints its URL
+    /// with this token on standard error.
     #[default]
     Loopback,
+    /// Browsers on this machine that know this token. The connection must come from a loopback address and request
+    /// `localhost` or a loopback address. Requests with headers of a proxy are rejected.
+    LocalToken(String),
     /// Everyone who knows this token, from any address. Write it after the `#` of the page's URL, because browsers do
     /// not send that part: `/inspector#token=..`.
     Token(String),
@@ -31,12 +40,34 @@ pub(super) struct AccessRequest<'r> {
 }
 
 impl Access {
+    /// A [`LocalToken`](Self::LocalToken) with 128 random bits.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn generate() -> Self {
+        Self::LocalToken(format!("{:032x}", u128::from_ne_bytes(random_bytes())))
+    }
+
+    /// The URL of the page on the server at `origin`. The token is in the fragment, which browsers send neither to
+    /// servers nor in a `Referer`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn url(&self, origin: &str) -> String {
+        // A browser on this machine reaches a server that listens on all interfaces at the loopback address.
+        let origin = origin.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
+        match self {
+            Self::Loopback => format!("{origin}{PATH}"),
+            Self::LocalToken(token) | Self::Token(token) => {
+                format!("{origin}{PATH}#token={}", utf8_percent_encode(token, NOT_IN_FRAGMENT))
+            }
+        }
+    }
+
     /// Whether this visitor may load the page.
     pub(super) fn allows_page(&self, visitor: &AccessRequest<'_>) -> bool {
         match self {
             // Check the host too, against DNS rebinding: another website can make its own name point to this machine,
             // but its requests then contain that name.
-            Self::Loopback => {
+            Self::Loopback | Self::LocalToken(_) => {
                 visitor.peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
                     && visitor.host.is_some_and(is_loopback)
                     && !visitor.is_forwarded
@@ -49,8 +80,9 @@ impl Access {
     /// Whether this visitor with this `token` may see the recording.
     pub(super) fn allows_data(&self, visitor: &AccessRequest<'_>, token: Option<&str>) -> bool {
         let knows = match self {
-            Self::Loopback => true,
-            Self::Token(expected) => {
+            // `Inspector::mount` has replaced this by a token.
+            Self::Loopback => false,
+            Self::LocalToken(expected) | Self::Token(expected) => {
                 !expected.is_empty() && token.is_some_and(|token| token.as_bytes().ct_eq(expected.as_bytes()).into())
             }
         };
@@ -70,6 +102,7 @@ impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Loopback => "Loopback",
+            Self::LocalToken(_) => "LocalToken(..)",
             Self::Token(_) => "Token(..)",
         })
     }
@@ -93,8 +126,18 @@ mod tests {
             ("10.0.0.1:5", Some("localhost:4000"), false, false),
         ] {
             let visitor = AccessRequest { peer: peer.parse().ok(), host, is_forwarded };
-            assert_eq!(Access::Loopback.allows_data(&visitor, None), expected, "{peer} {host:?}");
+            let access = Access::LocalToken("abc".into());
+            assert_eq!(access.allows_data(&visitor, Some("abc")), expected, "{peer} {host:?}");
+            assert!(!access.allows_data(&visitor, None), "{peer} {host:?}");
         }
+    }
+
+    #[test]
+    fn the_url_works_in_a_local_browser() {
+        let access = Access::Token("a+b c".into());
+        assert_eq!(access.url("http://0.0.0.0:80"), "http://127.0.0.1:80/inspector#token=a%2Bb%20c");
+        assert_eq!(access.url("https://[::]:443"), "https://[::1]:443/inspector#token=a%2Bb%20c");
+        assert_ne!(Access::generate().url(""), Access::generate().url(""));
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod request_handler;
 mod socket;
 mod traffic;
 
+use std::io::Write as _;
 use std::sync::Arc;
 
 use wingbeat_channels::{Endpoint, MountOptions, hooks};
@@ -37,7 +38,7 @@ const MAX_IMPORT_BYTES: usize = 64 << 20;
 /// use wingbeat_inspector::{Inspector, RecorderOptions};
 ///
 /// let endpoint = Endpoint::new(Config::from_env()?).socket::<S>("/socket");
-/// // http://localhost:4000/inspector, for browsers on this machine.
+/// // Prints the URL to open: http://127.0.0.1:4000/inspector#token=..
 /// let running = Inspector::of_server(RecorderOptions::default()).mount(endpoint).start(not_found())?;
 /// # Ok(())
 /// # }
@@ -99,7 +100,7 @@ impl Inspector {
         Self { recorder, access: Access::Loopback, title: title.to_owned(), source }
     }
 
-    /// Sets who may use the page. Default: browsers on this machine.
+    /// Sets who may use the page. Default: browsers on this machine, with a token that the inspector prints.
     #[must_use]
     pub fn with_access(self, access: Access) -> Self {
         Self { access, ..self }
@@ -123,8 +124,13 @@ impl Inspector {
     /// An endpoint can have only one [observer](wingbeat_transport::Server::with_observer). If the page shows this
     /// server, it uses the inspector as its observer.
     #[must_use]
-    pub fn mount<A: Send + Sync + 'static>(self, endpoint: Endpoint<A>) -> Endpoint<A> {
-        let Self { recorder, access, title, source } = self;
+    pub fn mount<A: Send + Sync + 'static>(self, mut endpoint: Endpoint<A>) -> Endpoint<A> {
+        let Self { recorder, mut access, title, source } = self;
+        if let Access::Loopback = access {
+            access = Access::generate();
+            let access = access.clone();
+            endpoint = endpoint.with_server(|server| server.with_start_hook(move |origin| announce(&access, origin)));
+        }
         let tap = matches!(source, RecordingSource::Server).then(|| Tap::new(recorder.clone(), Some(PATH)));
         let context = Arc::new(PageContext { recorder, access, title, source, tap: tap.clone() });
         let mut options = MountOptions::new()
@@ -140,4 +146,10 @@ impl Inspector {
         }
         endpoint.with_server(|server| assets::mount(server, &context))
     }
+}
+
+/// Prints the URL with a generated token. It does not go to the log, which may be off or be sent elsewhere. Inside
+/// another server, the endpoint does not know its origin, so this prints only the path.
+fn announce(access: &Access, origin: Option<String>) {
+    let _ = writeln!(std::io::stderr(), "inspecting at {}", access.url(&origin.unwrap_or_default()));
 }

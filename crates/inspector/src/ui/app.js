@@ -162,7 +162,7 @@ function showState(state) {
   shown.textContent = STATES[state];
 }
 
-/** Asks the user for the access token. Called if the server requires one, and the page has none or a wrong one. */
+/** Asks the user for the access token. Called if the page has none or a wrong one. */
 function askForToken() {
   /** @type {HTMLDialogElement} */
   const dialog = find("door");
@@ -273,4 +273,8 @@ listen([
   ["x", "Export, import, forget", () => recording.open()],
 ]);
 
+// A restarted server prints a URL that differs only in its token. A browser does not load such a URL again.
+addEventListener("hashchange", () => {
+  if (location.hash.includes("token=")) location.reload();
+});
 connect(findToken());

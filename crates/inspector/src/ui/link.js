@@ -41,7 +41,7 @@ export class Link {
     this.#token = token;
     this.#handlers = handlers;
     this.#socket = new Socket(SOCKET, { params: token === null ? {} : { token } });
-    this.#socket.onError(() => this.#handleError());
+    this.#socket.onError((error) => this.#handleError(error));
     this.#socket.onClose(() => handlers.lost());
     this.#channel = this.#socket.channel("inspector");
     this.#channel.join().receive("ok", (welcome) => {
@@ -68,9 +68,13 @@ export class Link {
     }
   }
 
-  /** Browsers do not reveal why a WebSocket handshake failed. A plain request to the same URL returns the status. */
-  async #handleError() {
-    if (this.#hasJoined) return;
+  /**
+   * Browsers do not reveal why a WebSocket handshake failed. A plain request to the same URL returns the status.
+   * @param {{reason: string}} error
+   */
+  async #handleError(error) {
+    // After a join, the token stops working only if the server restarts with another one.
+    if (this.#hasJoined && error.reason !== "token_refused") return;
     const params = new URLSearchParams({ vsn: "2.0.0", ...(this.#token === null ? {} : { token: this.#token }) });
     const answer = await fetch(`${SOCKET}/websocket?${params}`, { cache: "no-store" }).catch(() => null);
     if (answer?.status !== 401 && answer?.status !== 403) return;

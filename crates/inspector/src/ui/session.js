@@ -1,5 +1,4 @@
-// The access token, if the server requires one. It arrives in the URL, is removed from there at once, and is stored for
-// this tab only.
+// The access token. It arrives in the URL, is removed from there at once, and is stored for this tab only.
 
 const STORAGE_KEY = "wingbeat.inspector.token";
 

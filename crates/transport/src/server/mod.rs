@@ -88,7 +88,10 @@ pub struct Server {
     mounts: Vec<(String, AnyMount)>,
     observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,
+    start_hook: Option<StartHook>,
 }
+
+type StartHook = Box<dyn FnOnce(Option<String>) + Send + Sync>;
 
 impl Default for Server {
     fn default() -> Self {
@@ -100,7 +103,22 @@ impl Server {
     /// A server without mounts.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        Self { memory: config.memory(), config, mounts: Vec::new(), observer: None, last_task: LastTask::default() }
+        Self {
+            memory: config.memory(),
+            config,
+            mounts: Vec::new(),
+            observer: None,
+            last_task: LastTask::default(),
+            start_hook: None,
+        }
+    }
+
+    /// Calls `hook` once the server has started, with the origin of its first TCP listener, such as
+    /// `http://127.0.0.1:4000`. This is a hook for the inspector.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_start_hook(self, hook: impl FnOnce(Option<String>) + Send + Sync + 'static) -> Self {
+        Self { start_hook: Some(Box::new(hook)), ..self }
     }
 
     /// Answers requests for `path` with `mount`. The path must match exactly; a segment such as `:name` matches any one
@@ -233,7 +251,7 @@ impl Server {
 
     /// Starts the workers. Without `listeners`, they serve only connections that are passed to them.
     pub(crate) fn start_workers(
-        self,
+        mut self,
         listeners: Vec<Listener>,
         serve_http: impl Fn(&Arc<ServerState>, WorkerId, &watch::Receiver<bool>) -> ServeHttp,
     ) -> Result<(Running, watch::Receiver<bool>), Error> {
@@ -244,6 +262,10 @@ impl Server {
         let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
+
+        let start_hook = self.start_hook.take();
+        let has_tls = listeners.iter().find(|listener| listener.unix_path().is_none()).is_some_and(Listener::has_tls);
+        let scheme = if has_tls { "https" } else { "http" };
 
         let kept_runtimes = listeners.is_empty().then(|| Arc::new(KeptRuntimes::new()));
         let (server, receivers) = self.into_state(listeners, kept_runtimes)?;
@@ -262,6 +284,9 @@ impl Server {
         let distributor = distributed.map(|set| Distributor::start(set, server.clone()));
         let distributor = distributor.transpose().map_err(Error::Worker)?;
         let workers = server.workers.clone();
+        if let Some(hook) = start_hook {
+            hook(local_addrs.first().map(|address| format!("{scheme}://{address}")));
+        }
         Ok((Running { local_addrs, server, workers, distributor, stop, all_done }, stopped))
     }
 
