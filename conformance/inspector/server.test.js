@@ -175,7 +175,7 @@ test("cl_in10_a_recording_leaves_and_comes_back", async (t) => {
   await page.getByRole("option", { name: "2 /socket/websocket" }).waitFor();
 });
 
-test("cl_in10_by_default_only_the_printed_url_opens_the_inspector", async (t) => {
+test("by_default_only_the_printed_url_opens_the_inspector", async (t) => {
   const app = await App.start(t);
   await app.visit(browser, "ada");
   const onlooker = new Onlooker(await (await browser.newContext({ viewport: WIDE })).newPage());

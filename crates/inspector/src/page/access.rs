@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use http::uri::Authority;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use subtle::ConstantTimeEq as _;
-use wingbeat_base::random::random_bytes;
+use wingbeat_base::random_bytes;
 
 use super::PATH;
 
