@@ -355,8 +355,10 @@ fn by_default_a_client_that_asks_learns_of_its_rejection_but_not_the_reason() {
             assert_eq!((u16::from(frame.code()), frame.reason()), (3003, ""), "{why}");
         }
     }
-    assert!(refused(address, "forbidden").starts_with("http/1.1 403"));
-    assert!(refused(address, "rate&_wingbeat_refusal=1").starts_with("http/1.1 429"));
+    for (why, status) in [("forbidden", "403"), ("rate&_wingbeat_refusal=1", "429")] {
+        let request = format!("GET {TARGET}&refuse={why} HTTP/1.1\r\nhost: h\r\n\r\n");
+        assert_eq!(&ask(address, &request)[9..12], status, "{why}");
+    }
 }
 
 #[test]
