@@ -192,8 +192,11 @@ impl Scene {
         self.send("doc:1", event, json!({}));
     }
 
+    /// `TestSocket::reauth` would take the messages that [`received`] must see.
     async fn renew(&self, role: &str) {
-        self.ada.reauth(json!({ "name": "ada", "role": role, "for": 100_000 }), None).await.expect("renewed");
+        let query = format!("name=ada&for=100000&role={}", role.replace(' ', "+"));
+        self.ada.send_text(&json!([null, "9", "phoenix", "reauth", { "auth_query": query }]).to_string());
+        self.endpoint.run(sleep(SECOND / 10)).await;
     }
 
     fn broadcast(&self, topic: &str, event: &str) {
@@ -212,6 +215,10 @@ fn received(socket: &TestSocket) -> String {
     let mut events = Vec::new();
     while let Some(message) = socket.__memory_client().try_recv() {
         let message: Value = serde_json::from_slice(message.as_message().as_bytes()).expect("JSON");
+        let is_accepted_renewal = message[2] == "phoenix" && message[4]["status"] == "ok";
+        if is_accepted_renewal {
+            continue;
+        }
         let event = match message[3].as_str().expect("an event") {
             "phx_reply" => message[4]["response"]["role"].as_str().or(message[4]["status"].as_str()),
             "phx_error" => message[4]["reason"].as_str(),
