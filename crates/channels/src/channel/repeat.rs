@@ -77,6 +77,8 @@ pub(super) async fn repeat_join<C: Channel>(
             let _ = cx.broadcast_except(except, &event, payload);
         }
     }
+    // Dropping the presences would publish their diff at once, while the rejected client is still in the topic.
+    cx.untrack_all();
     None
 }
 
@@ -184,6 +186,9 @@ impl<C: Channel> Context<C> {
         }
         for topic in &earlier.subscriptions {
             self.unsubscribe(topic);
+        }
+        for (tracked, _) in earlier.presences {
+            tracked.untrack_when(self.after_callback());
         }
     }
 

@@ -300,7 +300,7 @@ impl<C: Channel> Context<C> {
     }
 
     /// When to publish a presence change that a callback makes: after the reply of that callback has been sent.
-    fn after_callback(&self) -> PublishWhen {
+    pub(super) fn after_callback(&self) -> PublishWhen {
         PublishWhen::AfterCallback(self.client.connection.id().worker())
     }
 
