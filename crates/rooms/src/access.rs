@@ -90,8 +90,8 @@ impl<R: Room> Access<R> {
     /// Allows only the calls for which `allows` returns `true`, and which earlier filters allow. Others get an `error`
     /// with the reason `unauthorized`, and do not reach the room.
     ///
-    /// The filter runs on the client's node, before the call is sent. If the room is on another node, the client's
-    /// earlier calls may not have run by then.
+    /// The filter runs on the client's node, before the call is sent. The client's earlier calls may not have run by
+    /// then.
     pub fn with_call_filter(self, allows: impl Fn(&R::In) -> bool + Send + 'static) -> Self {
         let Self { meta, filter } = self;
         Self { meta, filter: Box::new(move |call| filter(call) && allows(call)) }

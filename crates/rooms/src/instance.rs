@@ -16,13 +16,15 @@ use crate::call::Call;
 use crate::context::{RoomContext, State};
 use crate::member::Member;
 use crate::options::RoomOptions;
-use crate::room::{Room, RoomError};
+use crate::room::{Room, RoomError, has_save};
 use crate::task::Update;
 
 /// The data that all rooms of one topic pattern share: their type, their options and their counters.
 pub(crate) struct RoomKind {
     pub(crate) pattern: TopicPattern,
     pub(crate) options: RoomOptions,
+    /// Whether replies wait for saves: the room implements `save`, and the options do not opt out.
+    pub(crate) saves_before_reply: bool,
     pub(crate) type_id: TypeId,
     pub(crate) type_name: &'static str,
     /// The number of rooms that are loading or loaded.
@@ -44,6 +46,7 @@ impl RoomKind {
         };
         Self {
             pattern,
+            saves_before_reply: has_save::<R>() && options.saves_before_reply.unwrap_or(true),
             options,
             type_id: TypeId::of::<R>(),
             type_name: type_name::<R>(),

@@ -11,15 +11,16 @@ pub(crate) const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 /// use std::time::Duration;
 /// use wingbeat_rooms::RoomOptions;
 ///
+/// let ledger = RoomOptions::new();
 /// let game = RoomOptions::new().with_tick(Duration::from_millis(50)).with_save_after(Duration::from_secs(30));
-/// let ledger = RoomOptions::new().with_save_before_reply(true);
 /// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct RoomOptions {
     pub(crate) tick: Option<Duration>,
     pub(crate) save_after: Duration,
-    pub(crate) saves_before_reply: bool,
+    /// `None` unless the application has chosen, directly or by setting `save_after`.
+    pub(crate) saves_before_reply: Option<bool>,
     pub(crate) unload_after: Duration,
     pub(crate) timeout: Duration,
     pub(crate) max_rooms: usize,
@@ -36,7 +37,7 @@ impl RoomOptions {
         Self {
             tick: None,
             save_after: Duration::from_secs(1),
-            saves_before_reply: false,
+            saves_before_reply: None,
             unload_after: Duration::from_secs(30),
             timeout: Duration::from_secs(5),
             max_rooms: 250_000,
@@ -51,19 +52,26 @@ impl RoomOptions {
         Self { tick: Some(interval.clamp(Duration::from_millis(1), FOREVER)), ..self }
     }
 
-    /// Sets how long after its first unsaved change a room is saved. Default: 1 s. If a node is killed or a room
-    /// panics, the changes of this time are lost.
+    /// Makes the room reply at once, and save `delay` after its first unsaved change. If a node is killed or a room
+    /// panics, the changes of this time are lost, even those that were confirmed.
+    ///
+    /// With [`with_save_before_reply(true)`](Self::with_save_before_reply), replies still wait, and `delay` applies only
+    /// to changes that no reply waits for. By default, those are saved after 1 s.
     pub fn with_save_after(self, delay: Duration) -> Self {
-        Self { save_after: delay.min(FOREVER), ..self }
+        Self { save_after: delay.min(FOREVER), saves_before_reply: self.saves_before_reply.or(Some(false)), ..self }
     }
 
     /// Sets whether the reply to a call or a join waits until all changes so far are saved. This also holds for a call
-    /// that changes nothing, because its reply may report an earlier change. Default: no. Broadcasts never wait.
+    /// that changes nothing, because its reply may report an earlier change. Default: yes, unless you call
+    /// [`with_save_after`](Self::with_save_after).
+    ///
+    /// Broadcasts and pushes never wait. A call that returns `Outcome::NoReply` neither waits nor makes the room save
+    /// sooner. Nothing waits in a room that does not implement [`save`](crate::Room::save).
     ///
     /// All waiting replies share one save. If that save fails, their callers get the error `not saved`, and so do later
     /// ones until a save succeeds. The room still keeps the changes of all these calls.
     pub fn with_save_before_reply(self, saves_before_reply: bool) -> Self {
-        Self { saves_before_reply, ..self }
+        Self { saves_before_reply: Some(saves_before_reply), ..self }
     }
 
     /// Sets how long a room without members, tasks and timer stays in memory after its last call. Default: 30 s.

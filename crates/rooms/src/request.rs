@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tracing::Span;
-use wingbeat_channels::hooks::Recipient;
+use wingbeat_channels::hooks::{self, Recipient};
 use wingbeat_channels::{Outcome, Topic};
 
 use crate::call::Call;
 use crate::cluster::caller::GuestCaller;
 use crate::cluster::message::BodyKind;
 use crate::cluster::wire::SessionId;
+use crate::line::LinePlace;
 use crate::member::Member;
 use crate::refused::ServerRefusal;
 
@@ -85,6 +86,8 @@ pub(crate) enum ChannelLocation {
 /// The caller that waits for the answer.
 pub(crate) enum WaitingCaller {
     Here(oneshot::Sender<RoomAnswer>),
+    /// A member on this node whose next calls may be waiting in its line.
+    InLine(oneshot::Sender<RoomAnswer>, LinePlace),
     Guest(GuestCaller),
 }
 
@@ -98,6 +101,28 @@ pub(crate) enum RoomReply {
     },
     /// The reply to a guest's join whose snapshot has waited for a save. The guest may now fetch the snapshot.
     HeldSnapshot,
+}
+
+impl RoomReply {
+    pub(crate) fn is_no_reply(&self) -> bool {
+        matches!(self, Self::OfCall { outcome: Outcome::NoReply, .. })
+    }
+
+    /// Whether this is the reply to a call after which the member's next call may run.
+    fn allows_next_call(&self) -> bool {
+        matches!(self, Self::OfCall { outcome: Outcome::NoReply | Outcome::Reply(_), .. })
+    }
+
+    /// The size of the reply to a call, with the broadcasts and pushes of that call. 0 for the reply to a join.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::OfCall { outcome: Outcome::Reply(reply), sent_bytes } => {
+                sent_bytes.saturating_add(hooks::payload_bytes(reply))
+            }
+            Self::OfCall { sent_bytes, .. } => *sent_bytes,
+            Self::Outcome(_) | Self::HeldSnapshot => 0,
+        }
+    }
 }
 
 /// The answer to a join or a call. A join that was admitted has its snapshot as an `ok` reply.
@@ -134,7 +159,7 @@ impl RoomRequest {
             _ => return,
         };
         match caller {
-            WaitingCaller::Here(sender) => {
+            WaitingCaller::Here(sender) | WaitingCaller::InLine(sender, _) => {
                 let _ = sender.send(RoomAnswer::Miss { owner, call });
             }
             WaitingCaller::Guest(caller) => caller.miss(),
@@ -185,6 +210,28 @@ impl RoomRequest {
 }
 
 impl WaitingCaller {
+    pub(crate) fn is_guest(&self) -> bool {
+        matches!(self, Self::Guest(_))
+    }
+
+    /// Lets the member's next call run, although `reply` has to wait for a save.
+    pub(crate) fn defer(&self, reply: &RoomReply) {
+        match self {
+            Self::Guest(caller) if reply.allows_next_call() => caller.defer(reply.bytes()),
+            _ => self.invite_next(reply),
+        }
+    }
+
+    /// Lets the next call of a member on this node run before its channel has got `reply`. A member on another node
+    /// needs no invitation after a reply that is sent at once.
+    pub(crate) fn invite_next(&self, reply: &RoomReply) {
+        if let Self::InLine(_, place) = self
+            && reply.allows_next_call()
+        {
+            place.invite_next(reply.bytes());
+        }
+    }
+
     pub(crate) fn answer(self, outcome: impl Into<Outcome>) {
         let sent_bytes = 0;
         self.send_outcome(outcome.into(), sent_bytes);
@@ -193,7 +240,7 @@ impl WaitingCaller {
     /// Sends `outcome` to the caller. `sent_bytes` is the size of the broadcasts and pushes that its call has made.
     fn send_outcome(self, outcome: Outcome, sent_bytes: usize) {
         match self {
-            Self::Here(sender) => {
+            Self::Here(sender) | Self::InLine(sender, _) => {
                 let _ = sender.send(RoomAnswer::Outcome(outcome));
             }
             Self::Guest(caller) => {

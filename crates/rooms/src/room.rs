@@ -1,5 +1,8 @@
 //! The trait that an application implements: the state of a topic, and its callbacks.
 
+use std::any::TypeId;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,7 +53,7 @@ pub type RoomError = Box<dyn std::error::Error + Send + Sync>;
 ///     async fn handle_call(&mut self, _: PollCall, _: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
 ///         self.votes += 1;
 ///         cx.broadcast("voted", json!({ "votes": self.votes }));
-///         Outcome::NoReply
+///         Outcome::ok(json!({}))
 ///     }
 ///
 ///     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
@@ -63,7 +66,8 @@ pub type RoomError = Box<dyn std::error::Error + Send + Sync>;
 /// callbacks run one at a time, so `&mut self` needs no lock. Write them as `async fn`. They run on the workers, so
 /// **they must not block their thread**: use `tokio::task::spawn_blocking` for blocking calls.
 ///
-/// Each `handle_*` callback counts as a change that must be saved, unless it calls [`RoomContext::skip_save`].
+/// Each `handle_*` callback counts as a change that must be saved, unless it calls [`RoomContext::skip_save`]. By
+/// default, a reply [waits for that save](crate::RoomOptions::with_save_before_reply).
 ///
 /// If such a callback panics, the server drops the room without a save. The members join again, which loads the room
 /// again. A callback may wait for 30 s, or for the room's [timeout](crate::RoomOptions::with_timeout) if that is
@@ -158,6 +162,25 @@ pub trait Room: Sized + Send + 'static {
     /// `not saved`. If saves fail during a drain, the members get `phx_error`, and cannot join until the drain ends.
     fn save(&mut self, cx: &mut RoomContext<Self>) -> impl Future<Output = Result<(), RoomError>> + Send {
         let _ = cx;
-        async { Ok(()) }
+        NoSave
+    }
+}
+
+/// Whether `R` implements [`Room::save`].
+pub(crate) fn has_save<R: Room>() -> bool {
+    fn future_type<R: Room, F: 'static>(_: fn(&'static mut R, &'static mut RoomContext<R>) -> F) -> TypeId {
+        TypeId::of::<F>()
+    }
+    future_type(R::save) != TypeId::of::<NoSave>()
+}
+
+/// The future of the default [`Room::save`]. It has a type of its own, by which [`has_save`] recognizes it.
+struct NoSave;
+
+impl Future for NoSave {
+    type Output = Result<(), RoomError>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        Poll::Ready(Ok(()))
     }
 }

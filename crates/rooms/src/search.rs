@@ -27,7 +27,8 @@ const FIRST_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
 /// Calls the room of `topic` from an HTTP route or a job, on whichever node it is. Loads the room if no node has it.
-/// Returns the payload of its `ok` reply, or `{}` if it sends none.
+/// Returns the payload of its `ok` reply, which by default means that the change is saved. If the room returns
+/// `Outcome::NoReply`, the result is `{}` and does not wait for a save.
 ///
 /// The call runs at most once. Dropping the future cancels the call, unless the room has begun it or this node has
 /// already sent it to another node. A room that calls itself gets no answer.

@@ -15,7 +15,7 @@ use crate::app::faulty_adapter::FaultyAdapter;
 use crate::app::*;
 
 /// The room whose channel is a `RoomChannel`.
-const PLAIN: &str = "list:plain";
+pub(crate) const PLAIN: &str = "list:plain";
 
 /// The time that an envelope takes from one node to the other.
 const DELAY: Duration = Duration::from_millis(100);
@@ -57,20 +57,20 @@ fn distant(options: RoomOptions, test: impl AsyncFnOnce(Pair)) {
 }
 
 /// Pushes the numbers below `count`, each of which keeps the room busy for `ms`.
-fn push_slow(member: &TestChannel, count: u64, ms: u64) {
+pub(crate) fn push_slow(member: &TestChannel, count: u64, ms: u64) {
     for n in 0..count {
         member.push("slow", json!({ "n": n, "ms": ms }));
     }
 }
 
 /// Closes the connection, and does not wait until the channel has handled its pushes.
-async fn close(member: &TestChannel) {
+pub(crate) async fn close(member: &TestChannel) {
     timeout(MS, member.socket().close()).await.expect_err("the channel still has work");
 }
 
 /// Reads the client's messages in the order of their arrival, until `count` replies have come. Returns the event and
 /// the payload of each.
-async fn read_replies(member: &TestChannel, count: usize) -> Vec<(String, Value)> {
+pub(crate) async fn read_replies(member: &TestChannel, count: usize) -> Vec<(String, Value)> {
     let deadline = Instant::now() + 60 * SECOND;
     let mut messages = Vec::new();
     let mut replies = 0;
@@ -89,7 +89,7 @@ async fn read_replies(member: &TestChannel, count: usize) -> Vec<(String, Value)
     messages
 }
 
-fn responses(messages: &[(String, Value)]) -> Vec<&Value> {
+pub(crate) fn responses(messages: &[(String, Value)]) -> Vec<&Value> {
     messages.iter().filter(|(event, _)| event == "phx_reply").map(|(_, reply)| &reply["response"]).collect()
 }
 
@@ -169,7 +169,9 @@ fn a_burst_for_a_slow_room_times_out_nobody() {
         push_slow(&ann, 20, 2000);
         sleep(SECOND).await;
         let added = bob.push("add", json!({ "n": 99 }));
-        assert_reply!(bob, added, "ok", { "length": 2 }, within = 2 * SECOND);
+        assert_push!(bob, "added", { "n": 99 }, within = 2 * SECOND);
+        // The reply waits for a save, which cannot begin during Ann's next call.
+        assert_reply!(bob, added, "ok", { "length": 2 }, within = 2 * SECOND + DELAY);
         let messages = read_replies(&ann, 20).await;
         assert!(responses(&messages).iter().all(|response| response["length"].is_u64()), "{messages:?}");
     });

@@ -7,6 +7,7 @@ mod app;
 mod bytes;
 mod calls;
 mod cluster;
+mod confirmed;
 mod joins;
 mod kicks;
 mod life;

@@ -102,7 +102,7 @@ fn a_node_that_comes_back_under_its_name_is_asked_at_once() {
 
 #[test]
 fn a_drain_that_cannot_save_ends_the_members_on_other_nodes_at_once() {
-    two_nodes(RoomOptions::new(), async |(owner, _), guest, store| {
+    two_nodes(saving_later(), async |(owner, _), guest, store| {
         let (_, channel) = guest.join().await;
         guest.call(Edit::Add { n: 1 }).await.unwrap();
         store.get().is_broken = true;
@@ -235,7 +235,7 @@ fn a_node_whose_lease_the_broker_has_lost_saves_and_acquires_nothing_for_the_tim
 
 #[test]
 fn a_save_that_outlasts_the_lease_finishes() {
-    two_nodes(RoomOptions::new(), async |(owner, link), _, store| {
+    two_nodes(saving_later(), async |(owner, link), _, store| {
         store.get().delay = 12 * SECOND;
         owner.call(Edit::Add { n: 1 }).await.unwrap();
         link.cut(true);

@@ -37,7 +37,7 @@ fn a_room_counts_in_the_memory_until_it_is_unloaded() {
 
 #[test]
 fn a_room_is_saved_once_some_time_after_its_first_change() {
-    here_and_elsewhere(RoomOptions::new(), async |node, store| {
+    here_and_elsewhere(saving_later(), async |node, store| {
         let (_, channel) = node.join().await;
         channel.push("point", json!({ "text": "no change" }));
         sleep(10 * SECOND).await;
@@ -55,7 +55,7 @@ fn a_room_is_saved_once_some_time_after_its_first_change() {
 
 #[test]
 fn replies_can_wait_for_a_save_which_they_share() {
-    here_and_elsewhere(RoomOptions::new().with_save_before_reply(true), async |node, store| {
+    here_and_elsewhere(RoomOptions::new(), async |node, store| {
         let (_, channel) = node.join().await;
         store.get().delay = SECOND;
         let first = channel.push("add", json!({ "n": 1 }));
@@ -72,7 +72,7 @@ fn replies_can_wait_for_a_save_which_they_share() {
         store.get().delay = Duration::ZERO;
         let saves = store.get().saves.len();
         for _ in 0..100 {
-            assert_eq!(node.call(Edit::Fill { count: 0 }).await, Err("not saved".into()));
+            assert_eq!(node.call(Edit::Members).await, Err("not saved".into()));
             sleep(100 * MS).await;
         }
         assert!((9..=12).contains(&(store.get().saves.len() - saves)), "{saves} and {:?}", store.get().saves);
@@ -84,7 +84,7 @@ fn replies_can_wait_for_a_save_which_they_share() {
 
 #[test]
 fn a_room_whose_saves_fail_stays_in_memory_and_serves() {
-    alone(RoomOptions::new(), async |node, store| {
+    alone(saving_later(), async |node, store| {
         node.call(Edit::Add { n: 1 }).await.unwrap();
         store.get().is_broken = true;
         sleep(600 * SECOND).await;
@@ -131,7 +131,7 @@ fn a_join_during_the_last_save_waits_for_it() {
 
 #[test]
 fn a_room_that_panics_is_loaded_again_without_a_save() {
-    here_and_elsewhere(RoomOptions::new(), async |node, _| {
+    here_and_elsewhere(saving_later(), async |node, _| {
         let ((_, ann), (_, bob)) = (node.join().await, node.join().await);
         node.call(Edit::Add { n: 1 }).await.unwrap();
         sleep(2 * SECOND).await;

@@ -91,7 +91,7 @@ fn a_drain_cancels_a_long_task_early_enough_to_save_its_room() {
 fn a_task_ends_with_the_lease_even_while_a_save_waits() {
     run(async {
         let (link, store) = (link_to(&Hub::new(), "owner"), Store::default());
-        let owner = Node::on(link.clone(), &store, &RoomOptions::new());
+        let owner = Node::on(link.clone(), &store, &saving_later());
         owner.order(Order::Hold).await;
         sleep(60 * SECOND).await;
         store.get().delay = 28 * SECOND;
@@ -153,7 +153,7 @@ fn a_timer_holds_its_room_neither_in_a_drain_nor_at_the_limit_of_rooms() {
 
 #[test]
 fn a_room_that_is_used_during_its_unload_at_the_limit_keeps_its_timer() {
-    alone(RoomOptions::new().with_max_rooms(1), async |node, store| {
+    alone(saving_later().with_max_rooms(1), async |node, store| {
         node.order(Order::Wake { ms: Some(60_000) }).await;
         store.get().delay = 300 * MS;
         let used = async {

@@ -20,7 +20,7 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
     let (mut metrics, mut lines) = (String::new(), String::new());
     run(async {
         let (hub, store) = (Hub::new(), Store::default());
-        let [a, b] = ["a", "b"].map(|name| Node::on(hub.node(name), &store, &RoomOptions::new()));
+        let [a, b] = ["a", "b"].map(|name| Node::on(hub.node(name), &store, &saving_later()));
         a.call(Edit::Add { n: 1 }).await.unwrap();
         b.call(Edit::Add { n: 2 }).await.unwrap();
         store.get().is_broken = true;
@@ -106,7 +106,7 @@ fn each_lasting_cause_of_a_missing_lease_is_one_line(log: &LogBuffer) {
 
 /// This check is not a separate test, because a process can have only one global log subscriber.
 fn an_outage_writes_a_few_lines_with_counts(log: &LogBuffer) {
-    two_nodes(RoomOptions::new(), async |(owner, link), _, store| {
+    two_nodes(saving_later(), async |(owner, link), _, store| {
         let call =
             async |topic: String| wingbeat_rooms::call::<List>(owner.0.handle(), topic, Edit::Add { n: 1 }).await;
         for number in 0..500 {

@@ -1,11 +1,11 @@
 //! Answers a caller on another node.
 //!
 //! A member's next call waits for the answer to its running call. So each answer is also reported to
-//! `running_calls.rs`: when the room has made it, and again when the wire returns its receipt.
+//! `running_calls.rs`: when it has to wait for a save, when the room has made it, and when the wire returns its receipt.
 
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use wingbeat_channels::{Outcome, Payload};
 
 use super::fair_queue::{Receipt, SendLane};
@@ -41,6 +41,14 @@ impl GuestCaller {
         self.owner.wire.send_with_receipt(self.session, self.lane, &answer, body.as_ref(), receipt)
     }
 
+    /// Lets the member's next call run while the answer waits for a save, unless messages of the room still wait for the
+    /// link. `bytes` is the size of the reply, and of the broadcasts and pushes that the call has made.
+    pub(crate) fn defer(&self, bytes: usize) {
+        if !self.owner.wire.has_queued(self.session, self.lane) {
+            self.report(AnswerProgress::Deferred(bytes));
+        }
+    }
+
     /// Answers that the request has not run.
     pub(crate) fn miss(self) {
         self.report(AnswerProgress::Last);
@@ -71,18 +79,19 @@ impl GuestCaller {
     }
 
     fn report(&self, progress: AnswerProgress) {
-        self.owner.reporter.send(AnswerReport { session: self.session, request: self.id, progress });
+        self.owner.reporter.send(AnswerReport::Progress { session: self.session, request: self.id, progress });
     }
 }
 
-/// News of the answer to one request of a guest.
-pub(crate) struct AnswerReport {
-    pub(crate) session: SessionId,
-    pub(crate) request: u64,
-    pub(crate) progress: AnswerProgress,
+/// A message to the task that holds the calls of guests.
+pub(crate) enum AnswerReport {
+    /// News of the answer to one request of a guest.
+    Progress { session: SessionId, request: u64, progress: AnswerProgress },
+    /// The task drops this sender, which shows that it has handled all earlier reports.
+    Barrier(oneshot::Sender<()>),
 }
 
-/// Reports answers to the task that holds the calls of guests. Each answer causes at most two reports. They share one
+/// Reports answers to the task that holds the calls of guests. Each answer causes at most three reports. They share one
 /// queue, so `Sent` never overtakes `Made`.
 #[derive(Clone)]
 pub(super) struct AnswerReporter(pub(super) mpsc::UnboundedSender<AnswerReport>);
@@ -90,7 +99,14 @@ pub(super) struct AnswerReporter(pub(super) mpsc::UnboundedSender<AnswerReport>)
 impl AnswerReporter {
     /// Reports that the answer with this receipt has left this node.
     pub(super) fn handle_receipt(&self, session: SessionId, Receipt(request): Receipt) {
-        self.send(AnswerReport { session, request, progress: AnswerProgress::Sent });
+        self.send(AnswerReport::Progress { session, request, progress: AnswerProgress::Sent });
+    }
+
+    /// Waits until all reports so far are handled.
+    pub(super) async fn flush(&self) {
+        let (sender, passed) = oneshot::channel();
+        self.send(AnswerReport::Barrier(sender));
+        let _ = passed.await;
     }
 
     fn send(&self, report: AnswerReport) {

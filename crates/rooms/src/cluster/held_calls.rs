@@ -8,7 +8,8 @@
 //! room's queue.
 //!
 //! The next call follows when the answer to the one before has left this node. So a member's burst cannot fill the
-//! room's send queue with replies and broadcasts, which would end the channels of the other members.
+//! room's send queue with replies and broadcasts, which would end the channels of the other members. If the answer is
+//! *deferred* until the next save, the next call follows as soon as the broadcasts have left, and shares that save.
 //!
 //! The *owner* is the node that runs the room, and the *guest* is the member's node. A reply is *delivered* once the
 //! guest has passed it on to the client.
@@ -37,7 +38,7 @@ const MAX_TOTAL_BYTES: usize = 32 << 20;
 /// A member's next call waits while replies of this total size have not been passed on to its client. A reply counts
 /// with the broadcasts and pushes of its call. Otherwise they would pile up for a client that does not read, or on a
 /// slow link to the broker: most broadcasts do not wait for the session's window.
-const MAX_UNDELIVERED_BYTES: usize = 256 << 10;
+pub(crate) const MAX_UNDELIVERED_BYTES: usize = 256 << 10;
 
 /// A guest reports the replies that it has passed on whenever they have this total size.
 pub(crate) const DELIVERED_STEP_BYTES: usize = MAX_UNDELIVERED_BYTES / 4;
@@ -56,6 +57,8 @@ pub(super) fn has_space(account: &QueueAccount) -> bool {
 /// How far the answer to a request of another node has got.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnswerProgress {
+    /// The call has run, and its answer waits for a save. The size is as in `Made`, which follows after the save.
+    Deferred(usize),
     /// The room has answered, with a reply, broadcasts and pushes of this total size in bytes.
     Made(usize),
     /// The answer has left this node.
@@ -101,6 +104,9 @@ pub(crate) struct HeldCalls {
     account: Arc<QueueAccount>,
     /// The size of the replies that the guest has not yet passed on to the client, as far as this node knows.
     undelivered_bytes: usize,
+    /// The calls whose answers wait for a save, with the size of each answer. They count as undelivered.
+    deferred: VecDeque<(u64, usize)>,
+    deferred_bytes: usize,
     /// The guest drops the answers to the calls up to this id. A member's later calls have greater ids.
     given_up_to: u64,
     state: LineState,
@@ -122,7 +128,16 @@ enum LineState {
 
 impl HeldCalls {
     pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, account, undelivered_bytes: 0, given_up_to: 0, state: LineState::Free }
+        Self {
+            calls: VecDeque::new(),
+            bytes: 0,
+            account,
+            undelivered_bytes: 0,
+            deferred: VecDeque::new(),
+            deferred_bytes: 0,
+            given_up_to: 0,
+            state: LineState::Free,
+        }
     }
 
     /// Adds a call. If the member already has `MAX_HELD_BYTES` waiting, all its held and later calls are refused. Call
@@ -150,7 +165,7 @@ impl HeldCalls {
     }
 
     fn is_next_due(&self) -> bool {
-        matches!(self.state, LineState::Free) && self.undelivered_bytes < MAX_UNDELIVERED_BYTES
+        matches!(self.state, LineState::Free) && self.undelivered_bytes + self.deferred_bytes < MAX_UNDELIVERED_BYTES
     }
 
     /// Records that the room has got `call`.
@@ -158,14 +173,30 @@ impl HeldCalls {
         self.state = LineState::Running { call, deadline };
     }
 
-    /// Whether the call `id` is the running call.
+    /// Whether the call `id` is the running call, or its answer is deferred.
     pub(crate) fn awaits(&self, id: u64) -> bool {
         matches!(self.state, LineState::Running { call, .. } | LineState::Removed { call, .. } if call == id)
+            || self.deferred.iter().any(|(call, _)| *call == id)
     }
 
     /// Handles news of the answer to the `call` that this member [awaits](Self::awaits).
     pub(crate) fn handle_progress(&mut self, call: u64, progress: AnswerProgress) {
+        // Deferred answers are made in their order. They may be refusals, whose size differs.
+        if let Some(&(deferred, bytes)) = self.deferred.front()
+            && deferred == call
+        {
+            self.deferred.pop_front();
+            self.deferred_bytes -= bytes;
+            if self.deferred.is_empty() {
+                self.deferred.shrink_to(4);
+            }
+        }
         match progress {
+            AnswerProgress::Deferred(bytes) => {
+                self.deferred.push_back((call, bytes));
+                self.deferred_bytes += bytes;
+                self.state = LineState::Free;
+            }
             AnswerProgress::Made(_) if call <= self.given_up_to => {}
             AnswerProgress::Made(bytes) => self.undelivered_bytes += bytes,
             AnswerProgress::Sent => self.state = LineState::Free,

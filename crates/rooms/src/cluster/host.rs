@@ -58,13 +58,13 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
                 host.drop_late_requests();
                 // A call that was just dropped must stop its member's calls before the next one is released.
                 while let Ok(report) = answers.try_recv() {
-                    host.handle_answer(&report);
+                    host.handle_answer(report);
                 }
                 host.end_late_calls();
                 cluster.owner.snapshots.forget_expired();
                 cluster.guest.forget_old_failures();
             }
-            Some(report) = answers.recv() => host.handle_answer(&report),
+            Some(report) = answers.recv() => host.handle_answer(report),
             Some(envelope) = inbox.recv() => host.handle_envelope(&envelope),
         }
     }

@@ -108,7 +108,7 @@ pub(crate) enum WireMessage<'a> {
         /// The call must not load the room. Nodes up to `c077ef25` ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
-        /// The owner must hold the call until the member's earlier calls in line have their answers, and must not run
+        /// The owner must hold the call until the member's earlier calls in line have run, and must not run
         /// it if one of them was skipped. A guest sets this only if the owner has sent `ahead`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_line: bool,

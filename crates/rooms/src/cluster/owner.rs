@@ -40,6 +40,11 @@ impl Owner {
         held_calls::has_space(&self.held_bytes)
     }
 
+    /// Waits until the held calls that the answers so far have released are in the queues of their rooms.
+    pub(crate) async fn wait_for_released_calls(&self) {
+        self.reporter.flush().await;
+    }
+
     /// Makes sure that the guest learns of a kick, even if the session ends first.
     pub(crate) fn note_kick(&self, session: SessionId, member: u64) {
         // Add the kick first. If the session ends after the check below, `repeat_kicks` then finds it.

@@ -2,17 +2,14 @@
 //!
 //! `RoomChannel` and `AuthorizedChannel` send their calls *in line*: the owner runs each only after the one before, and
 //! not at all if that one was skipped (`held_calls`). So these channels can send a push *ahead*, while earlier
-//! ones still wait for their answers. A push that cannot be sent ahead waits in the channel's mailbox, as it does for a
-//! local room.
+//! ones still wait for their answers. A push that cannot be sent ahead waits in the channel's mailbox.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use wingbeat_channels::hooks::{ForwardedOutcome, PushForwarder, Recipient};
+use wingbeat_channels::hooks::{ForwardedOutcome, Recipient};
 use wingbeat_channels::{Outcome, Payload, Topic};
-use wingbeat_phoenix::{FromEvent as _, Name, PayloadRef};
 use wingbeat_transport::timeout;
 
 use super::RoomCluster;
@@ -21,7 +18,6 @@ use super::guest::OwnerAnswer;
 use super::held_calls::{DELIVERED_STEP_BYTES, MAX_AHEAD_BYTES, call_bytes};
 use super::message::WireMessage;
 use super::wire::SessionId;
-use crate::access::{CallFilter, unauthorized};
 use crate::call::serialize;
 use crate::instance::RoomKind;
 use crate::membership::{as_task, not_serializable, settle};
@@ -95,7 +91,7 @@ impl RemoteMember {
     }
 
     /// Whether a push of this size may be sent before the earlier calls have their answers.
-    fn has_space_for(&self, bytes: usize) -> bool {
+    pub(crate) fn has_space_for(&self, bytes: usize) -> bool {
         // The owner keeps the order only among the calls in line, so the channel must be waiting for such a call.
         let sent_bytes = self.line.sent_bytes.load(Ordering::Relaxed);
         sent_bytes > 0
@@ -106,7 +102,7 @@ impl RemoteMember {
     }
 
     /// Makes the owner drop the calls that it holds. The member leaves the room, because no later call may run.
-    fn withdraw(&self) {
+    pub(crate) fn withdraw(&self) {
         if !self.line.is_withdrawn.swap(true, Ordering::Relaxed) {
             self.tell_owner(&WireMessage::Leave { member: self.id });
         }
@@ -185,40 +181,5 @@ impl Drop for SentCall {
                 member.withdraw();
             }
         }
-    }
-}
-
-/// Passes the pushes of a ready-made channel on to its room on another node.
-pub(crate) struct CallForwarder<R: Room> {
-    member: Arc<RemoteMember>,
-    /// The mutex only makes the filter `Sync`.
-    filter: Mutex<CallFilter<R>>,
-}
-
-impl<R: Room> CallForwarder<R> {
-    pub(crate) fn new(member: Arc<RemoteMember>, filter: CallFilter<R>) -> Self {
-        Self { member, filter: Mutex::new(filter) }
-    }
-
-    pub(crate) fn allows(&self, call: &R::In) -> bool {
-        (self.filter.lock())(call)
-    }
-}
-
-impl<R: Room> PushForwarder for CallForwarder<R> {
-    fn has_space_for(&self, bytes: usize) -> bool {
-        self.member.has_space_for(bytes)
-    }
-
-    fn forward(&self, event: &Name<'_>, payload: PayloadRef<'_>) -> Option<ForwardedOutcome> {
-        let call = R::In::from_event(event, payload).ok()?;
-        if !self.allows(&call) {
-            return Some(Box::pin(async { unauthorized() }));
-        }
-        Some(self.member.send::<R>(&call, CallOrder::InLine))
-    }
-
-    fn withdraw(&self) {
-        self.member.withdraw();
     }
 }

@@ -16,7 +16,7 @@ use crate::call::Call;
 use crate::request::{CallOrigin, RoomRequest, WaitingCaller};
 use crate::slot::OfferResult;
 
-/// The running calls of all members. The key is the session and the call's id; the value is the member's id.
+/// The running calls of all members, and those whose answers wait for a save. The key is the session and the call's id; the value is the member's id.
 #[derive(Default)]
 pub(super) struct RunningCalls(Map<(SessionId, u64), u64>);
 
@@ -48,15 +48,20 @@ impl EnvelopeHandler<'_> {
     }
 
     /// Handles a report on the answer to a call. If that ends a running call, the member's next call may run.
-    pub(super) fn handle_answer(&mut self, &AnswerReport { session, request, progress }: &AnswerReport) {
+    pub(super) fn handle_answer(&mut self, report: AnswerReport) {
+        let (session, request, progress) = match report {
+            AnswerReport::Progress { session, request, progress } => (session, request, progress),
+            AnswerReport::Barrier(passed) => return drop(passed),
+        };
         let Some(&member) = self.running_calls.0.get(&(session, request)) else { return };
+        let mut is_awaited = false;
         if let Some(held) = self.held_calls(session, member).filter(|held| held.awaits(request)) {
             held.handle_progress(request, progress);
-            if held.awaits(request) {
-                return;
-            }
+            is_awaited = held.awaits(request);
         }
-        self.running_calls.0.remove(&(session, request));
+        if !is_awaited {
+            self.running_calls.0.remove(&(session, request));
+        }
         self.release_calls(session, member);
     }
 
@@ -92,9 +97,8 @@ impl EnvelopeHandler<'_> {
             held.handle_time(now);
             if held.awaits(call) {
                 self.running_calls.0.insert((session, call), member);
-            } else {
-                self.release_calls(session, member);
             }
+            self.release_calls(session, member);
         }
     }
 

@@ -166,6 +166,7 @@ impl Runner {
         if self.slot.is_superseded() {
             return Err(RoomEnd::Lost);
         }
+        let began = now();
         let saved = callback::run_store(self.instance.save()).await;
         if saved.is_err() {
             self.instance.audience().failed_saves += 1;
@@ -178,6 +179,7 @@ impl Runner {
         let Err(error) = saved else {
             tracing::debug!(room, topic, "a room is saved");
             self.schedule.note_saved();
+            self.save_time = now() - began;
             if let Some(tenure) = &self.tenure {
                 tenure.lease.saves.fetch_add(1, Ordering::Relaxed);
             }

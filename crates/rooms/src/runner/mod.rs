@@ -17,6 +17,7 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use callback::Interruption;
+use replies::ReplyBatch;
 use wingbeat_channels::hooks;
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_transport::TaskGuard;
@@ -25,7 +26,7 @@ use crate::audience::Audience;
 use crate::cluster::ownership::RoomOwnership;
 use crate::instance::Instance;
 use crate::node::NodeRooms;
-use crate::request::{CallOrigin, RoomReply, RoomRequest, WaitingCaller};
+use crate::request::{CallOrigin, RoomRequest};
 use crate::schedule::Schedule;
 use crate::slot::{RoomSlot, Work};
 
@@ -54,8 +55,10 @@ pub(crate) struct Runner {
     schedule: Schedule,
     /// The time for which the room's alarm is set.
     alarm: Option<Instant>,
-    /// The replies that wait for a save.
-    unsaved: Vec<(WaitingCaller, RoomReply)>,
+    /// The replies that wait for a save, if there are any.
+    batch: Option<Box<ReplyBatch>>,
+    /// How long the last successful save took.
+    save_time: Duration,
     /// Makes a drain wait until the room has ended.
     guard: TaskGuard,
 }
@@ -109,7 +112,8 @@ impl Runner {
             tenure: None,
             schedule: Schedule::default(),
             alarm: None,
-            unsaved: Vec::new(),
+            batch: None,
+            save_time: Duration::ZERO,
             guard,
         })
     }
@@ -173,6 +177,7 @@ impl Runner {
     async fn step(&mut self, work: Work) -> Result<(), RoomEnd> {
         // Only work that counts as a use of the room postpones its unloading.
         let is_use = !matches!(work, Work::Wake | Work::Request(RoomRequest::Call(CallOrigin::RouteIfLoaded, ..)));
+        let began = self.slot.kind.saves_before_reply.then(now);
         match work {
             Work::Request(request) if !self.serves() => request.miss(None),
             Work::Request(request) => self.handle(request).await?,
@@ -181,8 +186,10 @@ impl Runner {
         if self.has_agenda() {
             Box::pin(self.follow_agenda()).await?;
         }
-        // Replies wait for a save. Save once the queue is empty, so that one save covers all of them.
-        if !self.unsaved.is_empty() && !self.slot.has_requests() {
+        if self.batch.is_some()
+            && let Some(began) = began
+            && Box::pin(self.is_batch_complete(began)).await
+        {
             Box::pin(self.save()).await?;
             if self.has_agenda() {
                 Box::pin(self.follow_agenda()).await?;

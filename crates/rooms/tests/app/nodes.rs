@@ -14,6 +14,11 @@ use super::{Edit, Job, List, Store, User};
 pub(crate) const MS: Duration = Duration::from_millis(1);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
+/// The options of a room that replies at once, and saves a second later.
+pub(crate) fn saving_later() -> RoomOptions {
+    RoomOptions::new().with_save_after(SECOND)
+}
+
 /// A node whose worker runs all the time.
 #[derive(Clone)]
 pub(crate) struct Node(pub(crate) TestEndpoint);

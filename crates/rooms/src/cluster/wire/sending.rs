@@ -44,6 +44,12 @@ impl Wire {
         self.send_in(id, session, lane, message, body, receipt)
     }
 
+    /// Whether messages of `lane` wait in the session's send queue.
+    pub(in crate::cluster) fn has_queued(&self, id: SessionId, lane: SendLane) -> bool {
+        let sessions = self.sessions.lock();
+        sessions.get(&id).and_then(|session| session.pacing.as_ref()).is_some_and(|pacing| pacing.queue.has(lane))
+    }
+
     /// Drops the unsent part of the body of the queued answer to `request`.
     pub(crate) fn cancel_answer(&self, id: SessionId, lane: SendLane, request: u64) {
         if let Some(pacing) = self.sessions.lock().get_mut(&id).and_then(|session| session.pacing.as_mut()) {
