@@ -115,7 +115,7 @@ for (const { name, skip } of brokersFor(["postgres"], ["nats", "redis", "postgre
     };
     const replace = async () => {
       for (const [node, person] of /** @type {const} */ ([[first, ada], [second, bert]])) {
-        // The room has not saved this card when the signal comes, and no page sends it again.
+        // No page sends this card again, so it must come from the store.
         assert.equal((await post(node, `before-${new URL(node.url).port}`, { at: [900, 200] })).status, 204);
         assert.equal(await node.stop("SIGTERM"), 0);
         await person.lost();
@@ -193,11 +193,12 @@ test("while saves fail, all pages warn and ask before they are left, also one th
   const server = await Server.start(t, [BOARD, file]);
   const ada = await arrive(server, "Ada");
   execute(FAIL_SAVES);
-  await post(server, "new", {});
+  assert.equal(await (await post(server, "new", {})).text(), "not saved");
   await warning(ada).waitFor();
   const late = await Character.arrive(browser, server.url);
   await warning(late).waitFor();
-  assert.equal(await late.page.getByRole("status").textContent(), "Not saved");
+  assert.equal(await ada.page.getByRole("status").textContent(), "Not saved");
+  assert.equal(await late.page.getByRole("status").textContent(), "Reconnecting");
   const [question] = await Promise.all([ada.page.waitForEvent("dialog"), ada.page.close({ runBeforeUnload: true })]);
   await question.dismiss();
 

@@ -46,8 +46,8 @@ const PAGE: [(&str, &str, &str); 4] = [
 ];
 
 fn endpoint(config: Config, store: Store) -> Endpoint<Store> {
-    // With this option, a killed node loses no message that it has confirmed. The text of an answer is saved every second.
-    let options = RoomOptions::new().with_save_before_reply(true);
+    // A message is saved before it is confirmed. No reply waits for the text of an answer, so that is saved every second.
+    let options = RoomOptions::new();
     Endpoint::new(config).with_state(store).with_room::<Conversation>(TOPICS, options).socket::<User>("/socket")
 }
 

@@ -19,6 +19,8 @@ mod message;
 mod room;
 mod store;
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::http::header;
 use axum::routing::get;
@@ -79,7 +81,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let page = page()?;
     let store = Store::open(file)?;
     let endpoint = Endpoint::new(Config::from_env()?).with_state(store);
-    let endpoint = endpoint.with_room::<Editor>(TOPIC, RoomOptions::new()).socket::<GuestSocket>("/socket");
+    // A save writes the whole document, so keystrokes do not wait for one. The page keeps its edits until it gets `saved`.
+    let options = RoomOptions::new().with_save_after(Duration::from_secs(1));
+    let endpoint = endpoint.with_room::<Editor>(TOPIC, options).socket::<GuestSocket>("/socket");
     let endpoint = wingbeat::with_broker(endpoint, arguments.next().as_deref())?;
     let running = endpoint.start(page)?;
     let address = running.local_addr();

@@ -34,7 +34,7 @@ impl Room for Board {
     }
 
     fn snapshot(&self, member: &Member) -> impl Serialize {
-        json!({ "cards": self.cards, "is_save_failing": self.is_save_failing, "you": member.id() })
+        json!({ "cards": self.cards, "you": member.id() })
     }
 
     async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
@@ -47,7 +47,12 @@ impl Room for Board {
             Edit::Paint { id, colour } => _ = self.cards.entry(id).and_modify(|card| card.colour = colour),
             Edit::Move { id, at } => _ = self.cards.entry(id).and_modify(|card| card.at = at),
             Edit::Delete { id } => _ = self.cards.remove(&id),
-            Edit::Cursor { .. } => cx.skip_save(),
+            Edit::Cursor { .. } => {
+                // A reply would wait until the edits of others are saved.
+                cx.skip_save();
+                cx.broadcast("edited", edited);
+                return Outcome::NoReply;
+            }
         }
         cx.broadcast("edited", edited);
         Outcome::ok(json!({}))

@@ -44,13 +44,14 @@ function join() {
       you = snapshot.you;
       // The room may have loaded an older board in the meantime.
       if (isSaveFailing) find("#alert").textContent = "The board was not saved for a while. Check your recent changes.";
-      isSaveFailing = snapshot.is_save_failing;
+      isSaveFailing = false;
       hideCursors();
       replica.handleSnapshot(channel, snapshot.cards);
       showConnection("Connected");
     })
     .receive("error", ({ reason }) => {
       console.warn("the server has refused the join:", reason);
+      isSaveFailing ||= reason === "not saved";
       showConnection("Reconnecting");
     });
   return channel;

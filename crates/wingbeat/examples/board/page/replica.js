@@ -6,7 +6,16 @@
 /** @typedef {{ event: string, payload: { id: string, card?: Card } & Partial<Card> }} Edit */
 
 /** After these errors the page sends an edit again. That is safe: an edit that runs twice has no further effect. */
-const PASSING_ERRORS = ["room unavailable", "room busy", "room crashed", "no answer", "busy", "rate_limited", "timeout"];
+const PASSING_ERRORS = [
+  "room unavailable",
+  "room busy",
+  "room crashed",
+  "no answer",
+  "not saved",
+  "busy",
+  "rate_limited",
+  "timeout",
+];
 const RETRY_MS = 500;
 /** The pause between two edits. A drag sends only its newest position after each. */
 const PAUSE_MS = 25;
