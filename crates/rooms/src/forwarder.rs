@@ -26,8 +26,8 @@ struct CallForwarder<R: Room> {
     filter: Mutex<CallFilter<R>>,
 }
 
-/// Forwards the waiting pushes of the channel of `cx` to `line`, unless `filter` rejects them. That lasts as long as the
-/// returned forwarder exists. The returned filter is for the pushes that reach `handle_in`.
+/// Forwards the waiting pushes of the channel of `cx` to `line`, unless `filter` rejects them. That lasts as long as
+/// the returned forwarder exists. The returned filter is for the pushes that reach `handle_in`.
 pub(crate) fn forward_to<R: Room>(
     line: MemberLine,
     filter: CallFilter<R>,

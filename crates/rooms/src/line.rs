@@ -2,12 +2,12 @@
 //! a room on another node.
 //!
 //! A channel handles one push at a time, so each push would need a save of its own. `RoomChannel` and
-//! `AuthorizedChannel` therefore put their waiting pushes into a *line*. While replies wait for a save, the room takes a
-//! member's next call from there as soon as the one before has run, and all of them share that save.
+//! `AuthorizedChannel` therefore put their waiting pushes into a *line*. While replies wait for a save, the room takes
+//! a member's next call from there as soon as the one before has run, and all of them share that save.
 //!
-//! A member still has only one call in the room's queue. A call that the room has not taken *ahead* enters the queue when
-//! it is *due*: when the channel has the outcomes of all earlier calls. So if a call is skipped or ends the channel, the
-//! room only needs to leave the line alone.
+//! A member still has only one call in the room's queue. A call that the room has not taken *ahead* enters the queue
+//! when it is *due*: when the channel has the outcomes of all earlier calls. So if a call is skipped or ends the
+//! channel, the room only needs to leave the line alone.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -47,7 +47,8 @@ struct LocalLineState {
     invited: Option<u64>,
     /// The last call that went ahead. No earlier one can still be in the room's queue.
     last_ahead: Option<(u64, OfferResult)>,
-    /// The size of the replies, broadcasts and pushes since the channel last had the outcomes of all calls that have run.
+    /// The size of the replies, broadcasts and pushes since the channel last had the outcomes of all calls that have
+    /// run.
     undelivered_bytes: usize,
     /// How many calls have no outcome yet.
     unsettled: usize,
@@ -68,8 +69,8 @@ pub(crate) struct LinePlace {
 }
 
 impl LinePlace {
-    /// Lets the member's next call go ahead. The room calls this when the call has run. `bytes` is the size of its reply,
-    /// broadcasts and pushes.
+    /// Lets the member's next call go ahead. The room calls this when the call has run. `bytes` is the size of its
+    /// reply, broadcasts and pushes.
     pub(crate) fn invite_next(&self, bytes: usize) {
         let mut state = self.line.state.lock();
         state.invited = Some(self.number + 1);
@@ -121,10 +122,6 @@ impl LocalLine {
     /// Keeps the held calls and all later ones from running.
     pub(crate) fn withdraw(&self) {
         self.state.lock().is_withdrawn = true;
-    }
-
-    pub(crate) fn leave(&self) {
-        self.slot.post(RoomRequest::Leave(self.member));
     }
 
     /// Hands the first held call to the room, if it may go ahead.

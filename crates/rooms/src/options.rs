@@ -55,8 +55,8 @@ impl RoomOptions {
     /// Makes the room reply at once, and save `delay` after its first unsaved change. If a node is killed or a room
     /// panics, the changes of this time are lost, even those that were confirmed.
     ///
-    /// With [`with_save_before_reply(true)`](Self::with_save_before_reply), replies still wait, and `delay` applies only
-    /// to changes that no reply waits for. By default, those are saved after 1 s.
+    /// With [`with_save_before_reply(true)`](Self::with_save_before_reply), replies still wait, and `delay` applies
+    /// only to changes that no reply waits for. By default, those are saved after 1 s.
     pub fn with_save_after(self, delay: Duration) -> Self {
         Self { save_after: delay.min(FOREVER), saves_before_reply: self.saves_before_reply.or(Some(false)), ..self }
     }

@@ -46,7 +46,8 @@ const PAGE: [(&str, &str, &str); 4] = [
 ];
 
 fn endpoint(config: Config, store: Store) -> Endpoint<Store> {
-    // A message is saved before it is confirmed. No reply waits for the text of an answer, so that is saved every second.
+    // A message is saved before it is confirmed. No reply waits for the text of an answer, so that is saved every
+    // second.
     let options = RoomOptions::new();
     Endpoint::new(config).with_state(store).with_room::<Conversation>(TOPICS, options).socket::<User>("/socket")
 }

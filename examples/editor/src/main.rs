@@ -81,7 +81,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let page = page()?;
     let store = Store::open(file)?;
     let endpoint = Endpoint::new(Config::from_env()?).with_state(store);
-    // A save writes the whole document, so keystrokes do not wait for one. The page keeps its edits until it gets `saved`.
+    // A save writes the whole document, so keystrokes do not wait for one. The page keeps its edits until it gets
+    // `saved`.
     let options = RoomOptions::new().with_save_after(Duration::from_secs(1));
     let endpoint = endpoint.with_room::<Editor>(TOPIC, options).socket::<GuestSocket>("/socket");
     let endpoint = wingbeat::with_broker(endpoint, arguments.next().as_deref())?;

@@ -1,7 +1,8 @@
 //! Answers a caller on another node.
 //!
 //! A member's next call waits for the answer to its running call. So each answer is also reported to
-//! `running_calls.rs`: when it has to wait for a save, when the room has made it, and when the wire returns its receipt.
+//! `running_calls.rs`: when it has to wait for a save, when the room has made it, and when the wire returns its
+//! receipt.
 
 use std::sync::Arc;
 
@@ -41,8 +42,8 @@ impl GuestCaller {
         self.owner.wire.send_with_receipt(self.session, self.lane, &answer, body.as_ref(), receipt)
     }
 
-    /// Lets the member's next call run while the answer waits for a save, unless messages of the room still wait for the
-    /// link. `bytes` is the size of the reply, and of the broadcasts and pushes that the call has made.
+    /// Lets the member's next call run while the answer waits for a save, unless messages of the room still wait for
+    /// the link. `bytes` is the size of the reply, and of the broadcasts and pushes that the call has made.
     pub(crate) fn defer(&self, bytes: usize) {
         if !self.owner.wire.has_queued(self.session, self.lane) {
             self.report(AnswerProgress::Deferred(bytes));

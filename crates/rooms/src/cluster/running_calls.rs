@@ -16,7 +16,8 @@ use crate::call::Call;
 use crate::request::{CallOrigin, RoomRequest, WaitingCaller};
 use crate::slot::OfferResult;
 
-/// The running calls of all members, and those whose answers wait for a save. The key is the session and the call's id; the value is the member's id.
+/// The running calls of all members, and those whose answers wait for a save. The key is the session and the call's id;
+/// the value is the member's id.
 #[derive(Default)]
 pub(super) struct RunningCalls(Map<(SessionId, u64), u64>);
 

@@ -1,7 +1,7 @@
 //! Decides when a room's reply is sent.
 //!
-//! Unless the [options](crate::RoomOptions::with_save_before_reply) say otherwise, a reply waits until all changes so far
-//! are saved, including those of other callers. Even the reply to a read or to a retry can report such changes.
+//! Unless the [options](crate::RoomOptions::with_save_before_reply) say otherwise, a reply waits until all changes so
+//! far are saved, including those of other callers. Even the reply to a read or to a retry can report such changes.
 //!
 //! The replies that wait for one save are a *batch*. While there is a batch, the room also runs the next calls of their
 //! members, so that a member does not need one save for each call.
@@ -15,8 +15,8 @@ use crate::request::{RoomReply, WaitingCaller};
 /// How long a batch may always grow while further requests are queued.
 const MIN_BATCH_TIME: Duration = Duration::from_millis(10);
 
-/// Once the replies of a batch, with the broadcasts and pushes of their calls, have this size, a member's next call waits
-/// for the save. Each caller can then add only one more reply.
+/// Once the replies of a batch, with the broadcasts and pushes of their calls, have this size, a member's next call
+/// waits for the save. Each caller can then add only one more reply.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// The longest delay before a failed save is retried, while callers get `not saved`.
