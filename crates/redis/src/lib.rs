@@ -95,8 +95,8 @@ use crate::settings::ServerWarnings;
 ///   user and password.
 /// - **Redis Cluster:** all keys are in one hash slot. While this slot moves to another server, topics with history and
 ///   rooms wait.
-/// - **Database numbers** (`redis://10.0.0.5/3`) separate only the shared log and the leases. Give the nodes of one
-///   cluster the same number.
+/// - **Database numbers** (`redis://10.0.0.5/3`) separate the applications that set no
+///   [cluster name](Self::with_cluster). Give all nodes of one cluster the same number, in each of their URLs.
 /// - **The command `INFO`** is needed only for the warnings of a node.
 ///
 /// # The leases of rooms
@@ -202,7 +202,8 @@ impl Redis {
     /// Redis. A Redis Cluster then needs version 7.0, and keeps the order of broadcasts only within each topic.
     ///
     /// The channel of a topic is `wingbeat:{CLUSTER}:topic:KEY`, and in a Redis Cluster `wingbeat:CLUSTER:{GROUP}:KEY`.
-    /// `KEY` is the first 16 hex digits of the topic's SHA-256, and `GROUP` the first two.
+    /// `KEY` is the first 16 hex digits of the topic's SHA-256, and `GROUP` the first two. The cluster `default`
+    /// has `:dbNUMBER` after its name in any database but 0, as in `wingbeat:{default}:db3:topic:KEY`.
     ///
     /// In a Redis Cluster, a topic's broadcasts and kicks have no fixed order relative to other messages. These are
     /// other topics, `disconnect`, presence, `direct_broadcast`, rooms, and API batches with several topics. When the
@@ -289,12 +290,13 @@ impl Broker for Options {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
         });
+        let databases = Vec::from_iter(addresses.iter().map(|address| address.info.redis_settings().db()));
         let directory = ServerDirectory { addresses, sentinel, learnt: Mutex::default() };
         let bridge = |phoenix| PhoenixBridge::new(phoenix, &cluster, node, *max_envelope_bytes).map(Arc::new);
         Ok(BrokerEngine {
             phoenix: self.phoenix.clone().map(bridge).transpose()?,
             directory,
-            names: BrokerNames::new(&cluster),
+            names: BrokerNames::new(&cluster, &databases)?,
             node: node.clone(),
             routing: settings.routing,
             warnings: ServerWarnings::default(),

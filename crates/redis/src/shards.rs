@@ -184,7 +184,8 @@ mod tests {
     #[test]
     fn a_missing_permission_is_a_refusal_that_names_the_rule() {
         let error = redis::parse_redis_value(b"-NOPERM No permissions\r\n").unwrap().extract_error().unwrap_err();
-        let error = connect_error(name_the_rule(&error, &BrokerNames::new(&Cluster::parse("shop").unwrap())));
+        let error =
+            connect_error(name_the_rule(&error, &BrokerNames::new(&Cluster::parse("shop").unwrap(), &[0]).unwrap()));
         assert!(matches!(error, ConnectError::Refused(_)), "{error}");
         assert!(error.to_string().contains("needs the ACL rule &wingbeat:shop:*"), "{error}");
     }

@@ -3,10 +3,12 @@
 
 use std::fs;
 
+use serde_json::json;
+use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
-use wingbeat_redis::Redis;
-use wingbeat_testkit::Folder;
+use wingbeat_redis::{Redis, Routing};
+use wingbeat_testkit::{Folder, PATIENCE};
 
 use crate::node::{Node, certify};
 
@@ -87,6 +89,10 @@ async fn what_cannot_be_used_is_an_error_without_credentials() {
         (Redis::connect("redis://shop:s3cr3t/x@127.0.0.1"), "percent-encode"),
         (Redis::connect("redis://shop:s3cr3t,x@127.0.0.1"), "percent-encode"),
         (Redis::connect("redis://10.0.0.5").with_cluster("a.b"), "expected a cluster name"),
+        (
+            Redis::connect("redis://127.0.0.1:1,redis://127.0.0.1:2/3"),
+            "same database number in all URLs, found 0 and 3",
+        ),
     ] {
         assert!(!format!("{adapter:?}").contains("s3cr3t"));
         let error = start(adapter).expect_err("the endpoint does not start");
@@ -95,9 +101,36 @@ async fn what_cannot_be_used_is_an_error_without_credentials() {
 }
 
 #[tokio::test]
-async fn a_database_number_separates_logs_but_not_broadcasts() {
+async fn databases_with_different_numbers_are_isolated() {
+    let Some(server) = Server::redis(&RIGHTS.replace("{shop}", "{default}")) else { return };
+    for routing in [Routing::default(), Routing::ByTopic] {
+        let start = |number| {
+            let adapter = Redis::connect(format!("{}/{number}", server.url()));
+            Node::start(adapter.with_user("shop", "secret").with_routing(routing))
+        };
+        let applications = [0, 1, 2].map(|number| (start(number), start(number)));
+        let mut inboxes = applications.each_ref().map(|(_, receiver)| receiver.handle.subscribe("inbox:7"));
+        // A node's subscriptions reach Redis in their order, so this also waits for that of the inbox.
+        for (sender, receiver) in &applications {
+            sender.reaches(receiver).await;
+        }
+        // Each application sends only when the message of the one before has passed Redis. A leak would come first.
+        for round in 0..2 {
+            for (number, ((sender, _), inbox)) in applications.iter().zip(&mut inboxes).enumerate() {
+                let event = format!("{round} of {number}");
+                sender.handle.broadcast("inbox:7", &event, json!({})).expect("it is connected");
+                let received = timeout(PATIENCE, inbox.recv()).await.expect("a broadcast").expect("no lag");
+                assert_eq!(received.event(), event);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_named_cluster_keeps_its_channels_in_any_database() {
     let Some(server) = Server::redis("") else { return };
-    let [one, other] = [1, 2].map(|number| Node::start(Redis::connect(format!("{}/{number}", server.url()))));
+    let start = |number| Node::start(Redis::connect(format!("{}/{number}", server.url())).with_cluster("shop"));
+    let [one, other] = [1, 2].map(start);
     one.reaches(&other).await;
     one.append(1).await;
     assert_eq!(other.log().bounds().await.expect("a log").last, 0);
