@@ -2,8 +2,10 @@
 
 mod app;
 pub mod distance;
+pub mod ledger;
 pub mod postgres;
 pub mod rates;
+pub mod saves;
 
 fn median(figures: Vec<f64>) -> f64 {
     crate::suite::measurements::median(figures).unwrap_or(f64::NAN)
