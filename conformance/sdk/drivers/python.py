@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import wingbeat
+import wingbeat.testing
 
 IS_ASYNC = sys.argv[1] == "AsyncApi"
 
@@ -63,11 +64,35 @@ async def call(api: str, name: str, *args: Any) -> Any:
     return await (method(*args) if IS_ASYNC else asyncio.to_thread(method, *args))
 
 
+def use_fake(fake: wingbeat.testing.FakeApi, command: dict[str, Any]) -> Any:
+    match command["action"]:
+        case "messages":
+            return fake.messages
+        case "calls":
+            return fake.calls
+        case "streamed":
+            return fake.streamed(command["topic"])
+        case "reset":
+            fake.reset()
+        case "fail":
+            fields = command.get("error")
+            fake.fail(wingbeat.WingbeatError("the test's reason", **fields) if fields else None, command.get("times"))
+        case "setPresences":
+            fake.presences[command["topic"]] = command["presences"]
+        case "setOnline":
+            fake.online_users = set(command["users"])
+    return None
+
+
 async def carry_out(command: dict[str, Any]) -> Any:
     match command["command"]:
+        case "open" if command.get("fake"):
+            apis[command["api"]] = getattr(wingbeat.testing, f"Fake{sys.argv[1]}")()
         case "open":
-            kind = getattr(wingbeat, sys.argv[1])
-            apis[command["api"]] = kind(command["url"], command.get("key"), timeout=command["timeoutMs"] / 1000)
+            options = {"timeout": command["timeoutMs"] / 1000} if "timeoutMs" in command else {}
+            apis[command["api"]] = getattr(wingbeat, sys.argv[1])(command["url"], command.get("key"), **options)
+        case "fake":
+            return use_fake(apis[command["api"]], command)
         case "describe":
             api = apis[command["api"]]
             return f"{api!r} {api} {getattr(api, '__dict__', '')}"
@@ -109,7 +134,7 @@ async def answer(line: str) -> None:
 
 
 async def main() -> None:
-    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(100))
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(400))
     async with asyncio.TaskGroup() as tasks:
         while line := await asyncio.to_thread(sys.stdin.buffer.readline):
             tasks.create_task(answer(line.decode()))

@@ -14,6 +14,9 @@ KEEP_ALIVE_SECONDS = 10
 Chunk: TypeAlias = str | bytes | bytearray | memoryview
 End: TypeAlias = Literal["ok", "failed"]
 
+# The first lookup of a codec imports it, and the child of a fork could not finish an import of another thread.
+_Utf16Decoder = codecs.getincrementaldecoder("utf-16-le")
+
 
 class Piece(TypedDict):
     n: int
@@ -67,6 +70,11 @@ class Answer:
         self._unsent = None
         self._lose_text(error)
 
+    def handle_close(self) -> None:
+        if self.end is None:
+            self.finish("failed")
+            self.error = WingbeatError("the Api was closed before the answer ended")
+
     def _append(self, text: str) -> None:
         if self.error:
             return
@@ -96,7 +104,7 @@ class _ChunkDecoder:
 
     def __init__(self) -> None:
         self._bytes = codecs.getincrementaldecoder("utf-8")("replace")
-        self._strings = codecs.getincrementaldecoder("utf-16-le")("replace")
+        self._strings = _Utf16Decoder("replace")
         self._current = self._strings
 
     def decode(self, chunk: Chunk) -> str:

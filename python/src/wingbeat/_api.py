@@ -1,35 +1,18 @@
 """The client of the HTTP API."""
 
 import json
-import uuid
-from collections.abc import Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import Any, Self
-from urllib.parse import quote, urlencode
 
+from wingbeat import _names as names
+from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
-from wingbeat._arguments import (
-    Topics,
-    User,
-    Users,
-    is_list,
-    seconds,
-    text,
-    texts,
-    to_json,
-    user_id,
-    user_ids,
-    wrong_type,
-)
-from wingbeat._call import Call, started_call
-from wingbeat._error import WingbeatError
-from wingbeat._pool import Request, Server
-from wingbeat._session import Sessions
-
-# The server forgets an idempotency key after two minutes, and a retry may have to wait for the broker.
-_MAX_TIMEOUT_SECONDS = 60
-# A revocation takes up to a second, so an older node gets about this many topics a second.
-_MAX_CONCURRENT_REVOCATIONS = 250
+from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._process import PerProcess
+from wingbeat._secret import hides_arguments
+from wingbeat._session import Backend, Session
+from wingbeat._settings import Settings
 
 
 class Api:
@@ -40,12 +23,14 @@ class Api:
 
     Create one for your program. Threads can share it, and it keeps working after a fork.
 
-    A call is retried after a failed connection, and after the statuses 408, 429, 502, 503 and 504. Once a call has run
-    out of time, later calls make only one attempt, until one succeeds. While the server hangs, most of them also wait
-    only a tenth of `timeout`.
+    A call is retried after a failed connection, after the statuses 408, 429, 502, 503 and 504, and when it has had no
+    response for half of `timeout`. After a call has timed out, each later call waits at most a tenth of the timeout,
+    until Wingbeat responds again. Calls that remove users always get the full timeout.
 
-    A call that fails raises `WingbeatError`. An argument of the wrong type raises `TypeError`, and sends nothing. An
-    empty list of users or topics does nothing.
+    Up to 32 calls and 128 revocations run at a time. Further ones wait, and their timeout starts with their turn.
+
+    A call that fails raises `WingbeatError`, as does a value that the server would reject. An argument of the wrong
+    type raises `TypeError`. An empty list of users or topics does nothing.
 
     Args:
         url: Where the server listens, without `/api`. It may have a path. Proxy variables are ignored.
@@ -54,13 +39,12 @@ class Api:
         encoder: Writes payloads as JSON, such as `DjangoJSONEncoder`. The default adds only UUIDs to JSON's types.
     """
 
+    @hides_arguments
     def __init__(
         self, url: str, key: str, *, timeout: float = 5, encoder: type[json.JSONEncoder] | None = None
     ) -> None:
-        if encoder is not None and not (isinstance(encoder, type) and issubclass(encoder, json.JSONEncoder)):
-            raise wrong_type("encoder", "a subclass of json.JSONEncoder", encoder)
-        self._sessions = Sessions(Server(url, key), seconds("timeout", timeout, _MAX_TIMEOUT_SECONDS))
-        self._encoder = encoder
+        self._settings = Settings(url, key, timeout, encoder)
+        self._backend: PerProcess[Backend] = PerProcess(partial(Session, self._settings))
 
     def broadcast(self, topics: Topics, event: str, payload: Mapping[str, Any] | None = None) -> None:
         """Send a message to all members of a topic, or of each topic in a list of up to 1,000.
@@ -68,72 +52,52 @@ class Api:
         A retry does not send the message twice, unless its topic has no history and the retry reaches another node
         or a restarted one.
         """
-        if names := texts("topics", topics):
-            self._publish(
-                "broadcast", {**_topic_field(names), "event": text("event", event), **_payload_field(payload)}
-            )
+        self._backend.get().run(operations.broadcast(topics, event, payload, self._settings.encoder))
 
     def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
         """Send up to 1,000 messages in order, either all or none.
 
         Each message is a mapping with `topic`, `event` and optionally `payload`.
         """
-        if not is_list(messages):
-            raise wrong_type("messages", "a list of messages", messages)
-        if listed := [_message(message) for message in messages]:
-            self._publish("batch", {"messages": listed})
+        self._backend.get().run(operations.batch(messages, self._settings.encoder))
 
     def revoke(self, users: Users) -> None:
-        """Log out a user, or up to 1,000: close their connections, and refuse the tokens that they have now.
+        """Log out a user, or up to 1,000: close their connections, and reject the tokens that they have now.
 
         The call takes up to a second.
         """
-        if ids := user_ids(users):
-            self._post("revoke", {"ids": ids}, self._start_call())
+        self._backend.get().run(operations.revoke(users))
 
     def revoke_topics(self, users: Users, topics: Topics) -> None:
         """Remove users from topics, where the tokens that they have now no longer count. They stay connected.
 
         A call takes up to 1,000 pairs of a user and a topic, and up to a second. A topic cannot be a pattern.
         """
-        ids = user_ids(users)
-        names = texts("topics", topics)
-        if not ids or not names:
-            return
-        call = self._start_call()
-        try:
-            self._post("revoke", {"ids": ids, **_topic_field(names)}, call)
-        except WingbeatError as error:
-            if not (error.code == "invalid" and "topics: unknown field" in str(error)):
-                raise
-        else:
-            return
-        self._revoke_each(ids, names, call)
+        self._backend.get().run(operations.revoke_topics(users, topics))
 
     def disconnect(self, user: User) -> None:
         """Close all connections of a user. The clients reconnect with the tokens that they have."""
-        self._post("disconnect", {"id": user_id(user)}, self._start_call())
+        self._backend.get().run(operations.disconnect(user))
 
     def kick(self, user: User, topic: str) -> None:
         """Remove all connections of a user from a topic. They can rejoin, which `revoke_topics` prevents."""
-        self._post("kick", {"id": user_id(user), "topic": text("topic", topic)}, self._start_call())
+        self._backend.get().run(operations.kick(user, topic))
 
     def presence(self, topic: str) -> dict[str, Any]:
         """Return everybody who is listed in a topic, as `{user: {"metas": [...]}}` with one meta for each client."""
-        pages = self._pages("presence", {"topic": text("topic", topic)}, "presences", dict)
-        return {user: presence for page in pages for user, presence in page.items()}
+        return self._backend.get().run(operations.presence(topic))
 
     def online(self) -> set[str]:
-        """Return the ids of all users who are online. The server needs `--webhook` to track them."""
-        return {user for page in self._pages("online", {}, "users", list) for user in page}
+        """Return the IDs of all users who are online. The server needs `--webhook` to track them."""
+        return self._backend.get().run(operations.online())
 
     def topic_info(self, topic: str) -> dict[str, Any]:
         """Return the number of a topic's `members`, and the state of its `history`. Each call asks all nodes."""
-        return self._get("topic", {"topic": text("topic", topic)}, self._start_call())
+        return self._backend.get().run(operations.topic_info(topic))
 
     def user_info(self, user: User) -> dict[str, Any]:
         """Return a user's `connections`, each with its node and its topics. Each call asks all nodes."""
-        return self._get("user", {"id": user_id(user)}, self._start_call())
+        return self._backend.get().run(operations.user_info(user))
 
     def stream(self, topic: str, chunks: Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced, for pages that read it with `resumableFetch`.
@@ -146,13 +110,13 @@ class Api:
             chunks: Strings, or bytes in UTF-8. A character may be split between chunks. Invalid text becomes U+FFFD.
 
         Raises:
-            WingbeatError: The server refused a piece, more than 16 MiB of text had to wait, or the server was still
+            WingbeatError: The server rejected a piece, more than 16 MiB of text had to wait, or the server was still
                 unreachable `timeout` seconds after the iterator's end. The iterator always runs to its end first.
         """
         if not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes (an async one needs AsyncApi)", chunks)
-        sender = self._sessions.current().sender
-        stream = sender.open(text("topic", topic))
+        sender = self._backend.get().sender
+        stream = sender.open(names.topic("topic", topic))
         try:
             for chunk in chunks:
                 sender.write(stream, chunk)
@@ -164,7 +128,7 @@ class Api:
 
     def close(self) -> None:
         """Close the connections, and end the answers that are still streaming as failed. A later call reconnects."""
-        self._sessions.current().close()
+        self._backend.get().close()
 
     def __enter__(self) -> Self:
         return self
@@ -173,65 +137,4 @@ class Api:
         self.close()
 
     def __repr__(self) -> str:
-        return f"Api({self._sessions.server.url!r})"
-
-    def _start_call(self) -> Call:
-        return started_call.get(None) or Call(self._sessions.timeout)
-
-    def _send(self, request: Request, call: Call) -> dict[str, Any]:
-        return self._sessions.current().caller.send(request, call)
-
-    def _publish(self, route: str, body: dict[str, Any]) -> None:
-        request = Request(route, body=to_json(body, self._encoder), idempotency_key=str(uuid.uuid4()))
-        self._send(request, self._start_call())
-
-    def _post(self, route: str, body: dict[str, Any], call: Call) -> None:
-        self._send(Request(route, body=to_json(body)), call)
-
-    def _get(self, route: str, query: dict[str, str], call: Call) -> dict[str, Any]:
-        return self._send(Request(route, f"?{urlencode(query, quote_via=quote)}" if query else ""), call)
-
-    def _pages(self, route: str, query: dict[str, str], field: str, kind: type) -> Iterator[Any]:
-        call = self._start_call()
-        while not call.cancelled.is_set():
-            page = self._get(route, query, call)
-            if not isinstance(page.get(field), kind):
-                raise WingbeatError(f"/api/{route}: expected a page with `{field}`, found other JSON", status=200)
-            yield page[field]
-            if page.get("next") is None:
-                return
-            query = {**query, "after": page["next"]}
-
-    def _revoke_each(self, ids: list[str], topics: list[str], call: Call) -> None:
-        """Nodes before 0.1.5 take only one topic in a call."""
-
-        def revoke(topic: str) -> None:
-            if not call.cancelled.is_set():
-                self._post("revoke", {"ids": ids, "topic": topic}, call)
-                call.maybe_done = True
-
-        with ThreadPoolExecutor(_MAX_CONCURRENT_REVOCATIONS, "wingbeat-revoke") as threads:
-            revocations = [threads.submit(revoke, topic) for topic in topics]
-        try:
-            for revocation in revocations:
-                revocation.result()
-        except WingbeatError as error:
-            error.maybe_done = call.maybe_done
-            raise
-
-
-def _topic_field(topics: list[str]) -> dict[str, Any]:
-    return {"topic": topics[0]} if len(topics) == 1 else {"topics": topics}
-
-
-def _payload_field(payload: object) -> dict[str, Any]:
-    if payload is None:
-        return {}
-    # Another type is left to the encoder, which may know how to write it as an object.
-    return {"payload": dict(payload) if isinstance(payload, Mapping) else payload}
-
-
-def _message(message: object) -> dict[str, Any]:
-    if not isinstance(message, Mapping):
-        raise wrong_type("messages", "mappings with topic, event and payload", message)
-    return {**message, **_payload_field(message.get("payload"))}
+        return f"{type(self).__name__}({self._settings.url!r})"

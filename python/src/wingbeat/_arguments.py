@@ -1,7 +1,7 @@
-"""Checks the arguments of callers, and converts them to JSON. This file does no IO."""
+"""Checks the types of arguments, and converts them to plain strings, lists and numbers. This file does no IO."""
 
-import json
 from collections.abc import Iterable, Mapping
+from numbers import Integral
 from typing import Any, TypeAlias
 from uuid import UUID
 
@@ -12,13 +12,20 @@ Topics: TypeAlias = str | Iterable[str]
 
 def wrong_type(name: str, expected: str, found: object) -> TypeError:
     """Names only the type of a value, because the value may be confidential."""
-    return TypeError(f"{name}: expected {expected}, found {'None' if found is None else type(found).__name__}")
+    kind = "None" if found is None else type(found).__name__
+    if hasattr(found, "casefold") and not isinstance(found, str):
+        kind = f"the lazy string {kind}; convert it with str()"
+    return TypeError(f"{name}: expected {expected}, found {kind}")
 
 
 def text(name: str, value: object) -> str:
+    """Returns the characters of a string. `str(value)` would be the name of an enum's member."""
+    if type(value) is str:
+        return value
     if not isinstance(value, str):
         raise wrong_type(name, "a string", value)
-    return value
+    # The slice unwraps a proxy that only claims to be a string, such as Django's `SimpleLazyObject`.
+    return str.__str__(value[:])
 
 
 def texts(name: str, values: object) -> list[str]:
@@ -26,12 +33,15 @@ def texts(name: str, values: object) -> list[str]:
 
 
 def user_id(user: object) -> str:
-    """Refuses other types, because `str(user)` of None or of a model would be the id of nobody."""
-    if isinstance(user, bool) or not isinstance(user, str | int | UUID):
-        raise wrong_type("user", "an id that is a string, an integer or a UUID", user)
-    if user == "":
-        raise ValueError("user: expected an id, found an empty string")
-    return user if isinstance(user, str) else str(user)
+    """Rejects other types, because `str(user)` of None or of a model would be the ID of nobody."""
+    if isinstance(user, str):
+        return text("user", user)
+    if isinstance(user, int | Integral) and not isinstance(user, bool):
+        # The numerator is the plain number, even of an enum's member.
+        return str(user.numerator)
+    if isinstance(user, UUID):
+        return str(user)
+    raise wrong_type("user", "an ID that is a string, an integer or a UUID", user)
 
 
 def user_ids(users: object) -> list[str]:
@@ -39,10 +49,10 @@ def user_ids(users: object) -> list[str]:
 
 
 def is_list(value: object) -> bool:
-    """Whether a value stands for its items. Strings and mappings can be iterated, but are single values."""
-    # Django's lazy strings are no instances of `str`, but have its methods, as bytes do.
-    is_single = hasattr(value, "startswith") or isinstance(value, memoryview | Mapping)
-    return isinstance(value, Iterable) and not is_single
+    """Whether a value stands for its items. Strings, mappings and flags can be iterated, but are single values."""
+    # Django's lazy strings are not instances of `str`, but have its methods, as bytes do.
+    is_single = hasattr(value, "startswith") or isinstance(value, (int, memoryview, Mapping))
+    return not is_single and isinstance(value, Iterable)
 
 
 def _one_or_many(values: Any) -> Iterable[object]:
@@ -50,27 +60,8 @@ def _one_or_many(values: Any) -> Iterable[object]:
 
 
 def seconds(name: str, value: object, most: float) -> float:
-    if isinstance(value, bool) or not isinstance(value, int | float):
+    if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise wrong_type(name, "a number of seconds", value)
     if not 0 < value <= most:
-        raise ValueError(f"{name}: expected more than 0 and at most {most:.0f} seconds, found {value}")
-    return value
-
-
-def single_secret(name: str, value: object) -> str:
-    secret = text(name, value)
-    if "," in secret:
-        raise ValueError(f"{name}: expected one {name}, found a comma; only the server takes OLD,NEW, so pass NEW")
-    return secret
-
-
-class _Encoder(json.JSONEncoder):
-    def default(self, o: object) -> object:
-        return str(o) if isinstance(o, UUID) else super().default(o)
-
-
-def to_json(value: object, encoder: type[json.JSONEncoder] | None = None) -> bytes:
-    """Raises ValueError for NaN and infinity, which JSON does not have."""
-    encoded = json.dumps(value, cls=encoder or _Encoder, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
-    # UTF-8 has no lone surrogates. Python's escape for them is also that of JSON.
-    return encoded.encode(errors="backslashreplace")
+        raise ValueError(f"{name}: expected more than 0 and at most {most:.0f} seconds, found {value.real}")
+    return float(value)

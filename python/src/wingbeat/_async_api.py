@@ -1,18 +1,21 @@
-"""The client of the HTTP API for asyncio. It runs `Api` in threads, so that each rule exists once."""
+"""The client of the HTTP API for asyncio."""
 
 import asyncio
 import contextvars
 import json
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable, Mapping
+from collections.abc import AsyncIterable, AsyncIterator, Generator, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Self, TypeVar
+from functools import partial
+from typing import Any, Self
 
+from wingbeat import _names as names
+from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
-from wingbeat._api import Api
-from wingbeat._arguments import Topics, User, Users, is_list, text, wrong_type
-from wingbeat._call import Call, started_call
-
-_Result = TypeVar("_Result")
+from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._async_session import AsyncBackend, AsyncSession
+from wingbeat._process import PerProcess
+from wingbeat._secret import hides_arguments
+from wingbeat._settings import Settings
 
 
 class AsyncApi:
@@ -21,55 +24,60 @@ class AsyncApi:
         api = AsyncApi("http://127.0.0.1:4000", os.environ["WINGBEAT_API_KEY"])
         await api.broadcast("inbox:7", "mail", {"unread": 3})
 
-    It belongs to no event loop, so you can create it on import. Up to 32 calls run at a time, and the wait for a turn
-    counts towards `timeout`. A cancelled call makes no further attempt, but the current one may still take effect.
+    It belongs to no event loop, so you can create it on import, and you need not close it. Each loop gets its own
+    connections and limits. A canceled call makes no further attempt, but the current one may still take effect.
+
+    A list of users, topics or messages may also be an async iterable, such as a Django queryset.
     """
 
+    @hides_arguments
     def __init__(
         self, url: str, key: str, *, timeout: float = 5, encoder: type[json.JSONEncoder] | None = None
     ) -> None:
-        self._api = Api(url, key, timeout=timeout, encoder=encoder)
-        self._sessions = self._api._sessions
+        self._settings = Settings(url, key, timeout, encoder)
+        self._backend: PerProcess[AsyncBackend] = PerProcess(partial(AsyncSession, self._settings))
 
     async def broadcast(self, topics: Topics, event: str, payload: Mapping[str, Any] | None = None) -> None:
         """Send a message to all members of one topic or of several. See `Api.broadcast`."""
-        await self._run(self._api.broadcast, _listed(topics), event, payload)
+        operation = operations.broadcast(await _listed(topics), event, payload, self._settings.encoder)
+        await self._backend.get().run(operation)
 
     async def batch(self, messages: Iterable[Mapping[str, Any]]) -> None:
         """Send up to 1,000 messages in order, either all or none. See `Api.batch`."""
-        await self._run(self._api.batch, _listed(messages))
+        operation = operations.batch(await _listed(messages), self._settings.encoder)
+        await self._backend.get().run(operation)
 
     async def revoke(self, users: Users) -> None:
         """Log users out. See `Api.revoke`."""
-        await self._run(self._api.revoke, _listed(users))
+        await self._backend.get().run(operations.revoke(await _listed(users)))
 
     async def revoke_topics(self, users: Users, topics: Topics) -> None:
         """Remove users from topics, and keep them out. See `Api.revoke_topics`."""
-        await self._run(self._api.revoke_topics, _listed(users), _listed(topics))
+        await self._backend.get().run(operations.revoke_topics(await _listed(users), await _listed(topics)))
 
     async def disconnect(self, user: User) -> None:
         """Close all connections of a user. See `Api.disconnect`."""
-        await self._run(self._api.disconnect, user)
+        await self._backend.get().run(operations.disconnect(user))
 
     async def kick(self, user: User, topic: str) -> None:
         """Remove all connections of a user from a topic. See `Api.kick`."""
-        await self._run(self._api.kick, user, topic)
+        await self._backend.get().run(operations.kick(user, topic))
 
     async def presence(self, topic: str) -> dict[str, Any]:
         """Return everybody who is listed in a topic. See `Api.presence`."""
-        return await self._run(self._api.presence, topic)
+        return await self._backend.get().run(operations.presence(topic))
 
     async def online(self) -> set[str]:
-        """Return the ids of all users who are online. See `Api.online`."""
-        return await self._run(self._api.online)
+        """Return the IDs of all users who are online. See `Api.online`."""
+        return await self._backend.get().run(operations.online())
 
     async def topic_info(self, topic: str) -> dict[str, Any]:
         """Return the number of a topic's members, and the state of its history. See `Api.topic_info`."""
-        return await self._run(self._api.topic_info, topic)
+        return await self._backend.get().run(operations.topic_info(topic))
 
     async def user_info(self, user: User) -> dict[str, Any]:
         """Return a user's connections, each with its node and its topics. See `Api.user_info`."""
-        return await self._run(self._api.user_info, user)
+        return await self._backend.get().run(operations.user_info(user))
 
     async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
         """Send an answer to a topic while it is produced. See `Api.stream`.
@@ -82,8 +90,8 @@ class AsyncApi:
         """
         if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
-        sender = self._sessions.current().sender
-        stream = sender.open(text("topic", topic))
+        sender = self._backend.get().sender
+        stream = sender.open(names.topic("topic", topic))
         # A loop that ends cancels all tasks together, and so also this one, which no application knows.
         bystander = asyncio.create_task(asyncio.Event().wait())
         try:
@@ -104,8 +112,8 @@ class AsyncApi:
             raise error
 
     async def close(self) -> None:
-        """Wait for the running calls, and then close as `Api.close` does."""
-        await asyncio.to_thread(self._api.close)
+        """Wait for this event loop's running calls, and close as `Api.close` does."""
+        await self._backend.get().close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -114,23 +122,12 @@ class AsyncApi:
         await self.close()
 
     def __repr__(self) -> str:
-        return f"Async{self._api!r}"
-
-    async def _run(self, method: Callable[..., _Result], *arguments: object) -> _Result:
-        # Calls get their threads in order, and earlier calls have earlier deadlines. So no call waits beyond its own.
-        call = Call(self._sessions.timeout)
-        context = contextvars.copy_context()
-        context.run(started_call.set, call)
-        threads = self._sessions.current().threads
-        try:
-            return await asyncio.wrap_future(threads.submit(context.run, method, *arguments))
-        finally:
-            call.cancelled.set()
+        return f"{type(self).__name__}({self._settings.url!r})"
 
 
-def _listed(values: Any) -> object:
-    """Reads a lazy list in the caller's thread. In the pool, a queryset would leave a database connection open."""
-    return list(values) if is_list(values) else values
+async def _listed(values: object) -> object:
+    """Reads an async iterable. Django does not allow the ordinary iteration of a queryset on an event loop."""
+    return [value async for value in values] if hasattr(values, "__aiter__") else values
 
 
 async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:

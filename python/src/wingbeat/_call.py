@@ -1,71 +1,190 @@
-"""Repeats the requests of a call until they succeed, or its time is over."""
+"""The retry rules of `Api` and `AsyncApi`. This file does no IO."""
 
-import itertools
-import threading
-import time
 from collections.abc import Iterator
-from contextvars import ContextVar
-from typing import Any
+from dataclasses import replace
+from typing import Generic
 
-from wingbeat._outcome import REMOVALS, Failure, judge, pauses
-from wingbeat._pool import Pool, Request
+from wingbeat._error import WingbeatError
+from wingbeat._health import Attempt, Health
+from wingbeat._operations import Body, Operation, Request, Result
+from wingbeat._outcome import TIMED_OUT, Failure, judge, pauses
+from wingbeat._settings import MAX_TIMEOUT_SECONDS
 
-# While the server hangs, calls wait only this part of their timeout. Each tenth call waits the whole timeout, so that a
-# server that is merely slow gets a success, too.
-_SHARES_IN_A_HANG = [0.1] * 9 + [1.0]
+MAX_CALLS = 32
+# The server holds each revocation for up to a second, so revocations must not take the places of other calls.
+MAX_REVOCATIONS = 128
 
-
-class Call:
-    """One call of a method of `Api`. All its requests share the deadline."""
-
-    def __init__(self, timeout: float) -> None:
-        self.timeout = timeout
-        self.deadline = time.monotonic() + timeout
-        self.cancelled = threading.Event()
-        self.maybe_done = False
+_SHARE_IN_AN_OUTAGE = 0.1
+_NOTICEABLE_DELAY_SECONDS = 0.1
 
 
-# `AsyncApi` starts a call before it has a thread, and hands it to `Api` here.
-started_call: ContextVar[Call] = ContextVar("started_call")
+class Call(Generic[Result]):
+    """Takes an operation through its requests, which share one deadline.
+
+    Unless the call `is_done` at once, its driver waits for a place and calls `begin`. It then calls `poll`, starts the
+    attempt that it may get, and sleeps until an attempt finishes or `wake_at` has come. It always ends with `abandon`.
+    """
+
+    result: Result
+    request: Request
+
+    def __init__(self, health: Health, operation: Operation[Result], now: float) -> None:
+        self._health = health
+        self._timeout = health.settings.timeout
+        self._operation = operation
+        self._created_at = now
+        self._was_created_in_outage = health.is_outage
+        self._began_at = now
+        self._deadline = now
+        self._is_shortened = False
+        self._was_delayed = False
+        self._next_attempt_at = now
+        # A stalled attempt stays here alongside its retry, because the server may only be slow.
+        self._running: list[Attempt] = []
+        self._pauses: Iterator[float] | None = None
+        self._failure: Failure | None = None
+        self._was_sent = False
+        self._maybe_done = False
+        self.is_done = False
+        self._advance(None)
+
+    @property
+    def is_revocation(self) -> bool:
+        return self.request.route == "revoke"
+
+    @property
+    def wake_at(self) -> float:
+        return min(self._next_attempt_at, self._deadline)
+
+    def begin(self, now: float, *, has_waited: bool) -> None:
+        """Starts the timeout. The wait for a place counts only during an outage, so that a burst loses no call."""
+        self._began_at = now
+        self._deadline = now + self._timeout
+        if has_waited:
+            self._health.queued_at = now
+        if not self._health.is_outage:
+            return
+        self._deadline = self._created_at + self._timeout
+        # A removal keeps its whole time, because its failure leaves a user with access.
+        if not self.request.is_removal:
+            self._is_shortened = True
+            since = self._created_at if self._was_created_in_outage else now
+            self._deadline = min(self._deadline, since + self._timeout * _SHARE_IN_AN_OUTAGE)
+
+    def poll(self, now: float) -> Attempt | None:
+        """Returns the attempt to start now, if there is one. Raises `WingbeatError` if the call has failed."""
+        for attempt in self._running[:]:
+            if isinstance(attempt.outcome, Failure):
+                self._handle_failure(attempt, attempt.outcome, now)
+            elif attempt.outcome is not None:
+                self._handle_success(attempt, attempt.outcome, now)
+                break
+        if self.is_done:
+            return None
+        if now >= self._deadline:
+            raise self._run_out_of_time(now)
+        if now < self._next_attempt_at:
+            return None
+        return self._start_attempt(now)
+
+    def handle_delay(self, seconds: float, now: float) -> None:
+        """Makes up for time in which the event loop was blocked, because no attempt could proceed meanwhile."""
+        if seconds > _NOTICEABLE_DELAY_SECONDS and not self._was_delayed:
+            self._was_delayed = True
+            self._extend(max(self._deadline + seconds, now + self._timeout * _SHARE_IN_AN_OUTAGE))
+
+    def abandon(self) -> None:
+        """Keeps attempts that are still connecting from being sent."""
+        for attempt in self._running:
+            attempt.is_abandoned = True
+            if attempt.is_sent:
+                self._was_sent = True
+                self._maybe_done |= attempt.request.body is not None
+        self._running.clear()
+
+    def _advance(self, response: Body | None) -> None:
+        try:
+            self.request = next(self._operation) if response is None else self._operation.send(response)
+        except StopIteration as stop:
+            self.result = stop.value
+            self.is_done = True
+
+    def _start_attempt(self, now: float) -> Attempt:
+        self._retire_stalled()
+        is_probe = self._is_shortened and self._health.start_probe(now)
+        attempt = Attempt(self._health, self.request, now, self._deadline, is_probe=is_probe)
+        self._running.append(attempt)
+        self._next_attempt_at = now + self._timeout / 2
+        return attempt
+
+    def _retire_stalled(self) -> None:
+        for attempt in self._running:
+            self._health.retire(attempt.generation)
+
+    def _handle_success(self, attempt: Attempt, response: Body, now: float) -> None:
+        self._running.remove(attempt)
+        self.abandon()
+        self._was_sent = True
+        self._failure = None
+        self._next_attempt_at = now
+        self._advance(response)
+
+    def _handle_failure(self, attempt: Attempt, failure: Failure, now: float) -> None:
+        is_latest = attempt is self._running[-1]
+        self._running.remove(attempt)
+        self._failure = failure
+        self._was_sent |= attempt.is_sent
+        self._maybe_done |= failure.maybe_done
+        if not self._may_retry(failure):
+            raise self._error(failure)
+        if not is_latest:
+            return
+        if failure.status == 429 and self._is_in_a_moving_burst(now):
+            self._extend(now + self._timeout)
+        self._pauses = self._pauses or pauses()
+        self._next_attempt_at = now + next(self._pauses) + (failure.retry_after or 0)
+        if self._next_attempt_at >= self._deadline and not self._running:
+            raise self._run_out_of_time(now)
+
+    def _may_retry(self, failure: Failure) -> bool:
+        return failure.is_temporary
+
+    def _is_in_a_moving_burst(self, now: float) -> bool:
+        """Whether other calls of a burst are using up the rate limit. This call is then still waiting for its turn."""
+        recently = now - self._timeout
+        return self._health.queued_at >= min(self._began_at, recently) and self._health.succeeded_at >= recently
+
+    def _extend(self, deadline: float) -> None:
+        self._deadline = max(self._deadline, min(deadline, self._began_at + MAX_TIMEOUT_SECONDS))
+
+    def _run_out_of_time(self, now: float) -> WingbeatError:
+        failure = self._failure
+        if failure is None or self._running:
+            timed_out = judge(self._health.settings.url, self.request, TIMED_OUT, was_sent=False)
+            assert isinstance(timed_out, Failure)
+            failure = timed_out
+        self._retire_stalled()
+        if failure.suggests_outage:
+            self._health.handle_timeout(now)
+        return self._error(failure)
+
+    def _error(self, failure: Failure) -> WingbeatError:
+        self.abandon()
+        self._failure = failure
+        return failure.error(maybe_done=self._maybe_done, was_sent=self._was_sent)
 
 
-class Caller:
-    """Applies the retry rules for all threads of a process."""
+class PieceCall(Call[None]):
+    """A call of the `Sender`, which does its own retries. It holds up no web worker, so no outage shortens it."""
 
-    def __init__(self, pool: Pool) -> None:
-        self._pool = pool
-        # During an outage, each call makes only one attempt. Otherwise retries would occupy every web worker.
-        self._is_outage = False
-        # Not None if the last call got no response in time.
-        self._hang: Iterator[float] | None = None
+    @property
+    def failure(self) -> Failure:
+        """Why the call has raised an error."""
+        assert self._failure
+        return replace(self._failure, maybe_done=self._maybe_done, was_sent=self._was_sent)
 
-    def attempt(self, request: Request, deadline: float) -> dict[str, Any] | Failure:
-        return judge(self._pool.server.url, request, self._pool.exchange(request, deadline))
+    def begin(self, now: float, *, has_waited: bool) -> None:
+        self._deadline = now + self._timeout
 
-    def send(self, request: Request, call: Call) -> dict[str, Any]:
-        """Returns the body of the response, or raises `WingbeatError`."""
-        may_repeat = not self._is_outage
-        deadline = self._deadline_of(request, call)
-        backoff = pauses()
-        while isinstance(outcome := self.attempt(request, deadline), Failure):
-            self._hang = (self._hang or itertools.cycle(_SHARES_IN_A_HANG)) if outcome.is_hang else None
-            if outcome.maybe_done:
-                call.maybe_done = True
-            if not outcome.is_temporary or not may_repeat:
-                raise outcome.error(maybe_done=call.maybe_done)
-            pause = next(backoff) + (outcome.retry_after or 0)
-            if time.monotonic() + pause >= call.deadline:
-                self._is_outage = True
-                raise outcome.error(maybe_done=call.maybe_done)
-            if call.cancelled.wait(pause):
-                raise outcome.error(maybe_done=call.maybe_done)
-        self._is_outage = False
-        self._hang = None
-        return outcome
-
-    def _deadline_of(self, request: Request, call: Call) -> float:
-        """A removal always gets its whole time, because its failure leaves a user with access."""
-        hang = self._hang
-        if hang is None or request.route in REMOVALS:
-            return call.deadline
-        return min(call.deadline, time.monotonic() + call.timeout * next(hang))
+    def _may_retry(self, failure: Failure) -> bool:
+        return failure.is_temporary and bool(self._running)

@@ -2,12 +2,13 @@
 
 
 class WingbeatError(Exception):
-    """The server refused a call, or could not be reached in time.
+    """A call was rejected, or the server could not be reached in time.
 
     Attributes:
         code: The server's `error`, such as `invalid` or `rate_limited`. It is `timeout` if no response came in time,
             and `connection` if the connection failed or the response was not Wingbeat's, such as a proxy's 502.
-        status: The HTTP status of the last attempt, or None if it got no response.
+        status: The HTTP status of the last attempt, or None if it got no response. A call that the package rejects
+            before sending has the code and the status that the server would return.
         retry_after: The seconds that the last response asked to wait, or None.
         maybe_done: Whether the call may have taken effect despite the error.
     """

@@ -4,19 +4,17 @@ import atexit
 import math
 import os
 import threading
-import time
 import weakref
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
 from wingbeat._answer import Answer, Chunk, End
-from wingbeat._arguments import to_json
-from wingbeat._call import Caller
+from wingbeat._clock import now
 from wingbeat._error import WingbeatError
+from wingbeat._json import to_json
 from wingbeat._outcome import Failure, pauses
-from wingbeat._pool import Request
 
 INTERVAL_SECONDS = 0.1
 MAX_BATCH_BYTES = 256 * 2**10
@@ -40,6 +38,7 @@ class Stream:
     ended_at: float = math.inf
     # Whether any piece may have arrived.
     maybe_done: bool = False
+    was_sent: bool = False
 
 
 @dataclass(frozen=True)
@@ -60,10 +59,10 @@ class _Outage:
 
 
 class Sender:
-    """Its thread runs only while there are streams. Pieces need no idempotency key, because pages drop repeats."""
+    """Its thread runs only while there are streams. `send` posts the body of a batch, and does not retry a failure."""
 
-    def __init__(self, caller: Caller, timeout: float) -> None:
-        self._caller = caller
+    def __init__(self, send: Callable[[bytes], Failure | None], timeout: float) -> None:
+        self._send_batch = send
         self._timeout = timeout
         self._process_id = os.getpid()
         # Guards the streams, their answers and `_thread`.
@@ -101,7 +100,7 @@ class Sender:
             return left_to_parent
         with self._changed:
             stream.answer.finish(end)
-            stream.ended_at = min(stream.ended_at, time.monotonic())
+            stream.ended_at = min(stream.ended_at, now())
         return stream.done
 
     def close(self) -> None:
@@ -111,9 +110,8 @@ class Sender:
         with self._changed:
             thread = self._thread
             for stream in self._streams:
-                if stream.answer.end is None:
-                    self.finish(stream, "failed")
-                    stream.answer.error = WingbeatError("the Api was closed before the answer ended")
+                stream.answer.handle_close()
+                stream.ended_at = min(stream.ended_at, now())
         if thread:
             thread.join(self._timeout)
 
@@ -122,20 +120,23 @@ class Sender:
         return os.getpid() != self._process_id
 
     def _run(self) -> None:
-        tick_at = time.monotonic() + INTERVAL_SECONDS
+        tick_at = now() + INTERVAL_SECONDS
         while True:
             with self._changed:
                 if not self._streams:
                     self._thread = None
                     self._outage = None
                     return
-                streams = self._changed.wait_for(self._new_streams, tick_at - time.monotonic())
-                if time.monotonic() >= tick_at:
-                    tick_at = time.monotonic() + INTERVAL_SECONDS
+                streams = self._changed.wait_for(self._new_streams, tick_at - now())
+                if now() >= tick_at:
+                    tick_at = now() + INTERVAL_SECONDS
                     streams = list(self._streams)
+            # Under gevent, this thread is a greenlet, which does survive a fork.
+            if self._is_inherited():
+                return
             try:
                 self._send_round(streams)
-            except Exception as error:  # noqa: BLE001 - Otherwise the callers of `stream` would wait for ever.
+            except Exception as error:  # noqa: BLE001 - Otherwise the callers of `stream` would wait forever.
                 for stream in streams:
                     self._remove(stream, WingbeatError(f"the answer could not be sent: {error!r}"))
 
@@ -146,19 +147,19 @@ class Sender:
         return [stream for stream in self._streams if not stream.answer.has_started]
 
     def _send_round(self, streams: list[Stream]) -> None:
-        if self._outage is None or time.monotonic() >= self._outage.retry_at:
+        if self._outage is None or now() >= self._outage.retry_at:
             for batch in _batches(self._poll_messages(streams)):
                 if not self._send(batch):
                     break
         if outage := self._outage:
             for stream in streams:
-                if time.monotonic() >= max(stream.ended_at, outage.began_at) + self._timeout:
-                    self._remove(stream, outage.failure.error(maybe_done=False))
+                if now() >= max(stream.ended_at, outage.began_at) + self._timeout:
+                    self._remove(stream, outage.failure.error(maybe_done=False, was_sent=stream.was_sent))
 
     def _poll_messages(self, streams: list[Stream]) -> list[_Message]:
-        now = time.monotonic()
+        polled_at = now()
         with self._changed:
-            pieces = [(stream, piece) for stream in streams if (piece := stream.answer.poll_piece(now))]
+            pieces = [(stream, piece) for stream in streams if (piece := stream.answer.poll_piece(polled_at))]
         return [
             _Message(stream, to_json({"topic": stream.topic, "event": "piece", "payload": piece}), "end" in piece)
             for stream, piece in pieces
@@ -166,18 +167,16 @@ class Sender:
 
     def _send(self, batch: list[_Message]) -> bool:
         """Returns False if the batch has to be repeated later."""
-        began_at = time.monotonic()
-        request = Request("batch", body=_EMPTY_BATCH % b",".join(message.json for message in batch))
-        outcome = self._caller.attempt(request, began_at + self._timeout)
-        failure = outcome if isinstance(outcome, Failure) else None
-        if failure is None or failure.maybe_done:
-            for message in batch:
-                message.stream.maybe_done = True
+        began_at = now()
+        failure = self._send_batch(_EMPTY_BATCH % b",".join(message.json for message in batch))
+        for message in batch:
+            message.stream.maybe_done |= failure is None or failure.maybe_done
+            message.stream.was_sent |= failure is None or failure.was_sent
         if failure and failure.status not in _STATUSES_OF_ONE_MESSAGE:
             outage = self._outage = self._outage or _Outage(failure, began_at)
             outage.failure = failure
             retry_after = min(failure.retry_after or 0, _MAX_RETRY_AFTER_SECONDS)
-            outage.retry_at = time.monotonic() + next(outage.backoff) + retry_after
+            outage.retry_at = now() + next(outage.backoff) + retry_after
             return False
         self._outage = None
         if failure and len(batch) > 1:

@@ -1,45 +1,109 @@
-"""The connections, locks and threads of an `Api`, none of which survives a fork."""
+"""Runs the calls of an `Api` in one process."""
 
-import os
-from concurrent.futures import ThreadPoolExecutor
+import contextlib
+import queue
+import threading
+from concurrent.futures import Future
+from functools import partial
+from typing import Any, Protocol
 
-from wingbeat._call import Caller
-from wingbeat._pool import Pool, Server
-from wingbeat._sender import Sender
+from wingbeat import _operations as operations
+from wingbeat._answer import Chunk, End
+from wingbeat._call import MAX_CALLS, MAX_REVOCATIONS, Call, PieceCall
+from wingbeat._clock import now
+from wingbeat._error import WingbeatError
+from wingbeat._health import Health
+from wingbeat._operations import Operation, Result
+from wingbeat._outcome import Failure
+from wingbeat._sender import Sender, Stream
+from wingbeat._settings import Settings
+from wingbeat._transport import Transport
 
-_ASYNC_THREADS = 32
+
+class StreamSender(Protocol):
+    """What `stream` needs of a `Sender`."""
+
+    def open(self, topic: str) -> Stream: ...
+    def write(self, stream: Stream, chunk: Chunk) -> None: ...
+    def finish(self, stream: Stream, end: End) -> Future[WingbeatError | None]: ...
+
+
+class Backend(Protocol):
+    """What is below an `Api`: a `Session`, or the fake's server."""
+
+    @property
+    def sender(self) -> StreamSender: ...
+    def run(self, operation: Operation[Result]) -> Result: ...
+    def close(self) -> None: ...
 
 
 class Session:
-    """What one process uses. Connections and threads start when they are first needed."""
+    """Connections and threads start when they are first needed."""
 
-    def __init__(self, server: Server, timeout: float) -> None:
-        self.pool = Pool(server)
-        self.caller = Caller(self.pool)
-        self.sender = Sender(self.caller, timeout)
-        self.threads = ThreadPoolExecutor(_ASYNC_THREADS, "wingbeat")
+    def __init__(self, settings: Settings) -> None:
+        self.health = Health(settings)
+        self.transport = Transport(settings)
+        self.sender = Sender(partial(_send_pieces, self.health, self.transport), settings.timeout)
+        self._calls = _Places(MAX_CALLS)
+        self._revocations = _Places(MAX_REVOCATIONS)
+
+    def run(self, operation: Operation[Result]) -> Result:
+        call = Call(self.health, operation, now())
+        if call.is_done:
+            return call.result
+        places = self._revocations if call.is_revocation else self._calls
+        has_waited = places.take()
+        try:
+            call.begin(now(), has_waited=has_waited)
+            _drive(call, self.transport)
+        finally:
+            places.give_back()
+        return call.result
 
     def close(self) -> None:
         self.sender.close()
-        threads = self.threads
-        self.threads = ThreadPoolExecutor(_ASYNC_THREADS, "wingbeat")
-        threads.shutdown()
-        self.pool.close()
+        self.transport.close()
 
 
-class Sessions:
-    """Gives each process its own session. Processes that shared a connection would read each other's responses."""
+class _Places:
+    """Limits the calls that run at a time. Under gevent, a program can make thousands."""
 
-    def __init__(self, server: Server, timeout: float) -> None:
-        self.server = server
-        self.timeout = timeout
-        self._by_process: dict[int, Session] = {}
+    def __init__(self, count: int) -> None:
+        self._free = threading.Semaphore(count)
+        # Without this line, a thread that has just given its place back would overtake those that wait.
+        self._line = threading.Lock()
 
-    def current(self) -> Session:
-        # This takes no lock, because a fork could copy it while it is locked. `setdefault` is atomic.
-        process_id = os.getpid()
-        if session := self._by_process.get(process_id):
-            return session
-        for inherited in self._by_process.copy().keys() - {process_id}:
-            self._by_process.pop(inherited, None)
-        return self._by_process.setdefault(process_id, Session(self.server, self.timeout))
+    def take(self) -> bool:
+        """Returns whether the call had to wait."""
+        has_waited = self._line.locked()
+        with self._line:
+            if self._free.acquire(blocking=False):
+                return has_waited
+            return self._free.acquire()
+
+    def give_back(self) -> None:
+        self._free.release()
+
+
+def _drive(call: Call[Any], transport: Transport) -> None:
+    finished: queue.SimpleQueue[None] = queue.SimpleQueue()
+    try:
+        while True:
+            if attempt := call.poll(now()):
+                transport.start(attempt, partial(finished.put, None))
+            if call.is_done:
+                return
+            with contextlib.suppress(queue.Empty):
+                finished.get(timeout=max(0, call.wake_at - now()))
+    finally:
+        call.abandon()
+
+
+def _send_pieces(health: Health, transport: Transport, body: bytes) -> Failure | None:
+    call = PieceCall(health, operations.pieces(body), now())
+    call.begin(now(), has_waited=False)
+    try:
+        _drive(call, transport)
+    except WingbeatError:
+        return call.failure
+    return None

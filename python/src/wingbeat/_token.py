@@ -1,28 +1,37 @@
 """Signs the tokens with which clients connect."""
 
+import binascii
+import hmac
 import math
 import time
-from collections.abc import Iterable, Mapping
-from datetime import datetime
+from collections.abc import Callable, Iterable, Mapping
+from datetime import UTC, datetime
 from typing import Any
 
-import jwt
-
-from wingbeat._arguments import User, seconds, single_secret, text, texts, to_json, user_id, wrong_type
+from wingbeat._arguments import User, seconds, text, texts, user_id, wrong_type
+from wingbeat._json import to_json
+from wingbeat._secret import hides_arguments, secret_text
 
 _MIN_SECRET_BYTES = 32
 _MAX_LIFETIME_SECONDS = 2**32
-# The server refuses a token whose `iat` is further ahead of its clock.
+# The server rejects a token that exceeds one of these limits.
 _MAX_SECONDS_AHEAD = 60
+_MAX_USER_BYTES = 255
+_MAX_INFO_BYTES = 4_096
+_MAX_TOPICS = 100
+_PERMISSIONS = {"join", "presence", "send"}
 _ARGUMENT_OF_CLAIM = {"sub": "user", "iat": "issued_at", "exp": "lifetime", "topics": "topics", "info": "info"}
+_URL_SAFE = bytes.maketrans(b"+/", b"-_")
 
 
+@hides_arguments
 def sign_token(
     secret: str | bytes,
     user: User,
     *,
     lifetime: float = 600,
     topics: Mapping[str, Iterable[str]] | None = None,
+    patterns: Mapping[str, Iterable[str]] | None = None,
     info: Mapping[str, Any] | None = None,
     claims: Mapping[str, Any] | None = None,
     issued_at: float | datetime | None = None,
@@ -32,46 +41,122 @@ def sign_token(
         token = sign_token(os.environ["WINGBEAT_JWT_SECRET"], user.id, topics={"team:1": ["presence"]})
 
     Args:
-        secret: The server's `--jwt-secret`, or the decoded bytes of its `--jwt-secret-base64`.
-        user: The id of the user: a string, an integer or a UUID.
+        secret: The server's `--jwt-secret`, or the decoded bytes of its `--jwt-secret-base64`. A string may end with
+            the line ending of its file.
+        user: The ID of the user: a string, an integer or a UUID.
         lifetime: The seconds from `issued_at` until the token expires.
-        topics: Maps topics or patterns to permissions: `join`, `presence` or `send`.
+        topics: Maps exact topic names to permissions: `join`, `presence` or `send`.
+        patterns: Maps patterns, such as `doc:*` or `inbox:{sub}`, to permissions. Never build one from user input.
         info: What other users see in presence lists.
         claims: Further claims, such as `aud`, or those that the patterns of `--allow` name.
         issued_at: A datetime or the result of `time.time()`; the default is now. Take it before you read the user's
-            permissions, so that a revocation in between also covers this token.
+            permissions, so that a revocation in between also covers this token. A naive datetime is local time.
 
     Raises:
         TypeError, ValueError: An argument is invalid, or cannot be written as JSON.
     """
-    key = secret if isinstance(secret, bytes) else single_secret("secret", secret).encode()
+    key = secret if isinstance(secret, bytes) else secret_text("secret", secret).encode()
     if len(key) < _MIN_SECRET_BYTES:
         raise ValueError(f"secret: expected at least {_MIN_SECRET_BYTES} bytes, found {len(key)}")
 
-    payload = _mapping("claims", {} if claims is None else claims)
-    for claim, argument in _ARGUMENT_OF_CLAIM.items():
-        if claim in payload:
-            raise ValueError(f"claims: expected no {claim!r}; use the argument `{argument}` instead")
-    payload["sub"] = user_id(user)
+    payload = {} if claims is None else _further_claims(claims)
+    payload["sub"] = _subject(user)
     payload["iat"] = int(_timestamp(issued_at))
     payload["exp"] = payload["iat"] + math.ceil(seconds("lifetime", lifetime, _MAX_LIFETIME_SECONDS))
-    if topics is not None:
-        granted = _mapping("topics", topics).items()
-        payload["topics"] = {text("topics", topic): texts("permissions", names) for topic, names in granted}
+    if topics is not None or patterns is not None:
+        payload["topics"] = _rules(topics, patterns)
     if info is not None:
-        payload["info"] = _mapping("info", info)
-    return jwt.PyJWS().encode(to_json(payload), jwt.Key.from_secret(key, "HS256"), "HS256")
+        payload["info"] = _info(info)
+
+    # RFC 7515 §7.1
+    signed = _HEADER + b"." + _base64url(to_json(payload))
+    return (signed + b"." + _base64url(hmac.digest(key, signed, "sha256"))).decode()
+
+
+def _base64url(data: bytes) -> bytes:
+    return binascii.b2a_base64(data).translate(_URL_SAFE, b"=\n")
+
+
+_HEADER = _base64url(b'{"alg":"HS256","typ":"JWT"}')
 
 
 def _mapping(name: str, value: object) -> dict[str, Any]:
-    if not isinstance(value, Mapping):
+    if not isinstance(value, (dict, Mapping)):
         raise wrong_type(name, "a mapping", value)
     return dict(value)
+
+
+def _further_claims(claims: object) -> dict[str, Any]:
+    further = _mapping("claims", claims)
+    for claim, argument in _ARGUMENT_OF_CLAIM.items():
+        if claim in further:
+            raise ValueError(f"claims: expected no {claim!r}; use the argument `{argument}` instead")
+    return further
+
+
+def _subject(user: object) -> str:
+    subject = user_id(user)
+    if not subject:
+        raise ValueError("user: expected an ID, found an empty string")
+    size = len(subject.encode(errors="surrogatepass"))
+    if size > _MAX_USER_BYTES:
+        raise ValueError(f"user: expected an ID of at most {_MAX_USER_BYTES} bytes, found {size}")
+    return subject
+
+
+def _info(info: object) -> dict[str, Any]:
+    fields = _mapping("info", info)
+    encoded = to_json(fields)
+    if len(encoded) > _MAX_INFO_BYTES:
+        raise ValueError(f"info: expected at most {_MAX_INFO_BYTES} bytes of JSON, found {len(encoded)}")
+    return fields
+
+
+def _rules(topics: object, patterns: object) -> dict[str, list[str]]:
+    """The server reads each key as a pattern. Without a star or `{sub}`, a pattern matches only itself."""
+    rules: dict[str, list[str]] = {}
+    if topics is not None:
+        _add_rules(rules, "topics", topics, _check_exact_name)
+    if patterns is not None:
+        _add_rules(rules, "patterns", patterns, _check_pattern)
+    if len(rules) > _MAX_TOPICS:
+        raise ValueError(f"topics: expected at most {_MAX_TOPICS} topics and patterns, found {len(rules)}")
+    return rules
+
+
+def _add_rules(rules: dict[str, list[str]], name: str, granted: object, check: Callable[[str], None]) -> None:
+    for key, value in _mapping(name, granted).items():
+        topic = text(name, key)
+        if not topic:
+            raise ValueError(f"{name}: expected a name, found an empty string")
+        check(topic)
+        permissions = texts("permissions", value)
+        for permission in permissions:
+            if permission not in _PERMISSIONS:
+                raise ValueError(f"{name}: expected the permission join, presence or send, found {permission!r}")
+        rules[topic] = list(dict.fromkeys(rules[topic] + permissions)) if topic in rules else permissions
+
+
+def _check_exact_name(topic: str) -> None:
+    if "*" in topic or "{sub}" in topic:
+        raise ValueError(f"topics: expected an exact name, found {topic!r}; pass a pattern in `patterns` instead")
+
+
+def _check_pattern(pattern: str) -> None:
+    if "*" in pattern[:-1]:
+        raise ValueError(f"patterns: expected a star only at the end, as in doc:*, found {pattern!r}")
+    if pattern == "{sub}" or any("{sub}" in segment and segment != "{sub}" for segment in pattern.split(":")):
+        raise ValueError(f"patterns: expected {{sub}} as its own segment, as in inbox:{{sub}}, found {pattern!r}")
 
 
 def _timestamp(issued_at: float | datetime | None) -> float:
     now = time.time()
     if issued_at is None:
         return now
-    timestamp = issued_at.timestamp() if isinstance(issued_at, datetime) else issued_at
+    if not isinstance(issued_at, datetime):
+        return seconds("issued_at", issued_at, now + _MAX_SECONDS_AHEAD)
+    timestamp = issued_at.timestamp()
+    # As local time, the result of `utcnow()` is off by hours, so the token would be expired or not yet valid.
+    if issued_at.utcoffset() is None and abs(issued_at.replace(tzinfo=UTC).timestamp() - now) < abs(timestamp - now):
+        raise ValueError("issued_at: expected a time zone, found a naive datetime in UTC; use datetime.now(UTC)")
     return seconds("issued_at", timestamp, now + _MAX_SECONDS_AHEAD)

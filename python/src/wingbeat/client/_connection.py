@@ -5,7 +5,7 @@ import base64
 import contextlib
 import logging
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from typing import Any, Self, cast
 from urllib.parse import urlsplit
@@ -27,6 +27,7 @@ HEARTBEAT_SECONDS = 30
 """The time between heartbeats, and the time in which the server must show a sign of life after one."""
 
 _CLOSE_SECONDS = 5
+_CATCH_UP_SECONDS = 0.05
 _MAX_MESSAGE_BYTES = 64 << 20
 
 _HEARTBEAT = Outgoing(SOCKET_TOPIC, "heartbeat", {})
@@ -35,18 +36,18 @@ logger = logging.getLogger("wingbeat.client")
 
 
 class Address:
-    """The URL of a socket. Its text has no password and no query, because they may be secret."""
+    """The URL of a socket, and its proxy. Its text has no password and no query, because they may be secret."""
 
-    def __init__(self, url: str) -> None:
-        try:
+    def __init__(self, url: str, proxy: str | None = None) -> None:
+        parts = None
+        # The library's error quotes the URL.
+        with contextlib.suppress(InvalidURI, ValueError):
             parse_uri(url)
             parts = urlsplit(url)
-            # The parsers read `ws://http://HOST` as the host `http` with an empty port.
-            if parts.netloc.endswith(":"):
-                raise ValueError("the port is empty")
-        except (InvalidURI, ValueError):
-            # The library's error quotes the URL.
-            raise ValueError("expected a URL such as ws://HOST:PORT/socket or wss://HOST/socket") from None
+        # The parsers read `ws://http://HOST` as the host `http` with an empty port.
+        if parts is None or parts.netloc.endswith(":"):
+            raise ValueError("expected a URL such as ws://HOST:PORT/socket or wss://HOST/socket")
+        self.proxy = proxy
         path = parts.path.rstrip("/").removesuffix("/websocket")
         parameters = [pair for pair in parts.query.split("&") if pair and not pair.startswith("vsn=")]
         self.query = "&".join([*parameters, "vsn=2.0.0"])
@@ -86,12 +87,15 @@ class Connection(ClientConnection):
 
     _received_bytes = 0
     _has_timed_out = False
+    _is_behind: Callable[[], bool] | None = None
 
     @classmethod
-    async def open(cls, address: Address, token: str | None) -> Self:
+    async def open(cls, address: Address, token: str | None, is_behind: Callable[[], bool]) -> Self:
+        """`is_behind` tells whether many messages are waiting for the application."""
         connection = await _ConnectWithoutRedirects(
             address.url,
             create_connection=cls,
+            proxy=address.proxy,
             subprotocols=None if token is None else _subprotocols(token),
             logger=_LoggerWithoutDebug(logger),
             # Pings would time out behind a large message on a slow link. `send_heartbeats` replaces them.
@@ -102,7 +106,9 @@ class Connection(ClientConnection):
             # Without compression, one read from the network cannot expand into a huge backlog.
             compression=None,
         )
-        return cast(Self, connection)
+        opened = cast(Self, connection)
+        opened._is_behind = is_behind
+        return opened
 
     @property
     def unsent_bytes(self) -> int:
@@ -135,6 +141,15 @@ class Connection(ClientConnection):
         # A part of a message is a sign of life, too.
         self._received_bytes += len(data)
         super().data_received(data)
+        # One read can bring a thousand messages, while a loop that awaits takes only one in the same turn. The pause is
+        # short, because replies and renewals must still get through if the application is really too slow.
+        if self._is_behind and self._is_behind() and self.transport.is_reading():
+            self.transport.pause_reading()
+            self.loop.call_later(_CATCH_UP_SECONDS, self._resume_reading)
+
+    def _resume_reading(self) -> None:
+        if not self.transport.is_closing():
+            self.transport.resume_reading()
 
     def end(self) -> tuple[int, str]:
         """Returns the close code and the reason of a connection that has ended."""

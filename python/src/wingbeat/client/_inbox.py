@@ -8,7 +8,7 @@ from collections import Counter, deque
 MAX_BYTES = 16 << 20
 
 
-class Kind(enum.Enum):
+class Kind(enum.IntEnum):
     """Each kind has `MAX_BYTES` of its own, so events cannot displace the notice that reports their loss."""
 
     EVENT = enum.auto()
@@ -45,8 +45,11 @@ class Inbox:
         self._has_changed.set()
         return frame
 
+    def is_over_half_full(self) -> bool:
+        return self._bytes[Kind.EVENT] > MAX_BYTES // 2
+
     async def wait_until_half_free(self) -> None:
-        while self._bytes[Kind.EVENT] > MAX_BYTES // 2:
+        while self.is_over_half_full():
             await self._wait_for_change()
 
     def close(self) -> None:

@@ -7,6 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Self
 
+from .._arguments import text
+from .._clock import now
+from .._secret import hides_arguments
 from ._backoff import Backoff
 from ._channel import Channel, JoinOptions
 from ._connection import Address, Connection, Failure
@@ -16,6 +19,9 @@ from ._token import Renewal, TokenFunction, fetch_token
 from ._wire import SOCKET_TOPIC, Incoming, Outgoing, decode, field
 
 logger = logging.getLogger("wingbeat.client")
+
+# How long the application's loop may take messages before other tasks get a turn.
+_TURN_SECONDS = 0.01
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +43,8 @@ class Socket:
 
     `token` is a function, sync or async, that returns a token. The socket calls it for each connection and renewal.
 
+    Like `Api`, the socket ignores proxy variables such as `HTTPS_PROXY`. To use a proxy, pass its URL as `proxy`.
+
     The socket reads in the background and queues up to 16 MiB, so the loop's body may await slow work. Besides the
     application's events, the loop gets the replies to joins (`phx_reply`), `phx_history`, `phx_error` and `phx_close`.
     A lost connection is `phx_close` on the topic `phoenix`.
@@ -44,12 +52,14 @@ class Socket:
     Use a socket in one `async with` block, and only from the thread of its event loop.
     """
 
-    def __init__(self, url: str, *, token: TokenFunction | None = None) -> None:
+    @hides_arguments
+    def __init__(self, url: str, *, token: TokenFunction | None = None, proxy: str | None = None) -> None:
         if token is not None and not callable(token):
             raise TypeError(f"expected a function that returns a token, got {type(token).__name__}")
-        self._address = Address(url)
+        self._address = Address(text("url", url), None if proxy is None else text("proxy", proxy))
         self._token = token
         self._inbox = Inbox()
+        self._turn_ends_at = 0.0
         self._pushes = Pushes()
         self._channels: dict[str, Channel] = {}
         self._connection: Connection | None = None
@@ -78,7 +88,9 @@ class Socket:
         if not self._task:
             raise RuntimeError("the Socket is not open; use it in `async with`")
         # A loop whose body never awaits would otherwise stop heartbeats and renewals until the queue is empty.
-        await asyncio.sleep(0)
+        if now() >= self._turn_ends_at:
+            await asyncio.sleep(0)
+            self._turn_ends_at = now() + _TURN_SECONDS
         frame = await self._inbox.take()
         if frame is None:
             raise StopAsyncIteration
@@ -132,7 +144,7 @@ class Socket:
         while True:
             token = await fetch_token(self._token) if self._token else None
             try:
-                connection = await Connection.open(self._address, token)
+                connection = await Connection.open(self._address, token, self._inbox.is_over_half_full)
             except Exception as error:  # noqa: BLE001 - DNS, TLS, proxies and HTTP have no common type of error
                 failure = Failure.of_error(error)
             else:

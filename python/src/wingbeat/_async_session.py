@@ -1,0 +1,139 @@
+"""Runs the calls of an `AsyncApi` in one process."""
+
+import asyncio
+import contextlib
+import threading
+from typing import Any, Protocol
+
+from wingbeat._async_transport import Client
+from wingbeat._call import MAX_CALLS, MAX_REVOCATIONS, Call
+from wingbeat._clock import now
+from wingbeat._health import Attempt
+from wingbeat._operations import Operation, Result
+from wingbeat._session import Session, StreamSender
+from wingbeat._settings import Settings
+from wingbeat._threads import alarms
+
+
+class AsyncBackend(Protocol):
+    """What is below an `AsyncApi`: an `AsyncSession`, or the fake's server."""
+
+    @property
+    def sender(self) -> StreamSender: ...
+    async def run(self, operation: Operation[Result]) -> Result: ...
+    async def close(self) -> None: ...
+
+
+class AsyncSession:
+    """Streams and probes use the threads of a `Session`, because they must be able to outlive an event loop."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._session = Session(settings)
+        self.sender = self._session.sender
+        # Has the `_LoopSession` of each thread's latest loop. A table of loops would keep abandoned ones alive.
+        self._local = threading.local()
+
+    async def run(self, operation: Operation[Result]) -> Result:
+        call = Call(self._session.health, operation, now())
+        if not call.is_done:
+            await self._of_running_loop().run(call)
+        return call.result
+
+    async def close(self) -> None:
+        await asyncio.to_thread(self._session.close)
+        await self._of_running_loop().close()
+
+    def _of_running_loop(self) -> "_LoopSession":
+        loop = asyncio.get_running_loop()
+        session: _LoopSession | None = getattr(self._local, "session", None)
+        if session is None or session.loop is not loop:
+            session = self._local.session = _LoopSession(self._session, loop)
+        return session
+
+
+class _LoopSession:
+    """The places and connections of one event loop."""
+
+    def __init__(self, session: Session, loop: asyncio.AbstractEventLoop) -> None:
+        self.loop = loop
+        self._health = session.health
+        self._transport = session.transport
+        self._alarms = alarms.get()
+        self._calls = asyncio.Semaphore(MAX_CALLS)
+        self._revocations = asyncio.Semaphore(MAX_REVOCATIONS)
+        self._closing = asyncio.Lock()
+        self._client: Client | None = None
+
+    async def run(self, call: Call[Any]) -> None:
+        places = self._revocations if call.is_revocation else self._calls
+        has_waited = places.locked()
+        async with places:
+            call.begin(now(), has_waited=has_waited)
+            await self._drive(call)
+
+    async def close(self) -> None:
+        """Takes all places, and so waits for the calls that came earlier."""
+        async with self._closing, contextlib.AsyncExitStack() as taken:
+            for places in [self._revocations] * MAX_REVOCATIONS + [self._calls] * MAX_CALLS:
+                await taken.enter_async_context(places)
+            if self._client:
+                self._client.close()
+                self._client = None
+        # The loop closes the sockets in its next turn.
+        await asyncio.sleep(0)
+
+    async def _drive(self, call: Call[Any]) -> None:
+        waker = _Waker(self.loop)
+        tasks: list[asyncio.Task[None]] = []
+        try:
+            while True:
+                attempt = call.poll(now())
+                if call.is_done:
+                    return
+                if attempt and attempt.is_probe:
+                    self._transport.start(attempt, waker)
+                elif attempt:
+                    tasks.append(self.loop.create_task(self._client_for(attempt).make(attempt, waker.wake)))
+                wake_at = call.wake_at
+                self._alarms.set(waker, wake_at)
+                await waker.wait()
+                woke_at = now()
+                call.handle_delay(woke_at - wake_at, woke_at)
+        except GeneratorExit:  # The loop is gone, so this coroutine must not wait.
+            tasks.clear()
+            raise
+        finally:
+            self._alarms.clear(waker)
+            call.abandon()
+            if canceled := [task for task in tasks if task.cancel()]:
+                await asyncio.wait(canceled)
+
+    def _client_for(self, attempt: Attempt) -> Client:
+        client = self._client
+        if client is None or client.generation < attempt.generation or client.is_closed:
+            settings = self._health.settings
+            tls = self._transport.tls() if settings.is_tls else None
+            client = self._client = Client(settings, tls, attempt.generation)
+        return client
+
+
+class _Waker:
+    """Ends the sleep of one call. Other threads call the object itself."""
+
+    __slots__ = ("_future", "_loop")
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._future: asyncio.Future[None] | None = None
+
+    def wait(self) -> asyncio.Future[None]:
+        self._future = self._loop.create_future()
+        return self._future
+
+    def wake(self) -> None:
+        if self._future and not self._future.done():
+            self._future.set_result(None)
+
+    def __call__(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            self._loop.call_soon_threadsafe(self.wake)

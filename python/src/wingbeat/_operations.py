@@ -1,0 +1,178 @@
+"""What each method of `Api` and `AsyncApi` does. This file does no IO.
+
+An operation is a generator that checks its arguments, yields each request, gets the body of its response, and returns
+the method's result.
+"""
+
+import os
+from collections.abc import Callable, Generator, Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias, TypeVar
+from urllib.parse import quote, urlencode
+
+from wingbeat import _names as names
+from wingbeat._arguments import is_list, texts, user_id, user_ids, wrong_type
+from wingbeat._error import WingbeatError
+from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
+
+_MESSAGE_FIELDS = {"topic", "event", "payload"}
+
+
+@dataclass(slots=True)
+class Request:
+    """A POST if it has a body, and otherwise a GET."""
+
+    route: str
+    query: str = ""
+    body: bytes | None = None
+    idempotency_key: str | None = None
+
+    @property
+    def method(self) -> str:
+        return "GET" if self.body is None else "POST"
+
+    @property
+    def is_removal(self) -> bool:
+        return self.route in ("disconnect", "kick", "revoke")
+
+
+Result = TypeVar("Result")
+Body: TypeAlias = dict[str, Any]
+Operation: TypeAlias = Generator[Request, Body, Result]
+
+
+def broadcast(topics: object, event: object, payload: object, encoder: Encoder) -> Operation[None]:
+    body: Body
+    if isinstance(topics, str):
+        body = {"topic": names.topic("topic", topics)}
+    elif listed := _checked("topics", texts("topics", topics), names.topic):
+        body = {"topics": listed}
+    else:
+        return
+    body["event"] = names.event("event", event)
+    if payload is not None:
+        body["payload"] = _payload("payload", payload, encoder)
+    yield _publication("broadcast", _encode("payload", body, encoder, outer_levels=1))
+
+
+def batch(messages: Any, encoder: Encoder) -> Operation[None]:
+    if not is_list(messages):
+        raise wrong_type("messages", "a list of messages", messages)
+    listed = [_message(message, index, encoder) for index, message in enumerate(messages)]
+    names.check_count("messages", len(listed), "messages")
+    if listed:
+        yield _publication("batch", _encode("messages", {"messages": listed}, encoder, outer_levels=3))
+
+
+def revoke(users: object) -> Operation[None]:
+    if ids := _checked("ids", user_ids(users), names.name):
+        yield Request("revoke", body=to_json({"ids": ids}))
+
+
+def revoke_topics(users: object, topics: object) -> Operation[None]:
+    ids = user_ids(users)
+    listed = texts("topics", topics)
+    if not ids or not listed:
+        return
+    body = {"ids": _checked("ids", ids, names.name), "topics": _checked("topics", listed, names.single_topic)}
+    names.check_count("topics", len(set(ids)) * len(set(listed)), "pairs of id and topic")
+    yield Request("revoke", body=to_json(body))
+
+
+def disconnect(user: object) -> Operation[None]:
+    yield Request("disconnect", body=to_json({"id": _id(user)}))
+
+
+def kick(user: object, topic: object) -> Operation[None]:
+    yield Request("kick", body=to_json({"id": _id(user), "topic": names.name("topic", topic)}))
+
+
+def presence(topic: object) -> Operation[Body]:
+    pages = yield from _pages("presence", {"topic": names.name("topic", topic)}, "presences", dict)
+    return {user: entry for page in pages for user, entry in page.items()}
+
+
+def online() -> Operation[set[str]]:
+    pages = yield from _pages("online", {}, "users", list)
+    return {user for page in pages for user in page}
+
+
+def topic_info(topic: object) -> Operation[Body]:
+    return (yield _get("topic", {"topic": names.topic("topic", topic)}))
+
+
+def user_info(user: object) -> Operation[Body]:
+    return (yield _get("user", {"id": _id(user)}))
+
+
+def pieces(body: bytes) -> Operation[None]:
+    """Sends a batch of pieces. They need no idempotency key, because pages drop repeats."""
+    yield Request("batch", body=body)
+
+
+def _id(user: object) -> str:
+    return names.name("id", user_id(user))
+
+
+def _checked(field: str, items: list[str], check: Callable[[str, object], str]) -> list[str]:
+    names.check_count(field, len(items), field)
+    return [check(f"{field}[{index}]", item) for index, item in enumerate(items)]
+
+
+def _message(message: object, index: int, encoder: Encoder) -> Body:
+    field = f"messages[{index}]"
+    if not isinstance(message, (dict, Mapping)):
+        raise wrong_type(field, "a mapping with topic, event and payload", message)
+    if not _MESSAGE_FIELDS.issuperset(message):
+        unknown = next(key for key in message if key not in _MESSAGE_FIELDS)
+        raise names.invalid(f"{field}.{unknown}", "unknown field, expected only topic, event, payload")
+    checked: Body = {
+        "topic": names.topic(field + ".topic", message.get("topic")),
+        "event": names.event(field + ".event", message.get("event")),
+    }
+    if (payload := message.get("payload")) is not None:
+        checked["payload"] = _payload(field + ".payload", payload, encoder)
+    return checked
+
+
+def _payload(field: str, payload: object, encoder: Encoder) -> object:
+    if type(payload) is dict:
+        return payload
+    if isinstance(payload, Mapping):
+        return dict(payload)
+    # The encoder may know how to write another type as an object. The server reads an empty list as an empty object.
+    encoded = _encode(field, payload, encoder, outer_levels=0)
+    if not encoded.startswith((b"{", b"[]", b"null")):
+        raise names.invalid(field, f"expected an object, found {type(payload).__name__}")
+    return payload
+
+
+def _encode(field: str, value: object, encoder: Encoder, *, outer_levels: int) -> bytes:
+    try:
+        encoded = to_json(value, encoder)
+    except RecursionError:
+        raise names.invalid(field, TOO_DEEP) from None
+    if why := why_unreadable(encoded, outer_levels):
+        raise names.invalid(field, why)
+    return encoded
+
+
+def _publication(route: str, body: bytes) -> Request:
+    # Tests often give `uuid4` or `random` a fixed value, and the server would then drop messages as repeats.
+    return Request(route, body=body, idempotency_key=os.urandom(16).hex())
+
+
+def _get(route: str, query: dict[str, str]) -> Request:
+    return Request(route, f"?{urlencode(query, quote_via=quote)}" if query else "")
+
+
+def _pages(route: str, query: dict[str, str], field: str, kind: type) -> Operation[list[Any]]:
+    pages = []
+    while True:
+        page = yield _get(route, query)
+        if not isinstance(page.get(field), kind):
+            raise WingbeatError(f"/api/{route}: expected a page with `{field}`, found other JSON", status=200)
+        pages.append(page[field])
+        if page.get("next") is None:
+            return pages
+        query = {**query, "after": page["next"]}

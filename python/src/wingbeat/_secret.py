@@ -1,0 +1,50 @@
+"""Reads secrets and API keys, and keeps them from error trackers, which record the variables of each frame."""
+
+import functools
+import traceback
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+from wingbeat._arguments import text
+
+_Parameters = ParamSpec("_Parameters")
+_Result = TypeVar("_Result")
+
+
+class Hidden(str):
+    """A string whose `repr` does not show it."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return "<hidden>"
+
+
+def hides_arguments(function: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
+    """Erases the variables of a failed call from its traceback. All go, because a caller may swap two arguments."""
+
+    @functools.wraps(function)
+    def call(*arguments: _Parameters.args, **keywords: _Parameters.kwargs) -> _Result:
+        try:
+            return function(*arguments, **keywords)
+        except BaseException as error:
+            del arguments, keywords
+            traceback.clear_frames(error.__traceback__)
+            raise
+
+    return call
+
+
+def secret_text(name: str, value: object) -> str:
+    """Removes the byte order mark and the line ending of a file, as the server does for its `_FILE` variables."""
+    secret = text(name, value).removeprefix("\ufeff").rstrip("\r\n")
+    if secret != secret.strip():
+        raise ValueError(f"{name}: expected only the {name}, found a space at its start or end")
+    if "\n" in secret:
+        raise ValueError(f"{name}: expected one line, found a line break")
+    if "," in secret:
+        raise ValueError(f"{name}: expected one {name}, found a comma; only the server takes OLD,NEW, so pass NEW")
+    # The repr of a UnicodeEncodeError would show the secret.
+    if not secret.isascii() and any("\ud800" <= character <= "\udfff" for character in secret):
+        raise ValueError(f"{name}: expected text, found bytes that are not UTF-8")
+    return secret

@@ -1,0 +1,213 @@
+"""Fakes of `Api` and `AsyncApi` for your tests. They check arguments as the real ones do, and need no server.
+
+    def test_shipping(monkeypatch):
+        fake = FakeApi()
+        monkeypatch.setattr(shop, "api", fake)
+        shop.ship(order=12)
+        assert fake.messages == [{"topic": "inbox:7", "event": "shipped", "payload": {"order": 12}}]
+"""
+
+import copy
+import json
+import threading
+from concurrent.futures import Future
+from typing import Any
+from urllib.parse import parse_qsl
+
+from wingbeat._answer import Chunk, End
+from wingbeat._api import Api
+from wingbeat._arguments import text, user_id, wrong_type
+from wingbeat._async_api import AsyncApi
+from wingbeat._error import WingbeatError
+from wingbeat._operations import Body, Operation, Request, Result
+from wingbeat._process import PerProcess
+from wingbeat._secret import hides_arguments
+from wingbeat._sender import Stream
+
+__all__ = ["FakeApi", "FakeAsyncApi"]
+
+_URL = "http://wingbeat.invalid"
+_KEY = "fake"
+
+
+class _Fake:
+    """What both fakes add to the real methods."""
+
+    def __init__(self) -> None:
+        self.messages: list[dict[str, Any]] = []
+        """The broadcasts, as `{"topic", "event", "payload"}`, one for each topic. Answers have the event `piece`."""
+        self.calls: list[dict[str, Any]] = []
+        """The kicks, disconnects and revocations, as `{"route", "body"}`."""
+        self.presences: dict[str, dict[str, Any]] = {}
+        """What `presence` returns for each topic."""
+        self.online_users: set[Any] = set()
+        """The IDs that `online` returns."""
+        self._failure = WingbeatError("the fake was told to fail")
+        # None stands for all calls.
+        self._failures_left: int | None = 0
+        self._lock = threading.Lock()
+
+    def streamed(self, topic: str) -> str:
+        """Return the text so far of the topic's latest answer, or an empty string."""
+        name = text("topic", topic)
+        texts: list[str] = []
+        for message in self.messages:
+            if message["topic"] == name and message["event"] == "piece":
+                if message["payload"].get("n") == 0:
+                    texts.clear()
+                texts.append(message["payload"].get("text", ""))
+        return "".join(texts)
+
+    def fail(self, error: WingbeatError | None = None, times: int | None = None) -> None:
+        """Make the next `times` calls fail at once, or all calls until `reset`. The default code is `connection`."""
+        if error is not None and not isinstance(error, WingbeatError):
+            raise wrong_type("error", "a WingbeatError", error)
+        if times is not None and type(times) is not int:
+            raise wrong_type("times", "a number of calls", times)
+        if times is not None and times < 0:
+            raise ValueError(f"times: expected 0 or more, found {times}")
+        self._failure = error or WingbeatError("the fake was told to fail")
+        self._failures_left = times
+
+    def reset(self) -> None:
+        """Forget all messages, calls, presences and online users, and stop failing."""
+        self.messages = []
+        self.calls = []
+        self.presences = {}
+        self.online_users = set()
+        self._failures_left = 0
+
+    def _take_failure(self) -> WingbeatError | None:
+        with self._lock:
+            if self._failures_left == 0:
+                return None
+            if self._failures_left is not None:
+                self._failures_left -= 1
+        # An exception that is raised again would keep its earlier tracebacks.
+        return self._failure.with_traceback(None)
+
+    def _run(self, operation: Operation[Result]) -> Result:
+        try:
+            request = next(operation)
+            if failure := self._take_failure():
+                raise failure
+            while True:
+                request = operation.send(self._respond(request))
+        except StopIteration as stop:
+            result: Result = stop.value
+            return result
+
+    def _respond(self, request: Request) -> Body:
+        body = json.loads(request.body or b"{}")
+        topic = dict(parse_qsl(request.query[1:])).get("topic", "")
+        match request.route:
+            case "broadcast":
+                for name in body.get("topics") or [body["topic"]]:
+                    self._record(name, body["event"], copy.deepcopy(body.get("payload")))
+            case "batch":
+                for message in body["messages"]:
+                    self._record(message["topic"], message["event"], message.get("payload"))
+            case "presence":
+                listed = self.presences.get(topic, {})
+                return {"presences": {user_id(user): copy.deepcopy(entry) for user, entry in listed.items()}}
+            case "online":
+                return {"users": [user_id(user) for user in self.online_users]}
+            case "topic":
+                return {"members": 0, "history": None}
+            case "user":
+                return {"connections": []}
+            case route:
+                self.calls.append({"route": route, "body": body})
+        return {}
+
+    def _record(self, topic: str, event: str, payload: object) -> None:
+        self.messages.append({"topic": topic, "event": event, "payload": payload or {}})
+
+
+class _Sender:
+    """Records each piece as soon as its text is written."""
+
+    def __init__(self, fake: _Fake) -> None:
+        self._fake = fake
+        self._streams: set[Stream] = set()
+
+    def open(self, topic: str) -> Stream:
+        stream = Stream(topic)
+        stream.done.set_running_or_notify_cancel()
+        if failure := self._fake._take_failure():
+            stream.answer.finish("failed")
+            stream.done.set_result(failure)
+        else:
+            self._streams.add(stream)
+            self._send(stream)
+        return stream
+
+    def write(self, stream: Stream, chunk: Chunk) -> None:
+        stream.answer.write(chunk)
+        self._send(stream)
+
+    def finish(self, stream: Stream, end: End) -> Future[WingbeatError | None]:
+        stream.answer.finish(end)
+        self._send(stream)
+        return stream.done
+
+    def close(self) -> None:
+        for stream in list(self._streams):
+            stream.answer.handle_close()
+            self._send(stream)
+
+    def _send(self, stream: Stream) -> None:
+        while not stream.done.done() and (piece := stream.answer.poll_piece(0)):
+            stream.answer.handle_sent()
+            self._fake._record(stream.topic, "piece", piece)
+            if "end" in piece:
+                self._streams.remove(stream)
+                stream.done.set_result(stream.answer.error)
+
+
+class _Backend:
+    def __init__(self, fake: _Fake) -> None:
+        self._fake = fake
+        self.sender = _Sender(fake)
+
+    def run(self, operation: Operation[Result]) -> Result:
+        return self._fake._run(operation)
+
+    def close(self) -> None:
+        self.sender.close()
+
+
+class _AsyncBackend:
+    def __init__(self, fake: _Fake) -> None:
+        self._fake = fake
+        self.sender = _Sender(fake)
+
+    async def run(self, operation: Operation[Result]) -> Result:
+        return self._fake._run(operation)
+
+    async def close(self) -> None:
+        self.sender.close()
+
+
+class FakeApi(_Fake, Api):
+    """An `Api` that records its calls in memory. It takes the arguments of `Api`, but needs none of them."""
+
+    @hides_arguments
+    def __init__(
+        self, url: str = _URL, key: str = _KEY, *, timeout: float = 5, encoder: type[json.JSONEncoder] | None = None
+    ) -> None:
+        _Fake.__init__(self)
+        Api.__init__(self, url, key, timeout=timeout, encoder=encoder)
+        self._backend = PerProcess(lambda: _Backend(self))
+
+
+class FakeAsyncApi(_Fake, AsyncApi):
+    """An `AsyncApi` that records its calls in memory, as `FakeApi` does."""
+
+    @hides_arguments
+    def __init__(
+        self, url: str = _URL, key: str = _KEY, *, timeout: float = 5, encoder: type[json.JSONEncoder] | None = None
+    ) -> None:
+        _Fake.__init__(self)
+        AsyncApi.__init__(self, url, key, timeout=timeout, encoder=encoder)
+        self._backend = PerProcess(lambda: _AsyncBackend(self))
