@@ -46,6 +46,22 @@ export class Driver {
   async open(url, options = {}) {
     const api = randomUUID();
     await this.#send({ command: "open", api, url, key: API_KEY, timeoutMs: PATIENCE, ...options });
+    return this.#calls(api);
+  }
+
+  /** Creates the package's fake, which has the calls of an `Api`. */
+  async openFake() {
+    const api = randomUUID();
+    await this.#send({ command: "open", api, fake: true });
+    return {
+      ...this.#calls(api),
+      /** Uses what only the fake has, such as `messages` or `fail`. @param {string} action */
+      control: (action, details = {}) => this.#send({ command: "fake", api, action, ...details }),
+    };
+  }
+
+  /** @param {string} api */
+  #calls(api) {
     return {
       /** @param {string} name @param {unknown[]} args */
       call: (name, ...args) => this.#send({ command: "call", api, name, args }),

@@ -3,6 +3,7 @@
 import { EventEmitter, once } from "node:events";
 import { createServer, request as send } from "node:http";
 import { buffer } from "node:stream/consumers";
+import { setTimeout as pause } from "node:timers/promises";
 
 /**
  * @typedef {object} Exchange
@@ -24,6 +25,11 @@ export async function forward({ ask, response }) {
 
 /** Never answers. @type {Answer} */
 export const hang = () => {};
+
+/** Passes the request on after a pause. @param {number} milliseconds @returns {Answer} */
+export function slowly(milliseconds) {
+  return (exchange) => pause(milliseconds).then(() => forward(exchange));
+}
 
 /** Answers with a proxy's error page. Like some real ones, it quotes the request. @param {number} status */
 export function page(status, moreHeaders = {}) {

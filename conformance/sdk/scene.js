@@ -47,5 +47,21 @@ export async function setUp(t, driver, server) {
   }
 
   const api = await driver.open(gateway.url);
-  return { t, driver, server, gateway, api, user, topic: `room:${user}`, connect, member, received };
+  /** All that `api` has sent. @returns {Promise<unknown[]>} */
+  const sent = async () => gateway.requests.map(({ url, body }) => `${url} ${body}`);
+  return { t, driver, server, gateway, api, sent, user, topic: `room:${user}`, connect, member, received };
+}
+
+/** Returns the same cases with the package's fake in place of its `Api`. @param {Cases} cases @returns {Cases} */
+export function withFake(cases) {
+  const entries = Object.entries(cases).map(([rule, run]) => {
+    /** @param {Scene} scene */
+    async function runWithFake(scene) {
+      const api = await scene.driver.openFake();
+      const sent = async () => [...(await api.control("messages")), ...(await api.control("calls"))];
+      await run({ ...scene, api, sent });
+    }
+    return [`the fake: ${rule}`, runWithFake];
+  });
+  return Object.fromEntries(entries);
 }

@@ -6,25 +6,51 @@ import { limit } from "../kit/wait.js";
 import { serve } from "../standalone/server.js";
 import { ARGUMENTS } from "./cases/arguments.js";
 import { CALLS } from "./cases/calls.js";
+import { CHECKS } from "./cases/checks.js";
+import { CONCURRENCY, QUEUES } from "./cases/concurrency.js";
+import { CONNECTIONS, OWN_CONNECTIONS } from "./cases/connections.js";
+import { FAKE } from "./cases/fake.js";
+import { OUTAGES } from "./cases/outages.js";
 import { RETRIES } from "./cases/retries.js";
 import { STREAMS } from "./cases/streams.js";
 import { TOKENS } from "./cases/tokens.js";
 import { Driver } from "./driver.js";
-import { setUp } from "./scene.js";
-
-/** Streams come first, because one of their cases waits ten seconds. */
-const CASES = { ...STREAMS, ...RETRIES, ...CALLS, ...TOKENS, ...ARGUMENTS };
+import { setUp, withFake } from "./scene.js";
 
 /** Most cases spend their time in the package's pauses. */
-const CONCURRENT_CASES = 8;
+const CONCURRENT_CASES = 12;
 
-/** Runs all cases with one driver. @param {string} name @param {ConstructorParameters<typeof Driver>} driverArgs */
-export function testTable(name, ...driverArgs) {
+/** Runs all cases that apply to a package. @param {import("./packages.js").Package} tested */
+export function testTable(tested) {
+  // The cases that wait longest come first.
+  testCases(tested, {
+    ...STREAMS,
+    ...OUTAGES,
+    ...CONNECTIONS,
+    ...(tested.usesFetch ? {} : OWN_CONNECTIONS),
+    ...RETRIES,
+    ...CONCURRENCY,
+    ...(tested.isSynchronous ? {} : QUEUES),
+    ...CALLS,
+    ...TOKENS,
+    ...ARGUMENTS,
+    ...CHECKS,
+    ...withFake(CHECKS),
+    ...FAKE,
+  });
+}
+
+/**
+ * Runs cases with one driver and one server.
+ * @param {import("./packages.js").Package} tested
+ * @param {import("./scene.js").Cases} cases
+ */
+export function testCases({ name, command, variables }, cases) {
   test(name, { concurrency: CONCURRENT_CASES }, async (t) => {
-    const driver = new Driver(...driverArgs);
+    const driver = new Driver(command, variables);
     t.after(() => driver.stop());
     const server = await serve(t, "--allow inbox:{sub} --allow org:{org}:* --history kept:*");
-    const tests = Object.entries(CASES).map(([rule, run]) => {
+    const tests = Object.entries(cases).map(([rule, run]) => {
       return t.test(rule, limit, async (t) => run(await setUp(t, driver, server)));
     });
     await Promise.all(tests);

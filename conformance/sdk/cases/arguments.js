@@ -1,45 +1,20 @@
-// Mistakes of the application fail at once and send nothing, and no error shows a secret.
+// Wrong settings and wrong claims fail at once, and no error shows a secret.
 
 import assert from "node:assert/strict";
 
 import { holdAddress } from "../../kit/port.js";
-import { API_KEY, SECRET } from "../../standalone/server.js";
+import { API_KEY, now, SECRET } from "../../standalone/server.js";
 import { special } from "../driver.js";
 import { page } from "../gateway.js";
+import { grants } from "./tokens.js";
 
 const MISTAKE = { kind: "argument" };
 
-/** @type {[string, ...unknown[]][]} */
-const WRONG_CALLS = [
-  ["revokeTopics", "7", null],
-  ["revokeTopics", "7", special.undefined],
-  ["revokeTopics", "7"],
-  ["revokeTopics", "7", [null]],
-  ["revokeTopics", "7", [special.undefined]],
-  ["revokeTopics", null, "room:1"],
-  ["revoke", "7", "room:1"],
-  ["revoke", null],
-  ["revoke", special.undefined],
-  ["revoke", ["7", null]],
-  ["revoke", true],
-  ["revoke", 7.5],
-  ["revoke", { id: 7 }],
-  ["revoke", special.bytes(Buffer.from("78"))],
-  ["disconnect", null],
-  ["kick", "7", null],
-  ["broadcast", null, "news"],
-  ["broadcast", "room:1", "news", { value: special.number("NaN") }],
-  ["broadcast", "room:1", "news", { values: [special.number("Infinity")] }],
-  ["broadcast", "room:1", "news", { values: special.set([1]) }],
-  ["batch", null],
-  ["batch", { topic: "room:1", event: "news" }],
-  ["batch", [{ topic: "room:1", event: "news", payload: { value: special.number("NaN") } }]],
-  ["presence", null],
-  ["topicInfo", null],
-  ["userInfo", null],
-];
+const BAD_PATTERNS = ["", "room:*:news", "room:**", "{sub}", "inbox-{sub}", "inbox:{sub}*"];
 
-/** @type {[unknown, unknown, object?][]} */
+/** @typedef {[secret: unknown, user: unknown, options?: object]} Token */
+
+/** @type {Token[]} */
 const WRONG_TOKENS = [
   [null, "7"],
   ["", "7"],
@@ -53,6 +28,20 @@ const WRONG_TOKENS = [
   [SECRET, "7", { claims: { sub: "8" } }],
   [SECRET, "7", { info: { value: special.number("NaN") } }],
   [SECRET, "7", { expiresIn: 60 }],
+  [SECRET, "ë".repeat(128)],
+  [SECRET, "7", { info: ["Ann"] }],
+  [SECRET, "7", { info: { n: "x".repeat(4089) } }],
+  [SECRET, "7", { info: { n: "ë".repeat(2045) } }],
+  [SECRET, "7", { issuedAt: special.time(-1) }],
+  [SECRET, "7", { issuedAt: special.time(now() + 86_400) }],
+  [SECRET, "7", { lifetimeSeconds: 100_000_000_000 }],
+  [SECRET, "7", { topics: { "": ["join"] } }],
+  [SECRET, "7", { topics: { "room:1": ["write"] } }],
+  [SECRET, "7", { topics: grants("room:", 101) }],
+  [SECRET, "7", { topics: grants("room:", 100), patterns: { "doc:*": ["join"] } }],
+  [SECRET, "7", { patterns: ["room:*"] }],
+  [SECRET, "7", { patterns: { "room:*": ["write"] } }],
+  ...BAD_PATTERNS.map((pattern) => /** @type {Token} */ ([SECRET, "7", { patterns: { [pattern]: ["join"] } }])),
 ];
 
 /** Expects an error that does not show the secret. @param {Promise<unknown>} call @param {string} secret */
@@ -64,27 +53,6 @@ async function failure(call, secret) {
 
 /** @type {import("../scene.js").Cases} */
 export const ARGUMENTS = {
-  async "a wrong argument sends nothing, and logs nobody out"({ api, gateway }) {
-    for (const call of WRONG_CALLS) await assert.rejects(api.call(...call), MISTAKE, JSON.stringify(call));
-    assert.deepEqual(gateway.requests, []);
-  },
-
-  async "an empty list sends nothing, and logs nobody out"({ api, gateway }) {
-    await api.call("revokeTopics", "7", []);
-    await api.call("revokeTopics", "7", special.set([]));
-    await api.call("revokeTopics", [], "room:1");
-    await api.call("revoke", []);
-    await api.call("broadcast", [], "news");
-    await api.call("batch", []);
-    assert.deepEqual(gateway.requests.map(({ body }) => body), []);
-  },
-
-  async "an empty topic logs nobody out"({ api, member, user, topic, received }) {
-    const client = await member([topic]);
-    for (const topics of ["", [""]]) await assert.rejects(api.call("revokeTopics", user, topics));
-    await received(client);
-  },
-
   async "a wrong argument gives no token"({ driver }) {
     for (const args of WRONG_TOKENS) await assert.rejects(driver.signToken(...args), MISTAKE, JSON.stringify(args));
   },
@@ -102,6 +70,31 @@ export const ARGUMENTS = {
       assert.equal(kind, "argument");
       assert.match(message, /comma|OLD,NEW/);
     }
+  },
+
+  async "a secret or a key can be the text of its file"({ driver, server, connect, topic }) {
+    for (const [start, end] of [["", "\n"], ["", "\r\n"], ["", "\n\n"], ["\ufeff", "\r\n"]]) {
+      await connect(await driver.signToken(start + SECRET + end, "7"));
+      const api = await driver.open(server.url, { key: start + API_KEY + end });
+      await api.call("broadcast", topic, "news");
+    }
+  },
+
+  async "a space around a secret or a key is an error"({ driver, server }) {
+    for (const [start, end] of [[" ", ""], ["", " "], ["", "\t\n"]]) {
+      const secret = await failure(driver.signToken(start + SECRET + end, "7"), SECRET);
+      const key = await failure(driver.open(server.url, { key: start + API_KEY + end }), API_KEY);
+      for (const { kind, message } of [key, secret]) {
+        assert.equal(kind, "argument");
+        assert.match(message, /space/);
+      }
+    }
+  },
+
+  async "a secret in the place of another argument is not quoted"({ driver }) {
+    await failure(driver.signToken("7", SECRET), SECRET);
+    await failure(driver.signToken(SECRET, "7", { lifetimeSeconds: SECRET }), SECRET);
+    await failure(driver.signToken(SECRET, "7", { info: SECRET }), SECRET);
   },
 
   async "a wrong URL or key is refused at once, and is not quoted"({ driver, server }) {

@@ -12,12 +12,6 @@ import { forward, Gateway, page, refuse } from "../gateway.js";
 /** In the server's order, and with all that a query or an object could mangle. */
 const ODD_KEYS = ["1 + 1 = 2 & #3 %41", "__proto__", "a[b]", "constructor", "zoë/🐦?"];
 
-/** What a node of release 0.1.4 answers to `topics`. */
-const UNKNOWN_FIELD = refuse(400, "invalid", {}, {
-  field: "topics",
-  message: "topics: unknown field, expected only id, ids, topic",
-});
-
 /** Makes the server return pages of two entries. @type {Answer} */
 function smallPages(exchange) {
   const url = new URL(exchange.url, "http://localhost");
@@ -63,23 +57,16 @@ export const CALLS = {
     assert.deepEqual(await received(client), payloads);
   },
 
-  async "a batch that is too large is never split"({ api, gateway, member, topic, received }) {
-    const client = await member([topic]);
-    const messages = Array.from({ length: 1001 }, () => ({ topic, event: "news" }));
-    await assert.rejects(api.call("batch", messages), { code: "too_large", status: 413, maybeDone: false });
-    assert.equal(gateway.requests.length, 1);
-    assert.deepEqual(await received(client), []);
-  },
-
   async "a body far above the server's limit is too_large"({ driver, server, topic }) {
     const api = await driver.open(server.url);
     const payload = { text: special.repeat("x", 2_000_000) };
     await assert.rejects(api.call("broadcast", topic, "news", payload), { code: "too_large", status: 413 });
   },
 
-  async "an error has the server's code and message"({ api, topic }) {
+  async "an error has the server's code and message"({ api, gateway, topic }) {
+    gateway.script = [refuse(400, "invalid")];
     const expected = { kind: "wingbeat", code: "invalid", status: 400, retryAfterMs: null, maybeDone: false };
-    await assert.rejects(api.call("broadcast", topic, "phx_close"), { ...expected, message: /is reserved/ });
+    await assert.rejects(api.call("broadcast", topic, "news"), { ...expected, message: /the test's reason/ });
   },
 
   async "the URL can have a path, and end with a slash"({ driver, gateway, topic }) {
@@ -108,50 +95,18 @@ export const CALLS = {
     await received(other);
   },
 
-  async "revokeTopics names one topic in topic, several in topics"({ api, gateway, member, user, topic, received }) {
+  async "revokeTopics takes one topic or several, in one request"({ api, gateway, member, user, topic, received }) {
     const topics = [1, 2, 3, 4].map((n) => `${topic}:${n}`);
     const client = await member([topic, ...topics]);
     await api.call("revokeTopics", user, topics[0]);
     await api.call("revokeTopics", user, [topics[1]]);
     await api.call("revokeTopics", [user], topics.slice(2));
-    const sent = gateway.requests.map(({ json }) => json.topic ?? json.topics);
-    assert.deepEqual(sent, [topics[0], topics[1], topics.slice(2)]);
+    assert.equal(gateway.requests.length, 3);
     for (const topic of topics) {
       await client.first(topic, "phx_close");
       assert.equal((await client.join(topic)).status, "error");
     }
     await received(client);
-  },
-
-  async "an old node gets concurrent calls with one topic each"({ api, gateway, member, user, topic, received }) {
-    const topics = [1, 2, 3].map((n) => `${topic}:${n}`);
-    const client = await member([topic, ...topics]);
-    gateway.script = [UNKNOWN_FIELD];
-    gateway.otherwise = (exchange) => gateway.untilRequests(4).then(() => forward(exchange));
-    await api.call("revokeTopics", user, topics);
-    assert.deepEqual(gateway.requests.slice(1).map(({ json }) => json.topic).sort(), topics);
-    for (const topic of topics) await client.first(topic, "phx_close");
-    await received(client);
-  },
-
-  async "an old node gets 250 topics at once, because each call takes a second"({ api, gateway, user, topic }) {
-    gateway.script = [UNKNOWN_FIELD];
-    gateway.otherwise = (exchange) => gateway.untilRequests(251).then(() => forward(exchange));
-    await api.call("revokeTopics", user, Array.from({ length: 250 }, (_, n) => `${topic}:${n}`));
-    assert.equal(gateway.requests.length, 251);
-  },
-
-  async "if an old node revokes only some topics, the call fails and is maybeDone"({ api, gateway, user, topic }) {
-    gateway.script = [UNKNOWN_FIELD];
-    await assert.rejects(api.call("revokeTopics", user, ["room:*", topic]), { code: "invalid", maybeDone: true });
-    assert.equal(gateway.requests.length, 3);
-  },
-
-  async "another refusal of topics causes no single calls"({ api, gateway, user, topic }) {
-    await assert.rejects(api.call("revokeTopics", user, ["room:*", topic]), { code: "invalid", maybeDone: false });
-    const topics = Array.from({ length: 501 }, (_, n) => `${topic}:${n}`);
-    await assert.rejects(api.call("revokeTopics", [user, `${user}-2`], topics), { code: "too_large" });
-    assert.equal(gateway.requests.length, 2);
   },
 
   async "after disconnect, the token still works"({ api, connect, member, user }) {

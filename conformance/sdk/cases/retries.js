@@ -2,13 +2,12 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { setTimeout as pause } from "node:timers/promises";
 
 import { holdPort } from "../../kit/port.js";
 import { FaultyProxy } from "../../kit/proxy.js";
 import { eventually } from "../../kit/wait.js";
 import { launch, serve } from "../../standalone/server.js";
-import { afterDelivery, forward, Gateway, hang, page, refuse } from "../gateway.js";
+import { afterDelivery, Gateway, hang, page, refuse } from "../gateway.js";
 
 /** @typedef {import("../scene.js").Cases} Cases */
 
@@ -178,7 +177,9 @@ export const RETRIES = {
   async "the timeout ends a call that gets no response"({ driver, gateway, topic }) {
     const api = await driver.open(gateway.url, { timeoutMs: 2000 });
     gateway.otherwise = hang;
-    await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout", status: null, maybeDone: true });
+    const error = await api.call("broadcast", topic, "news").catch((error) => error);
+    assert.deepEqual([error.code, error.status, error.maybeDone], ["timeout", null, true]);
+    assert.doesNotMatch(error.message, /never sent/);
   },
 
   async "the timeout covers a response that trickles in, and a list without end"({ driver, gateway, topic }) {
@@ -194,14 +195,24 @@ export const RETRIES = {
     await assert.rejects((await open()).call("online"), { code: "timeout" });
   },
 
-  async "a refused connection is not maybeDone"({ driver, topic }) {
+  async "a call that could not connect says that it was never sent"({ driver, topic }) {
     const url = `http://127.0.0.1:${await holdPort()}`;
-    // On a busy machine, the deadline can pass during an attempt, whose outcome is then unknown.
+    // On a busy machine, the deadline can pass during an attempt, whose outcome `fetch` does not report.
     const error = await eventually("a call ends between two attempts", async () => {
       const api = await driver.open(url, { timeoutMs: 500 });
       return api.call("broadcast", topic, "news").catch((error) => error.code !== "timeout" && error);
     });
     assert.deepEqual([error.code, error.status, error.maybeDone], ["connection", null, false]);
+    assert.match(error.message, /was never sent/);
+  },
+
+  async "a call that was sent once never says otherwise"({ t, driver, gateway, topic }) {
+    const proxy = await FaultyProxy.start(gateway.url, t);
+    const api = await driver.open(proxy.reroute(gateway.url), { timeoutMs: 3000 });
+    gateway.otherwise = () => proxy.close();
+    const error = await api.call("broadcast", topic, "news").catch((error) => error);
+    assert.equal(error.maybeDone, true);
+    assert.doesNotMatch(error.message, /never sent/);
   },
 
   async "maybeDone stays true after an attempt with an unknown outcome"({ driver, gateway, topic }) {
@@ -229,47 +240,11 @@ export const RETRIES = {
     await assert.rejects(api.call("revoke", user), { maybeDone: true });
   },
 
-  async "after a call runs out of time, calls make one attempt until one succeeds"({ api, gateway, user, topic }) {
-    gateway.script = [refuse(503, "unavailable", TOO_LATE), page(502), page(502), forward, page(502)];
-    await assert.rejects(api.call("broadcast", topic, "news"), { status: 503 });
-    await assert.rejects(api.call("broadcast", topic, "news"), { status: 502 });
-    await assert.rejects(api.call("kick", user, topic), { status: 502 });
-    await api.call("broadcast", topic, "news");
-    await api.call("broadcast", topic, "news");
-    assert.equal(gateway.requests.length, 6);
-  },
-
-  async "a timeout also leaves later calls one attempt"({ driver, gateway, topic }) {
-    const api = await driver.open(gateway.url, { timeoutMs: 2000 });
-    gateway.otherwise = hang;
-    await assert.rejects(api.call("broadcast", topic, "first"), { code: "timeout" });
-    gateway.otherwise = page(502);
-    await assert.rejects(api.call("broadcast", topic, "second"), { kind: "wingbeat" });
-    assert.ok(gateway.requests.filter(({ json }) => json.event === "second").length <= 1);
-  },
-
-  async "while the server hangs, only a removal and each tenth call wait long"({ driver, gateway, user, topic }) {
-    const api = await driver.open(gateway.url, { timeoutMs: 3000 });
-    // Half of the timeout is too slow for a call that waits only a tenth.
-    const slowly = (/** @type {any} */ exchange) => pause(1500).then(() => forward(exchange));
-    async function beginOutage() {
-      gateway.otherwise = hang;
-      await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout" });
-      gateway.otherwise = slowly;
+  async "a failed call does not stop the retries of later calls"({ api, gateway, topic }) {
+    for (const failure of [refuse(400, "invalid"), refuse(503, "unavailable", TOO_LATE)]) {
+      gateway.script = [failure, page(502)];
+      await assert.rejects(api.call("broadcast", topic, "news"), { kind: "wingbeat" });
+      await api.call("broadcast", topic, "news");
     }
-
-    await beginOutage();
-    for (let call = 1; call < 10; call++) await assert.rejects(api.call("broadcast", topic, "news"), { code: "timeout" });
-    await api.call("broadcast", topic, "news");
-    await api.call("broadcast", topic, "news");
-
-    await beginOutage();
-    await api.call("kick", user, topic);
-  },
-
-  async "a refusal does not stop the retries of later calls"({ api, gateway, topic }) {
-    await assert.rejects(api.call("broadcast", topic, "phx_close"), { status: 400 });
-    gateway.script = [page(502)];
-    await api.call("broadcast", topic, "news");
   },
 };

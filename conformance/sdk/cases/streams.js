@@ -111,16 +111,18 @@ export const STREAMS = {
     assert.deepEqual(await stream.answer(), { text: "Hello", end: "ok" });
   },
 
-  async "concurrent streams stay apart, and a bad topic harms no other"({ api, member, topic }) {
+  async "concurrent streams stay apart, and a rejected one harms no other"({ api, gateway, member, topic }) {
     const topics = Array.from({ length: 10 }, (_, n) => `${topic}:${n}`);
     const client = await member(topics);
-    const [refused] = await Promise.allSettled([`phx_${topic}`, ...topics].map(async (topic) => {
+    const rejected = `${topic}:rejected`;
+    gateway.otherwise = (exchange) => (exchange.body.includes(rejected) ? refuse(400, "invalid") : forward)(exchange);
+    const [result] = await Promise.allSettled([rejected, ...topics].map(async (topic) => {
       const stream = api.stream(topic);
       for (const character of topic) await stream.yield(character);
       await stream.end();
       await stream.result;
     }));
-    assert.equal(refused?.status === "rejected" && refused.reason.code, "invalid");
+    assert.equal(result?.status === "rejected" && result.reason.code, "invalid");
     for (const topic of topics) assert.deepEqual(await answer(client, topic), { text: topic, end: "ok" });
   },
 

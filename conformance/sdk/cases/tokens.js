@@ -8,6 +8,11 @@ import { special } from "../driver.js";
 /** @param {string} token */
 const claimsOf = (token) => JSON.parse(`${Buffer.from(token.split(".")[1] ?? "", "base64url")}`);
 
+/** Permissions for a number of topics. @param {string} prefix @param {number} length */
+export function grants(prefix, length) {
+  return Object.fromEntries(Array.from({ length }, (_, n) => [prefix + n, ["join"]]));
+}
+
 /** @type {import("../scene.js").Cases} */
 export const TOKENS = {
   async "a token names its user, and lasts ten minutes"({ driver, connect }) {
@@ -31,6 +36,45 @@ export const TOKENS = {
     assert.equal(joins.zoë.metas[0].name, "Zoë 🐦");
   },
 
+  async "a pattern in topics is an error that names the fix"({ driver, user }) {
+    for (const name of ["*", "group:*", "group:*:news", "group:a*b", "group:{sub}", "group:a{sub}"]) {
+      const token = driver.signToken(SECRET, user, { topics: { [name]: ["join"] } });
+      await assert.rejects(token, { kind: "argument", message: /patterns/ }, name);
+    }
+  },
+
+  async "other braces in topics are plain text"({ driver, connect, user }) {
+    const options = { topics: { "group:{org}": ["join"] }, claims: { org: "acme" } };
+    const client = await connect(await driver.signToken(SECRET, user, options));
+    assert.equal((await client.join("group:{org}")).status, "ok");
+    assert.equal((await client.join("group:acme")).status, "error");
+  },
+
+  async "patterns grants all topics that match, alongside topics"({ driver, connect, user }) {
+    const options = { topics: { "team:1": "join" }, patterns: { "doc:*": "join", "drafts:{sub}:*": ["join"] } };
+    const client = await connect(await driver.signToken(SECRET, user, options));
+    for (const topic of ["team:1", "doc:1", `drafts:${user}:1`]) assert.equal((await client.join(topic)).status, "ok");
+    for (const topic of ["team:12", "drafts:other:1"]) assert.equal((await client.join(topic)).status, "error");
+  },
+
+  async "a name in both topics and patterns gets the permissions of both"({ driver, user }) {
+    const options = { topics: { "team:1": "send" }, patterns: { "team:1": "presence" } };
+    const { topics } = claimsOf(await driver.signToken(SECRET, user, options));
+    assert.deepEqual(topics["team:1"].sort(), ["presence", "send"]);
+  },
+
+  async "a token can have each claim at the server's limit"({ driver, connect }) {
+    /** @type {[string, object][]} */
+    const tokens = [
+      [`${"ë".repeat(127)}x`, {}],
+      ["7", { info: { n: "x".repeat(4088) } }],
+      ["7", { info: { n: "ë".repeat(2044) } }],
+      ["7", { topics: grants("room:", 98), patterns: { "*": [], "{sub}:*": ["join"] } }],
+      ["7", { issuedAt: special.time(now() + 30) }],
+    ];
+    for (const [user, options] of tokens) await connect(await driver.signToken(SECRET, user, options));
+  },
+
   async "a string is one permission, not a list of characters"({ driver, user }) {
     const token = await driver.signToken(SECRET, user, { topics: { "room:1": "join" } });
     assert.deepEqual(claimsOf(token).topics, { "room:1": ["join"] });
@@ -50,8 +94,8 @@ export const TOKENS = {
     await connect(await driver.signToken(SECRET, user));
   },
 
-  async "a secret can be bytes, even with a comma"({ t, driver, connect, user }) {
-    const secret = Buffer.from(Array.from({ length: 32 }, (_, index) => (44 + 37 * index) % 256));
+  async "a secret can be bytes, even with a comma and a line ending"({ t, driver, connect, user }) {
+    const secret = Buffer.from([...Array.from({ length: 32 }, (_, index) => (44 + 37 * index) % 256), 13, 10]);
     const variables = { WINGBEAT_JWT_SECRET: undefined, WINGBEAT_JWT_SECRET_BASE64: secret.toString("base64") };
     const node = await serve(t, "--allow inbox:{sub}", variables);
     await connect(await driver.signToken(special.bytes(secret), user), node);

@@ -1,10 +1,10 @@
-// Runs the table with wingbeat/backend on Deno and on Bun.
+// Runs the table with wingbeat/backend on Deno, on Bun, and with the web APIs in place of Node's modules.
 
-import { fileURLToPath } from "node:url";
-
+import { JAVASCRIPT_DRIVER, WEB_APIS } from "../packages.js";
 import { testTable } from "../table.js";
 import { OFFLINE, RUNTIMES } from "./runtimes.js";
 
-const driver = fileURLToPath(new URL("../drivers/javascript.js", import.meta.url));
-
-for (const [name, command] of Object.entries(RUNTIMES)) testTable(name, [...command, driver], OFFLINE);
+for (const [name, command] of Object.entries(RUNTIMES)) {
+  testTable({ name, command: [...command, JAVASCRIPT_DRIVER], variables: OFFLINE });
+}
+testTable(WEB_APIS);
