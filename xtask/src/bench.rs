@@ -1,4 +1,4 @@
-//! Runs the benchmarks: servers, clients, and instruction counts.
+//! Runs the benchmarks: servers, clients, backend packages, and instruction counts.
 
 use std::path::PathBuf;
 
@@ -23,6 +23,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     }
     match name.as_str() {
         "answers" => answers(workspace, profile, options),
+        "packages" => sdk::bench_packages(workspace, options),
         "nodes" => nodes(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),

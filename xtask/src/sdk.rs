@@ -12,6 +12,9 @@ use crate::{install, pack};
 /// The folder whose virtual environment has the Python package, with the tools that test and check it.
 pub(crate) const FOLDER: &str = "conformance/sdk";
 
+/// The benchmark of the packages, with the libraries that it compares them with.
+pub(crate) const BENCH: &str = "bench/packages";
+
 /// A command that runs the Python of [`FOLDER`].
 pub(crate) fn python(workspace: &Workspace) -> Command {
     workspace.command(workspace.root.join(FOLDER).join(".venv/bin/python"))
@@ -33,7 +36,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     together([workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?])
 }
 
-/// Installs both packages outside the checkout, and runs the table of cases on Deno and Bun.
+/// Installs both packages outside the checkout, and runs the table of cases on Deno, on Bun and with the web APIs.
 pub(crate) fn installs(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = with_server(workspace, "sdk/installs")?;
     Ok(Tally::of(&workspace.run(node.env("WINGBEAT_PACKAGE", pack::run(workspace)?))?))
@@ -50,6 +53,13 @@ pub(crate) fn bench_answers(workspace: &Workspace, binary: &Path, options: &[Str
     let mut run = python(workspace);
     run.args(["-B", "bench/answers/run.py"]).args(options).env("WINGBEAT_BINARY", binary);
     Ok(run.status()?.success())
+}
+
+/// Compares the CPU time of both packages with that of similar libraries. Returns whether they kept their bounds.
+pub(crate) fn bench_packages(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
+    install::tools(workspace, &[Tool::Npm(BENCH), Tool::Python(BENCH)])?;
+    let script = workspace.root.join(BENCH).join("run.js");
+    Ok(workspace.command("node").arg(script).args(options).status()?.success())
 }
 
 /// Runs a suite that needs only the binary and a browser.

@@ -1,0 +1,7 @@
+#!/bin/bash
+# setup.sh  install the Python package, and the libraries that it is compared with, beside this file
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+python3 -m venv "$here/.venv"
+"$here/.venv/bin/pip" install -q -r "$here/requirements.txt" --editable "$here/../../python"
+touch "$here/.venv/done"
