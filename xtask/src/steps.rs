@@ -172,7 +172,7 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[SOCKET_IO, Tool::Npm(sdk::BENCH), Tool::Python("xtask/lints")]]),
     Step::new("chat-types", Waits, sdk::example_types,
         "the types of the AI chat's TypeScript and Python").needs(&[NPM, PYTHON_PACKAGE]),
     Step::new("documents", Computes, documents::check,
@@ -203,8 +203,11 @@ pub(crate) const STEPS: &[Step] = &[
         "the manual's tutorial and examples for Python and Node backends, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("installs", Waits, sdk::installs,
-        "the wheel, a git URL and npm's tarball, outside the checkout; wingbeat/backend on Deno and Bun")
+        "the wheel, a git URL and npm's tarball, outside the checkout; wingbeat/backend on Deno, Bun and web APIs")
         .needs(&[PAGES, PYTHON_PACKAGE, &[Tool::Npm("conformance/sdk/installs"), program("openssl")]]),
+    Step::new("bursts", MeasuresTime, |workspace| sdk::suite(workspace, "sdk/bursts"),
+        "both backend packages: 10,000 concurrent calls through nginx, slow servers, and idle connections")
+        .needs(&[NPM, PYTHON_PACKAGE, &[NGINX]]),
     Step::new("workers", Waits, |workspace| sdk::suite(workspace, "workers"),
         "10,000 broadcasts from gunicorn and from Celery, while two nodes are replaced")
         .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),

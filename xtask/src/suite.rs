@@ -45,7 +45,7 @@ const OTHERS: &[Stage] = &[
         &["links"],
     ],
     // These steps have upper bounds on real time, so nothing runs beside them.
-    &[&["in-time", "timeouts", "distance"]],
+    &[&["in-time", "timeouts", "distance", "bursts"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
     &[&["defaults", "standalone", "team-chat", "engines"]],
