@@ -20,6 +20,12 @@ const ENVIRONMENT = `export WINGBEAT_JWT_SECRET=${SECRET} WINGBEAT_API_KEY=${API
 /** The team chat's test runs the example for Django. @param {{ code: string }} block */
 const isForDjango = ({ code }) => code.includes("on_commit");
 
+/** The page's tests with a fake, and the commands that install and start their runners. */
+const TESTS = {
+  "test_orders.py": "../.venv/bin/pip install --quiet pytest==9.2.0\n../.venv/bin/pytest",
+  "orders.test.js": "npm install --ignore-scripts --no-audit --no-fund vitest@4.1.12\nnpx vitest run",
+};
+
 const LANGUAGES = [
   { info: "python", file: "example.py", program: "../.venv/bin/python", showToken: "print(token)", more: ["done"] },
   { info: "js", file: "example.mjs", program: "node", showToken: "console.log(token);", more: [] },
@@ -38,6 +44,7 @@ async function install(t) {
   assert.match(`${readdirSync(join(temporary, "wheels"))}`, /^wingbeat-[^,]+\.whl$/);
   mkdirSync(join(temporary, "project"));
   await reader.run(`cd ../project\nnpm init --yes\n${reader.take("npm install")}`);
+  for (const file of Object.keys(TESTS)) reader.save(file);
   assert.deepEqual(reader.unused.filter(({ info }) => !LANGUAGES.some((language) => language.info === info)), []);
   return reader.folder;
 }
@@ -80,6 +87,9 @@ test("the page of the backend packages", limit, async (t) => {
   const folder = await install(t);
   for (const language of LANGUAGES) {
     await t.test(`the examples in ${language.info} work`, (t) => runExamples(t, folder, language));
+  }
+  for (const [file, commands] of Object.entries(TESTS)) {
+    await t.test(`${file} passes`, (t) => new Reader(t, folder, PAGE, {}).run(commands));
   }
   await t.test("the example for Django is from the team chat", () => {
     const teamChat = readFileSync(new URL("../../docs/guide/team-chat.md", import.meta.url), "utf8");
