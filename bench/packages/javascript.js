@@ -57,7 +57,9 @@ function fastJwt() {
   return { sign: (sub, { topics, info }) => sign({ sub, topics, info }) };
 }
 
-const calls = { "Node.js": wingbeat, pusher, "fast-jwt": fastJwt }[library]?.() ?? {};
+/** @type {Record<string, () => Calls>} */
+const LIBRARIES = { "Node.js": wingbeat, pusher, "fast-jwt": fastJwt };
+const calls = LIBRARIES[library]?.() ?? {};
 
 /** @param {import("./run.js").Turn} turn @returns {Promise<number | null>} */
 async function measure({ call, args, concurrency, milliseconds }) {
