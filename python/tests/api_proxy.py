@@ -27,7 +27,7 @@ class Request:
 class ApiProxy(ThreadingHTTPServer):
     """`intercept(request)` returns None to forward a request, or else the parts of a raw response."""
 
-    request_queue_size = 128
+    request_queue_size = 256
 
     def __init__(self, upstream):
         super().__init__(("127.0.0.1", 0), _Handler)

@@ -1,5 +1,6 @@
 """Starts the real server, whose path is in WINGBEAT_BINARY."""
 
+import asyncio
 import contextlib
 import os
 import signal
@@ -8,9 +9,10 @@ import subprocess
 
 import pytest
 from api_proxy import ApiProxy
+from clients import Blocking
 from topic_reader import TopicReader
 
-from wingbeat import Api
+from wingbeat import Api, AsyncApi
 
 
 class Server:
@@ -19,8 +21,9 @@ class Server:
     secret = "the-token-secret-of-the-python-tests"
     key = "the-api-key-of-the-python-tests"
 
-    def __init__(self, flags):
+    def __init__(self, flags, variables):
         self.flags = flags
+        self.variables = variables
         self.process = None
         # A socket that is bound but does not listen keeps the port from others, and refuses connections.
         self._reservation = socket.socket()
@@ -38,7 +41,7 @@ class Server:
         command = [binary, "serve", "--listen", self.address, *self.flags]
         # The server refuses variables of its prefix that are not settings, such as WINGBEAT_BINARY.
         env = {name: value for name, value in os.environ.items() if not name.startswith("WINGBEAT_")}
-        env |= {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key}
+        env |= {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key, **self.variables}
         self.process = subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True)
         is_listening = any(line.startswith("listening on ") for line in self.process.stdout)
         assert is_listening, f"the server ended before it listened: {command}"
@@ -57,11 +60,11 @@ class Server:
 
 @pytest.fixture
 def serve():
-    """A function that starts a `Server` with the given flags. The server stops when the test ends."""
+    """A function that starts a `Server` with the given flags and variables. It stops when the test ends."""
     servers = []
 
-    def start(*flags):
-        server = Server(flags)
+    def start(*flags, **variables):
+        server = Server(flags, variables)
         servers.append(server)
         server.start()
         return server
@@ -81,6 +84,16 @@ def server(serve):
 def api(server):
     with Api(server.url, server.key, timeout=60) as api:
         yield api
+
+
+@pytest.fixture(params=["Api", "AsyncApi"])
+def open_api(request):
+    """Creates an `Api`, or an `AsyncApi` whose methods block."""
+    if request.param == "Api":
+        yield Api
+        return
+    with asyncio.Runner() as runner:
+        yield lambda *arguments, **options: Blocking(AsyncApi(*arguments, **options), runner)
 
 
 @pytest.fixture

@@ -8,13 +8,15 @@ import threading
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
+from enum import Enum, IntFlag
 from types import MappingProxyType
 from uuid import uuid4
 
 import pytest
-from api_proxy import PATIENCE, response
+from api_proxy import response
+from clients import failure
 
-from wingbeat import Api, AsyncApi, WingbeatError
+from wingbeat import Api, AsyncApi
 
 KEY = "a-key-that-must-stay-secret"
 
@@ -32,12 +34,6 @@ class LazyText:
         return iter(self._text)
 
 
-def failure(call, *arguments):
-    with pytest.raises(WingbeatError) as caught:
-        call(*arguments)
-    return caught.value
-
-
 def test_ids_and_lists_may_have_pythons_types(server, api_proxy):
     user = uuid4()
     api = Api(api_proxy.url, server.key, timeout=60)
@@ -53,9 +49,35 @@ def test_ids_and_lists_may_have_pythons_types(server, api_proxy):
     ]
 
 
+def test_subclasses_and_enums_stand_for_their_values(open_api, server, api_proxy):
+    topic = Enum("Topic", {"ONE": "t:1"}, type=str).ONE
+    name = Enum("Name", {"ANN": "ann"}, type=str).ANN
+    number = Enum("Number", {"SEVEN": 7}, type=int).SEVEN
+    api = open_api(api_proxy.url, server.key, timeout=60)
+    api.kick(number, topic)
+    api.revoke(IntFlag("Flags", {"A": 1, "B": 2})(3))
+    api.broadcast([topic], name)
+    api.user_info(number)
+    api.user_info(name)
+    api.presence(topic)
+    assert [request.json if request.body else request.path for request in api_proxy.requests] == [
+        {"id": "7", "topic": "t:1"},
+        {"ids": ["3"]},
+        {"topics": ["t:1"], "event": "ann"},
+        "/api/user?id=7",
+        "/api/user?id=ann",
+        "/api/presence?topic=t%3A1",
+    ]
+
+
+def test_the_error_for_a_lazy_string_names_the_fix(api):
+    with pytest.raises(TypeError, match=r"found the lazy string LazyText; convert it with str\(\)"):
+        api.broadcast("t:1", LazyText("e"))
+
+
 def test_a_string_is_not_a_list(server, api_proxy):
     Api(api_proxy.url, server.key, timeout=60).revoke_topics("123", "t:12")
-    assert api_proxy.next_request().json == {"ids": ["123"], "topic": "t:12"}
+    assert api_proxy.next_request().json == {"ids": ["123"], "topics": ["t:12"]}
 
 
 def test_invalid_arguments_and_empty_lists_send_nothing(server, api_proxy):
@@ -113,53 +135,37 @@ def test_a_lone_surrogate_does_not_fail_a_broadcast(api, read):
     assert read("t:1").next("e") == {"text": "cut \ud83d"}
 
 
-def test_a_topic_stays_text_in_a_url(api):
-    topic = "t:a b&after=%41+#é"
+@pytest.mark.parametrize("topic", ["t:a b&after=%41+#é", "t:cut \ud83d"], ids=ascii)
+def test_a_topic_stays_text_in_a_url(open_api, server, topic):
+    api = open_api(server.url, server.key, timeout=60)
     api.broadcast(topic, "e")
     assert api.topic_info(topic)["history"]["messages"] == 1
 
 
 @pytest.mark.parametrize(("path", "expected"), [("/", "/api/kick"), ("/live/", "/live/api/kick")])
-def test_the_url_may_have_a_path(api_proxy, path, expected):
+def test_the_url_may_have_a_path(open_api, api_proxy, path, expected):
     api_proxy.intercept = lambda _: response(200, b"{}")
-    Api(api_proxy.url + path, KEY, timeout=60).kick(7, "t:1")
+    open_api(api_proxy.url + path, KEY, timeout=60).kick(7, "t:1")
     assert api_proxy.next_request().path == expected
 
 
-def test_the_key_goes_to_no_proxy_of_the_environment(server, api_proxy, monkeypatch):
+def test_the_key_goes_to_no_proxy_of_the_environment(open_api, server, api_proxy, monkeypatch):
     for name in ["http_proxy", "HTTP_PROXY", "ALL_PROXY"]:
         monkeypatch.setenv(name, api_proxy.url)
     for name in ["no_proxy", "NO_PROXY"]:
         monkeypatch.delenv(name, raising=False)
-    Api(server.url, server.key, timeout=60).broadcast("t:1", "e")
+    open_api(server.url, server.key, timeout=60).broadcast("t:1", "e")
     assert api_proxy.requests == []
 
 
 def test_calls_share_a_connection_until_the_api_is_closed(server, api_proxy):
     with Api(api_proxy.url, server.key, timeout=60) as api:
         api.broadcast("t:1", "e")
-        failure(api.broadcast, "t:1", "phx_reserved")
+        failure(api.online)
         api.presence("t:1")
     api.presence("t:1")
     first, second, third, after_closing = (request.client_port for request in api_proxy.requests)
     assert first == second == third != after_closing
-
-
-def test_a_host_that_vanishes_costs_one_call_and_not_one_for_each_idle_connection(server, api_proxy):
-    def forward_together(_):
-        all_connected.wait()
-
-    api = Api(api_proxy.url, server.key, timeout=60)
-    all_connected = threading.Barrier(3, timeout=PATIENCE)
-    api_proxy.intercept = forward_together
-    with ThreadPoolExecutor(3) as threads:
-        list(threads.map(api.presence, ["t:1"] * 3))
-    dead = {request.client_port for request in api_proxy.requests}
-    api_proxy.intercept = lambda request: request.client_port in dead and api_proxy.closed.wait() and [b""]
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(api._sessions, "timeout", 1)
-        assert failure(api.presence, "t:1").code == "timeout"
-    api.presence("t:1")
 
 
 def test_threads_that_share_an_api_get_their_own_responses(api):
@@ -174,43 +180,43 @@ def test_threads_that_share_an_api_get_their_own_responses(api):
 @pytest.mark.parametrize(
     "start", [b"HTTP/1.1 200 OK\r\nSlow: ", b"HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n"], ids=["head", "body"]
 )
-def test_the_timeout_ends_a_response_that_drips(api_proxy, start):
+def test_the_timeout_ends_a_response_that_drips(open_api, api_proxy, start):
     def drip(_):
         yield start
         while not api_proxy.closed.wait(0.02):
             yield b" "
 
     api_proxy.intercept = drip
-    assert failure(Api(api_proxy.url, KEY, timeout=0.3).broadcast, "t:1", "e").code == "timeout"
+    assert failure(open_api(api_proxy.url, KEY, timeout=0.3).broadcast, "t:1", "e").code == "timeout"
 
 
-def test_the_timeout_ends_a_request_that_nobody_reads():
+def test_the_timeout_ends_a_request_that_nobody_reads(open_api):
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        api = Api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=0.3)
+        api = open_api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=0.3)
         assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).code == "timeout"
 
 
-def test_the_timeout_ends_the_lookup_of_a_name(server, monkeypatch):
+def test_the_timeout_ends_the_lookup_of_a_name(open_api, server, monkeypatch):
     test_ended = threading.Event()
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_: test_ended.wait() and [])
-    error = failure(Api(server.url, KEY, timeout=0.1).broadcast, "t:1", "e")
+    error = failure(open_api(f"http://localhost:{server.port}", KEY, timeout=0.1).broadcast, "t:1", "e")
     test_ended.set()
     assert (error.code, error.maybe_done) == ("timeout", False)
 
 
-def test_the_timeout_ends_a_list_without_a_last_page(api_proxy):
+def test_the_timeout_ends_a_list_without_a_last_page(open_api, api_proxy):
     api_proxy.intercept = lambda _: response(200, b'{"users": ["7"], "next": "7"}')
-    assert failure(Api(api_proxy.url, KEY, timeout=0.2).online).code == "timeout"
+    assert failure(open_api(api_proxy.url, KEY, timeout=0.2).online).code == "timeout"
 
 
-def test_a_response_has_a_size_limit(api_proxy):
+def test_a_response_has_a_size_limit(open_api, api_proxy):
     def flood(_):
         yield b"HTTP/1.1 200 OK\r\n\r\n"
         while True:
             yield b" " * 2**20
 
     api_proxy.intercept = flood
-    assert "at most 16777216 bytes" in str(failure(Api(api_proxy.url, KEY, timeout=60).online))
+    assert "at most 16777216 bytes" in str(failure(open_api(api_proxy.url, KEY, timeout=60).online))
 
 
 def test_the_json_of_another_program_is_no_list(api_proxy):
@@ -218,7 +224,7 @@ def test_the_json_of_another_program_is_no_list(api_proxy):
     assert "expected a page" in str(failure(Api(api_proxy.url, KEY, timeout=60).online))
 
 
-def test_a_body_that_a_proxy_refuses_before_its_end_gets_the_proxys_status():
+def test_a_body_that_a_proxy_refuses_before_its_end_gets_the_proxys_status(open_api):
     def refuse():
         with listener.accept()[0] as connection:
             connection.recv(1)
@@ -226,7 +232,7 @@ def test_a_body_that_a_proxy_refuses_before_its_end_gets_the_proxys_status():
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=refuse, daemon=True).start()
-        api = Api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=20)
+        api = open_api(f"http://127.0.0.1:{listener.getsockname()[1]}", KEY, timeout=20)
         assert failure(api.broadcast, "t:1", "e", {"text": "x" * 2**24}).status == 413
 
 
@@ -254,30 +260,31 @@ def test_connections_share_the_certificates_which_are_slow_to_load(tls_server, m
     assert len(loads) == 1
 
 
-def test_a_certificate_error_is_not_retried(tls_server, monkeypatch):
+def test_a_certificate_error_is_not_retried(open_api, tls_server, monkeypatch):
     server, certificate = tls_server
-    lookups = []
-    look_up = socket.getaddrinfo
-    monkeypatch.setattr(socket, "getaddrinfo", lambda *query: lookups.append(query) or look_up(*query))
+    connects = []
+    connect = socket.socket.connect
+    monkeypatch.setattr(socket.socket, "connect", lambda *given: connects.append(1) or connect(*given))
 
-    api = Api(f"https://{server.address}", server.key, timeout=60)
+    api = open_api(f"https://{server.address}", server.key, timeout=60)
     error = failure(api.broadcast, "t:1", "e")
     assert "certificate" in str(error)
-    assert (error.code, error.maybe_done, len(lookups)) == ("connection", False, 1)
+    assert (error.code, error.maybe_done, len(connects)) == ("connection", False, 1)
 
     monkeypatch.setenv("SSL_CERT_FILE", certificate)
-    api = Api(f"https://{server.address}", server.key, timeout=60)
+    api = open_api(f"https://{server.address}", server.key, timeout=60)
     api.broadcast("t:1", "e", {"text": "x" * 100_000})
     api.broadcast("t:1", "e")
-    assert len(lookups) == 2
-    assert "mismatch" in str(failure(Api(f"https://localhost:{server.port}", server.key, timeout=60).online))
+    assert len(connects) == 2
+    assert "mismatch" in str(failure(open_api(f"https://localhost:{server.port}", server.key, timeout=60).online))
 
 
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
         ({"key": f"{KEY},{KEY}"}, "OLD,NEW"),
-        ({"key": f"{KEY}\n"}, "line break"),
+        ({"key": f"{KEY}\n{KEY}"}, "line break"),
+        ({"key": f"{KEY} \n"}, "found a space"),
         ({"key": ""}, "found none"),
         ({"key": None}, "found None"),
         ({"url": KEY}, "expected http://HOST"),
@@ -294,22 +301,6 @@ def test_an_invalid_setting_is_refused_without_the_key(arguments, message):
     with pytest.raises((TypeError, ValueError), match=message) as caught:
         Api(**{"url": "http://127.0.0.1", "key": KEY, **arguments})
     assert KEY not in "".join(traceback.format_exception(caught.value))
-
-
-@pytest.mark.parametrize(
-    "intercept",
-    [
-        lambda _: None,
-        lambda request: response(500, str(request.headers).encode()),
-        lambda request: [f"{request.headers}\r\n".encode()],
-    ],
-    ids=["wrong key", "page with the headers", "no HTTP"],
-)
-def test_the_key_is_not_even_in_the_variables_of_a_traceback(api_proxy, intercept):
-    api_proxy.intercept = intercept
-    error = failure(Api(api_proxy.url, KEY, timeout=0.3).broadcast, "t:1", "e")
-    report = "".join(traceback.TracebackException.from_exception(error, capture_locals=True).format())
-    assert KEY not in report + repr(error) + repr(vars(error))
 
 
 def test_a_repr_shows_only_the_url():

@@ -26,7 +26,7 @@ def test_each_method_calls_its_route(server, api_proxy):
         ("/api/broadcast", b'{"topic":"t:1","event":"a","payload":{"n":1}}'),
         ("/api/batch", b'{"messages":[{"topic":"t:1","event":"b"}]}'),
         ("/api/revoke", b'{"ids":["7"]}'),
-        ("/api/revoke", b'{"ids":["8"],"topic":"t:2"}'),
+        ("/api/revoke", b'{"ids":["8"],"topics":["t:2"]}'),
         ("/api/disconnect", b'{"id":"7"}'),
         ("/api/kick", b'{"id":"7","topic":"t:1"}'),
         ("/api/presence?topic=t%3A1", b""),
@@ -36,7 +36,7 @@ def test_each_method_calls_its_route(server, api_proxy):
 
 
 def test_lists_are_read_in_the_callers_thread(server):
-    """A Django queryset would otherwise open a database connection in each thread of the pool, and never close it."""
+    """An iterator may use what belongs to a thread, such as a database connection."""
     readers = []
 
     def lazy(item):
@@ -85,14 +85,53 @@ def test_a_cancelled_call_makes_no_further_attempt(server, api_proxy):
     assert len(api_proxy.requests) == 1
 
 
-def test_the_wait_for_a_thread_counts_towards_the_timeout(server, api_proxy):
-    api_proxy.intercept = lambda _: api_proxy.closed.wait() and [b""]
+def test_a_queryset_is_read_with_async_for(server, api_proxy):
+    class QuerySet:
+        def __iter__(self):
+            raise AssertionError("Django does not allow this on an event loop")
+
+        async def __aiter__(self):
+            yield 7
+
+    asyncio.run(AsyncApi(api_proxy.url, server.key, timeout=60).revoke(QuerySet()))
+    assert api_proxy.next_request().json == {"ids": ["7"]}
+
+
+def test_canceled_calls_give_their_places_back(server, api_proxy):
+    api_proxy.intercept = lambda request: request.json["event"] == "held" and api_proxy.closed.wait() and [b""]
 
     async def main():
-        api = AsyncApi(api_proxy.url, server.key, timeout=0.5)
-        return await asyncio.gather(*(api.broadcast("t:1", "e") for _ in range(320)), return_exceptions=True)
+        api = AsyncApi(api_proxy.url, server.key, timeout=60)
+        held = asyncio.gather(*(api.broadcast("t:1", "held") for _ in range(100)), return_exceptions=True)
+        for _ in range(32):
+            await asyncio.to_thread(api_proxy.next_request)
+        held.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await held
+        assert asyncio.all_tasks() == {asyncio.current_task()}
+        await api.broadcast("t:1", "e")
 
-    errors = asyncio.run(main())
-    assert {error.code for error in errors} == {"timeout"}
-    # With a new timeout for each turn, every call would have been sent.
-    assert not all(error.maybe_done for error in errors)
+    asyncio.run(main())
+    assert len(api_proxy.requests) == 33
+
+
+def test_closing_waits_for_running_and_queued_calls(server):
+    async def main():
+        api = AsyncApi(server.url, server.key, timeout=60)
+        calls = [asyncio.create_task(api.broadcast("t:1", "e")) for _ in range(100)]
+        await asyncio.gather(api.close(), api.close())
+        assert [call.result() for call in calls] == [None] * 100
+        assert (await api.topic_info("t:1"))["history"]["messages"] == 100
+
+    asyncio.run(main())
+
+
+def test_a_burst_of_batches_outlasts_the_rate_limit(serve):
+    server = serve("--public", "t:*", WINGBEAT_API_RATE="1000")
+    messages = [{"topic": "t:1", "event": "e"}] * 100
+
+    async def main():
+        api = AsyncApi(server.url, server.key)
+        await asyncio.gather(*(api.batch(messages) for _ in range(80)))
+
+    asyncio.run(main())

@@ -26,6 +26,10 @@ def test_a_backend_does_not_need_the_extra():
     subprocess.run([sys.executable, "-c", "import sys; sys.modules['websockets'] = None; import wingbeat"], check=True)
 
 
+def test_a_synchronous_program_does_not_load_aiohttp():
+    subprocess.run([sys.executable, "-c", "import sys, wingbeat; assert 'aiohttp' not in sys.modules"], check=True)
+
+
 def test_both_clients_have_the_same_methods_and_defaults():
     def methods(client):
         return {

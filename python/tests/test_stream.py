@@ -154,7 +154,7 @@ def test_many_answers_share_one_thread_and_few_calls(server, api_proxy, read):
         running = asyncio.gather(*streams)
         await all_started.wait()
         names = {thread.name for thread in set(threading.enumerate()) - threads_before}
-        assert {name for name in names if name.startswith("wingbeat")} <= {"wingbeat-streams", "wingbeat-connect"}
+        assert {name for name in names if name.startswith("wingbeat")} <= {"wingbeat-streams", "wingbeat-request"}
         await running
 
     asyncio.run(main())
@@ -195,10 +195,10 @@ def test_batches_are_limited_by_their_escaped_size(server, api_proxy, read):
 @pytest.mark.parametrize("status", [403, 413])
 def test_a_refused_answer_harms_no_other(server, api_proxy, read, status):
     api_proxy.intercept = lambda request: response(status) if len(request.body) > 10_000 else None
-    texts = {"t:1": "one", "phx_reserved": "two", "t:3": "three", "t:large": "x" * 40_000, "t:5": "five"}
+    texts = {"t:1": "one", "t:3": "three", "t:large": "x" * 40_000, "t:5": "five"}
     errors = stream_together(api_proxy, server.key, texts)
     statuses = {topic: error.status for topic, error in errors.items() if error}
-    assert statuses == {"phx_reserved": 400, "t:large": status}
+    assert statuses == {"t:large": status}
     for topic in ["t:1", "t:3", "t:5"]:
         assert read(topic).answer() == (texts[topic], "ok")
     assert read("t:large").pieces() == [{"n": 1, "text": "", "end": "ok"}]

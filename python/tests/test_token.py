@@ -2,9 +2,11 @@ import math
 import time
 from datetime import UTC, datetime
 from uuid import uuid4
+from zoneinfo import ZoneInfo
 
 import jwt
 import pytest
+import time_machine
 
 from wingbeat import sign_token
 
@@ -36,6 +38,25 @@ def test_a_token_lasts_ten_minutes_from_now():
     assert claims["exp"] == claims["iat"] + 600
 
 
+def test_topics_and_patterns_share_one_claim():
+    token = sign_token(SECRET, 7, topics={"a:{1}": "join", "b": "join"}, patterns={"c:*": "join", "b": "send"})
+    assert claims_of(token)["topics"] == {"a:{1}": ["join"], "b": ["join", "send"], "c:*": ["join"]}
+
+
+@pytest.mark.parametrize("text", [f"{SECRET}\n", f"{SECRET}\r\n", f"\ufeff{SECRET}\r\n\r\n"])
+def test_a_secret_may_be_the_text_of_a_file(text):
+    assert claims_of(sign_token(text, 7))["sub"] == "7"
+
+
+@pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Chicago"])
+def test_a_naive_datetime_is_local_time_unless_it_comes_from_utcnow(zone):
+    now = datetime(2026, 1, 2, tzinfo=ZoneInfo(zone))
+    with time_machine.travel(now, tick=False):
+        assert claims_of(sign_token(SECRET, 7, issued_at=now.replace(tzinfo=None)))["iat"] == now.timestamp()
+        with pytest.raises(ValueError, match=r"naive datetime in UTC; use datetime\.now\(UTC\)"):
+            sign_token(SECRET, 7, issued_at=now.astimezone(UTC).replace(tzinfo=None))
+
+
 def test_a_decoded_secret_may_contain_a_comma():
     secret = bytes(range(64))
     assert claims_of(sign_token(secret, 7), secret)["sub"] == "7"
@@ -56,6 +77,15 @@ def test_a_decoded_secret_may_contain_a_comma():
         ({"issued_at": time.time() * 1000}, ValueError, "issued_at"),
         ({"topics": ["room:1"]}, TypeError, "topics: expected a mapping, found list"),
         ({"topics": {"room:1": None}}, TypeError, "permissions"),
+        ({"topics": {"group:*": ["join"]}}, ValueError, "`patterns`"),
+        ({"topics": {"group:{sub}": ["join"]}}, ValueError, "`patterns`"),
+        ({"topics": {"room:1": ["write"]}}, ValueError, "join, presence or send"),
+        ({"topics": {f"room:{n}": "join" for n in range(101)}}, ValueError, "at most 100"),
+        ({"patterns": {"*:room": ["join"]}}, ValueError, "only at the end"),
+        ({"patterns": {"room-{sub}": ["join"]}}, ValueError, "its own segment"),
+        ({"user": "é" * 128}, ValueError, "at most 255 bytes"),
+        ({"secret": f" {SECRET}"}, ValueError, "found a space"),
+        ({"info": {"text": "x" * 4096}}, ValueError, "at most 4096 bytes"),
         ({"info": {"score": math.nan}}, ValueError, "JSON"),
         ({"claims": {"sub": "admin"}}, ValueError, "use the argument `user`"),
     ],

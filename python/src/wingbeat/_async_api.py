@@ -86,7 +86,7 @@ class AsyncApi:
         around the call also cancels, so put a time limit into the iterator. If the end of the event loop cancels the
         task, pages see the answer fail instead.
 
-        An async iterator needs no thread. Any other iterator gets one of its own, because it may block.
+        An async iterator or a list needs no thread. Any other iterator gets one of its own, because it may block.
         """
         if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
@@ -132,6 +132,10 @@ async def _listed(values: object) -> object:
 
 async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:
     """Takes all chunks in one thread, because an iterator may use what belongs to a thread, such as a database."""
+    if isinstance(chunks, (list, tuple)):
+        for chunk in chunks:
+            yield chunk
+        return
 
     def read() -> Generator[Chunk, None, None]:
         yield from chunks

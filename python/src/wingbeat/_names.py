@@ -38,8 +38,6 @@ def name(field: str, value: object) -> str:
     characters = text(field, value)
     if not 1 <= len(characters) <= _MAX_NAME_CHARACTERS:
         raise invalid(field, f"expected 1 to {_MAX_NAME_CHARACTERS} characters, found {len(characters)}")
-    if not characters.isascii() and any("\ud800" <= character <= "\udfff" for character in characters):
-        raise invalid(field, "expected valid Unicode, found a lone surrogate")
     return characters
 
 

@@ -5,6 +5,7 @@ the method's result.
 """
 
 import os
+import re
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
@@ -16,6 +17,7 @@ from wingbeat._error import WingbeatError
 from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
 
 _MESSAGE_FIELDS = {"topic", "event", "payload"}
+_SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 @dataclass(slots=True)
@@ -163,7 +165,9 @@ def _publication(route: str, body: bytes) -> Request:
 
 
 def _get(route: str, query: dict[str, str]) -> Request:
-    return Request(route, f"?{urlencode(query, quote_via=quote)}" if query else "")
+    # In JSON, the server reads a lone surrogate as U+FFFD. A URL has no escape for it.
+    valid = {name: _SURROGATE.sub("\ufffd", value) for name, value in query.items()}
+    return Request(route, f"?{urlencode(valid, quote_via=quote)}" if query else "")
 
 
 def _pages(route: str, query: dict[str, str], field: str, kind: type) -> Operation[list[Any]]:
@@ -175,4 +179,4 @@ def _pages(route: str, query: dict[str, str], field: str, kind: type) -> Operati
         pages.append(page[field])
         if page.get("next") is None:
             return pages
-        query = {**query, "after": page["next"]}
+        query = {**query, "after": str(page["next"])}

@@ -4,6 +4,7 @@ Each runs in a worker thread, because urllib3 limits only the time of each read,
 the caller can stop waiting at any moment, and an interrupt finds no frame with the API key on the caller's stack.
 """
 
+import contextlib
 import contextvars
 import encodings.idna  # noqa: F401 - A first connection would import it, which the child of a fork could not finish.
 import queue
@@ -101,14 +102,25 @@ class Transport:
 
 
 class _Connection(HTTPConnection):
-    """Tells the attempt when its request is about to be written."""
+    """Tells the attempt when its request is about to be written, and writes the head and the body in one packet."""
 
-    def request(self, *arguments: Any, **keywords: Any) -> None:  # type: ignore[override]
+    _parts: list[bytes]
+
+    def request(self, *arguments: Any, **keywords: Any) -> None:
         if self.is_closed:
             self.connect()
         if not current_attempt.get().may_send():
             raise TimeoutError
+        self._parts = []
         super().request(*arguments, **keywords)
+        data = b"".join(self._parts)
+        self._parts.clear()
+        # A server that rejects a large body responds and closes before it has read all of it.
+        with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
+            super().send(data)
+
+    def send(self, data: Any) -> None:
+        self._parts.append(data)
 
 
 class _TlsConnection(_Connection, HTTPSConnection):

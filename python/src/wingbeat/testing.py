@@ -1,10 +1,10 @@
 """Fakes of `Api` and `AsyncApi` for your tests. They check arguments as the real ones do, and need no server.
 
-    def test_shipping(monkeypatch):
-        fake = FakeApi()
-        monkeypatch.setattr(shop, "api", fake)
-        shop.ship(order=12)
-        assert fake.messages == [{"topic": "inbox:7", "event": "shipped", "payload": {"order": 12}}]
+def test_shipping(monkeypatch):
+    fake = FakeApi()
+    monkeypatch.setattr(shop, "api", fake)
+    shop.ship(order=12)
+    assert fake.messages == [{"topic": "inbox:7", "event": "shipped", "payload": {"order": 12}}]
 """
 
 import copy

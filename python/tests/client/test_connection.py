@@ -236,3 +236,22 @@ def test_only_the_client_needs_websockets():
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert result.stdout == "imported\n"
     assert "ImportError: wingbeat.client needs the package websockets" in result.stderr
+
+
+async def test_only_the_proxy_argument_leads_through_a_proxy(server, monkeypatch):
+    async def record(reader, writer):
+        requests.put_nowait(await reader.readline())
+        writer.close()
+
+    requests = asyncio.Queue()
+    async with await asyncio.start_server(record, "127.0.0.1", 0) as proxy:
+        url = f"http://127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
+        for name in ["http_proxy", "https_proxy", "ws_proxy", "all_proxy"]:
+            monkeypatch.setenv(name, url)
+        for name in ["no_proxy", "NO_PROXY"]:
+            monkeypatch.delenv(name, raising=False)
+        async with socket_of(server) as socket:
+            await join(socket, "chat:1")
+        assert requests.empty()
+        async with Socket(server.socket_url, proxy=url):
+            assert (await requests.get()).startswith(b"CONNECT ")

@@ -1,10 +1,13 @@
 """What reaches the application's loop, and what happens when the loop is too slow."""
 
 import asyncio
+import json
 import time
 
 import pytest
 from client.kit import Link, api_of, join, next_of, read_until, socket_of, until_logged
+from websockets.asyncio.server import serve
+from websockets.frames import Frame, Opcode
 
 from wingbeat import sign_token
 from wingbeat.client import Message, Socket, _connection, _inbox
@@ -44,6 +47,27 @@ async def test_a_handler_can_await_pushes_while_a_burst_waits(server):
             assert await anext(socket) == Message("chat:1", "said", {"n": n, "text": ""})
             if n % 100 == 0:
                 await socket.push("chat:1", "progress", timeout=60)
+
+
+@pytest.mark.parametrize("body_awaits", [False, True])
+async def test_a_loop_that_keeps_up_gets_a_burst_that_exceeds_the_queue(monkeypatch, body_awaits):
+    async def flood(connection):
+        join_ref, ref, topic, *_ = json.loads(await connection.recv())
+        await connection.send(json.dumps([join_ref, ref, topic, "phx_reply", {"status": "ok", "response": {}}]))
+        message = json.dumps([None, None, topic, "said", {"text": "x" * 2_000}]).encode()
+        connection.transport.write(Frame(Opcode.TEXT, message).serialize(mask=False) * count)
+        await connection.wait_closed()
+
+    count = 6_000
+    monkeypatch.setattr(_inbox, "MAX_BYTES", 4 << 20)
+    async with serve(flood, "127.0.0.1", 0) as server:
+        port = server.sockets[0].getsockname()[1]
+        async with Socket(f"ws://127.0.0.1:{port}/socket") as socket:
+            await join(socket, "chat:1")
+            for _ in range(count):
+                assert (await anext(socket)).event == "said"
+                if body_awaits:
+                    await asyncio.sleep(0)
 
 
 async def test_the_socket_works_between_the_messages_of_a_handler_that_blocks(server):

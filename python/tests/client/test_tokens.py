@@ -133,7 +133,7 @@ def test_a_bad_url_is_not_quoted(url):
     with pytest.raises(ValueError, match="expected a URL such as ws://") as raised:
         Socket(url)
     assert "secret" not in str(raised.value)
-    assert raised.value.__suppress_context__
+    assert raised.value.__context__ is None
 
 
 def test_a_fixed_token_is_refused_and_not_quoted():

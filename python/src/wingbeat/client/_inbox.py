@@ -5,7 +5,12 @@ import enum
 import sys
 from collections import Counter, deque
 
+from .._clock import now
+
 MAX_BYTES = 16 << 20
+
+# How long the application's loop may take frames before other tasks get a turn.
+_TURN_SECONDS = 0.01
 
 
 class Kind(enum.IntEnum):
@@ -22,6 +27,7 @@ class Inbox:
         self._frames: deque[tuple[Kind, int, str | bytes]] = deque()
         self._bytes: Counter[Kind] = Counter()
         self._is_closed = False
+        self._turn_ends_at = 0.0
         self._has_changed = asyncio.Event()
 
     def offer(self, kind: Kind, frame: str | bytes) -> bool:
@@ -36,6 +42,11 @@ class Inbox:
 
     async def take(self) -> str | bytes | None:
         """Waits for the next frame. Returns None if the queue is closed and empty."""
+        # A loop whose body never awaits would otherwise stop heartbeats and renewals until the queue is empty.
+        # A channel also gets a turn to start its rejoin before the application reacts to an overflow.
+        if now() >= self._turn_ends_at or (self._frames and self._frames[0][0] is Kind.NOTICE):
+            await asyncio.sleep(0)
+            self._turn_ends_at = now() + _TURN_SECONDS
         while not self._frames:
             if self._is_closed:
                 return None

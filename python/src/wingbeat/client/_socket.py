@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from .._arguments import text
-from .._clock import now
 from .._secret import hides_arguments
 from ._backoff import Backoff
 from ._channel import Channel, JoinOptions
@@ -19,9 +18,6 @@ from ._token import Renewal, TokenFunction, fetch_token
 from ._wire import SOCKET_TOPIC, Incoming, Outgoing, decode, field
 
 logger = logging.getLogger("wingbeat.client")
-
-# How long the application's loop may take messages before other tasks get a turn.
-_TURN_SECONDS = 0.01
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +55,6 @@ class Socket:
         self._address = Address(text("url", url), None if proxy is None else text("proxy", proxy))
         self._token = token
         self._inbox = Inbox()
-        self._turn_ends_at = 0.0
         self._pushes = Pushes()
         self._channels: dict[str, Channel] = {}
         self._connection: Connection | None = None
@@ -87,10 +82,6 @@ class Socket:
     async def __anext__(self) -> Message:
         if not self._task:
             raise RuntimeError("the Socket is not open; use it in `async with`")
-        # A loop whose body never awaits would otherwise stop heartbeats and renewals until the queue is empty.
-        if now() >= self._turn_ends_at:
-            await asyncio.sleep(0)
-            self._turn_ends_at = now() + _TURN_SECONDS
         frame = await self._inbox.take()
         if frame is None:
             raise StopAsyncIteration
