@@ -7,7 +7,7 @@ import { serve } from "../standalone/server.js";
 import { ARGUMENTS } from "./cases/arguments.js";
 import { CALLS } from "./cases/calls.js";
 import { CHECKS } from "./cases/checks.js";
-import { CONCURRENCY, QUEUES } from "./cases/concurrency.js";
+import { CONCURRENCY, ORDER } from "./cases/concurrency.js";
 import { CONNECTIONS, OWN_CONNECTIONS } from "./cases/connections.js";
 import { FAKE } from "./cases/fake.js";
 import { OUTAGES } from "./cases/outages.js";
@@ -30,7 +30,7 @@ export function testTable(tested) {
     ...(tested.usesFetch ? {} : OWN_CONNECTIONS),
     ...RETRIES,
     ...CONCURRENCY,
-    ...(tested.isSynchronous ? {} : QUEUES),
+    ...(tested.isSynchronous ? {} : ORDER),
     ...CALLS,
     ...TOKENS,
     ...ARGUMENTS,

@@ -29,42 +29,14 @@ function hold(gateway, route) {
 
 /** @type {Cases} */
 export const CONCURRENCY = {
-  async "revocations never hold up a broadcast"({ api, gateway, user, topic }) {
-    const { release } = hold(gateway, "revoke");
-    const revocations = Array.from({ length: 140 }, (_, n) => api.call("revokeTopics", `${user}-${n}`, topic));
-    await gateway.untilRequests(MAX_REVOCATIONS);
-    await api.call("broadcast", topic, "news");
-    await Promise.all([release(), ...revocations]);
-  },
-
   async "a burst survives the server's rate limit"(scene) {
     const client = await scene.member([scene.topic]);
     scene.gateway.script = Array(40).fill(refuse(429, "rate_limited", { "retry-after": "1" }));
     await Promise.all(broadcasts(scene, 50));
     assert.equal((await scene.received(client)).length, 50);
   },
-};
 
-/** A synchronous `Api` has no queue: each thread that calls it makes its own request. @type {Cases} */
-export const QUEUES = {
-  async "32 requests are in flight, and further calls wait in order"(scene) {
-    const { api, gateway, user } = scene;
-    const { held, release } = hold(gateway, "broadcast");
-    const calls = broadcasts(scene, 50);
-    await gateway.untilRequests(MAX_REQUESTS);
-    await api.call("revoke", user);
-    assert.equal(held.length, MAX_REQUESTS);
-
-    for (let n = MAX_REQUESTS; n < MAX_REQUESTS + 5; n++) {
-      const count = gateway.requests.length;
-      await forward(held.shift() ?? assert.fail());
-      await gateway.untilRequests(count + 1);
-      assert.deepEqual(held.at(-1)?.json.payload, { n });
-    }
-    await Promise.all([release(), ...calls]);
-  },
-
-  async "128 revocations are in flight"({ api, gateway, user, topic }) {
+  async "128 revocations are in flight, and hold up no broadcast"({ api, gateway, user, topic }) {
     const { held, release } = hold(gateway, "revoke");
     const revocations = Array.from({ length: 140 }, (_, n) => api.call("revoke", `${user}-${n}`));
     await gateway.untilRequests(MAX_REVOCATIONS);
@@ -84,5 +56,25 @@ export const QUEUES = {
       if (sent.has(n)) assert.ok(maybeDone, `call ${n} was sent`);
     }
     assert.ok(errors.some(({ maybeDone }) => !maybeDone));
+  },
+};
+
+/** Calls from threads arrive in any order, so these cases need an asynchronous `Api`. @type {Cases} */
+export const ORDER = {
+  async "32 requests are in flight, and further calls wait in order"(scene) {
+    const { api, gateway, user } = scene;
+    const { held, release } = hold(gateway, "broadcast");
+    const calls = broadcasts(scene, 50);
+    await gateway.untilRequests(MAX_REQUESTS);
+    await api.call("revoke", user);
+    assert.equal(held.length, MAX_REQUESTS);
+
+    for (let n = MAX_REQUESTS; n < MAX_REQUESTS + 5; n++) {
+      const count = gateway.requests.length;
+      await forward(held.shift() ?? assert.fail());
+      await gateway.untilRequests(count + 1);
+      assert.deepEqual(held.at(-1)?.json.payload, { n });
+    }
+    await Promise.all([release(), ...calls]);
   },
 };
