@@ -20,7 +20,7 @@ const TYPED_PROJECTS: &[&str] =
     &["crates/channels/js", "conformance/browser", "conformance/inspector", "conformance/projects"];
 
 /// The Python whose types need no other dependencies than those of the package.
-const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers", sdk::BENCH];
+const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers", sdk::BENCH, "conformance/sdk/bursts"];
 
 /// The step `chat-types` checks the types in this folder, because they need the example's own packages.
 const AI_CHAT: &str = "examples/ai-chat/";
