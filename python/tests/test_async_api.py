@@ -127,7 +127,7 @@ def test_closing_waits_for_running_and_queued_calls(server):
 
 
 def test_a_burst_of_batches_outlasts_the_rate_limit(serve):
-    server = serve("--public", "t:*", WINGBEAT_API_RATE="1000")
+    server = serve("--public", "t:*", WINGBEAT_API_RATE="1000/s")
     messages = [{"topic": "t:1", "event": "e"}] * 100
 
     async def main():

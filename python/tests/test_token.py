@@ -84,6 +84,7 @@ def test_a_decoded_secret_may_contain_a_comma():
         ({"patterns": {"*:room": ["join"]}}, ValueError, "only at the end"),
         ({"patterns": {"room-{sub}": ["join"]}}, ValueError, "its own segment"),
         ({"user": "é" * 128}, ValueError, "at most 255 bytes"),
+        ({"user": "\ud83d"}, ValueError, "lone surrogate"),
         ({"secret": f" {SECRET}"}, ValueError, "found a space"),
         ({"info": {"text": "x" * 4096}}, ValueError, "at most 4096 bytes"),
         ({"info": {"score": math.nan}}, ValueError, "JSON"),

@@ -27,7 +27,8 @@ class Api:
     response for half of `timeout`. After a call has timed out, each later call waits at most a tenth of the timeout,
     until Wingbeat responds again. Calls that remove users always get the full timeout.
 
-    Up to 32 calls and 128 revocations run at a time. Further ones wait, and their timeout starts with their turn.
+    Up to 32 ordinary calls run at a time, and up to 128 that remove users. Further calls wait, and their timeout starts
+    with their turn.
 
     A call that fails raises `WingbeatError`, as does a value that the server would reject. An argument of the wrong
     type raises `TypeError`. An empty list of users or topics does nothing.

@@ -1,5 +1,6 @@
 """Checks the types of arguments, and converts them to plain strings, lists and numbers. This file does no IO."""
 
+import re
 from collections.abc import Iterable, Mapping
 from numbers import Integral
 from typing import Any, TypeAlias
@@ -8,6 +9,9 @@ from uuid import UUID
 User: TypeAlias = str | int | UUID
 Users: TypeAlias = User | Iterable[User]
 Topics: TypeAlias = str | Iterable[str]
+
+# Half of a UTF-16 pair, which UTF-8 cannot encode.
+SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 def wrong_type(name: str, expected: str, found: object) -> TypeError:

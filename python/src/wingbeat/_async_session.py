@@ -6,7 +6,7 @@ import threading
 from typing import Any, Protocol
 
 from wingbeat._async_transport import Client
-from wingbeat._call import MAX_CALLS, MAX_REVOCATIONS, Call
+from wingbeat._call import MAX_CALLS, MAX_REMOVALS, Call
 from wingbeat._clock import now
 from wingbeat._health import Attempt
 from wingbeat._operations import Operation, Result
@@ -60,12 +60,12 @@ class _LoopSession:
         self._transport = session.transport
         self._alarms = alarms.get()
         self._calls = asyncio.Semaphore(MAX_CALLS)
-        self._revocations = asyncio.Semaphore(MAX_REVOCATIONS)
+        self._removals = asyncio.Semaphore(MAX_REMOVALS)
         self._closing = asyncio.Lock()
         self._client: Client | None = None
 
     async def run(self, call: Call[Any]) -> None:
-        places = self._revocations if call.is_revocation else self._calls
+        places = self._removals if call.request.is_removal else self._calls
         has_waited = places.locked()
         async with places:
             call.begin(now(), has_waited=has_waited)
@@ -74,7 +74,7 @@ class _LoopSession:
     async def close(self) -> None:
         """Takes all places, and so waits for the calls that came earlier."""
         async with self._closing, contextlib.AsyncExitStack() as taken:
-            for places in [self._revocations] * MAX_REVOCATIONS + [self._calls] * MAX_CALLS:
+            for places in [self._removals] * MAX_REMOVALS + [self._calls] * MAX_CALLS:
                 await taken.enter_async_context(places)
             if self._client:
                 self._client.close()

@@ -11,8 +11,8 @@ from wingbeat._outcome import TIMED_OUT, Failure, judge, pauses
 from wingbeat._settings import MAX_TIMEOUT_SECONDS
 
 MAX_CALLS = 32
-# The server holds each revocation for up to a second, so revocations must not take the places of other calls.
-MAX_REVOCATIONS = 128
+# The server holds each revocation for up to a second, so calls that remove users have places of their own.
+MAX_REMOVALS = 128
 
 _SHARE_IN_AN_OUTAGE = 0.1
 _NOTICEABLE_DELAY_SECONDS = 0.1
@@ -47,10 +47,6 @@ class Call(Generic[Result]):
         self._maybe_done = False
         self.is_done = False
         self._advance(None)
-
-    @property
-    def is_revocation(self) -> bool:
-        return self.request.route == "revoke"
 
     @property
     def wake_at(self) -> float:

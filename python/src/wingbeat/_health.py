@@ -1,6 +1,7 @@
-"""What the calls of one `Api` learn about the server, and the attempts from which they learn it. No IO here.
+"""What the calls of one `Api` learn about the server, and the attempts from which they learn it.
 
-Threads share these objects without a lock. A race can cost an extra connection or one long wait, but no message.
+This file does no IO. Threads share these objects without a lock: a race can cost an extra connection or one long
+wait, but no message.
 """
 
 import math

@@ -5,19 +5,17 @@ the method's result.
 """
 
 import os
-import re
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 from urllib.parse import quote, urlencode
 
 from wingbeat import _names as names
-from wingbeat._arguments import is_list, texts, user_id, user_ids, wrong_type
+from wingbeat._arguments import SURROGATE, is_list, texts, user_id, user_ids, wrong_type
 from wingbeat._error import WingbeatError
 from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
 
 _MESSAGE_FIELDS = {"topic", "event", "payload"}
-_SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 @dataclass(slots=True)
@@ -166,7 +164,7 @@ def _publication(route: str, body: bytes) -> Request:
 
 def _get(route: str, query: dict[str, str]) -> Request:
     # In JSON, the server reads a lone surrogate as U+FFFD. A URL has no escape for it.
-    valid = {name: _SURROGATE.sub("\ufffd", value) for name, value in query.items()}
+    valid = {name: SURROGATE.sub("\ufffd", value) for name, value in query.items()}
     return Request(route, f"?{urlencode(valid, quote_via=quote)}" if query else "")
 
 

@@ -5,7 +5,7 @@ import traceback
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from wingbeat._arguments import text
+from wingbeat._arguments import SURROGATE, text
 
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
@@ -45,6 +45,6 @@ def secret_text(name: str, value: object) -> str:
     if "," in secret:
         raise ValueError(f"{name}: expected one {name}, found a comma; only the server takes OLD,NEW, so pass NEW")
     # The repr of a UnicodeEncodeError would show the secret.
-    if not secret.isascii() and any("\ud800" <= character <= "\udfff" for character in secret):
+    if SURROGATE.search(secret):
         raise ValueError(f"{name}: expected text, found bytes that are not UTF-8")
     return secret

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from wingbeat import _operations as operations
 from wingbeat._answer import Chunk, End
-from wingbeat._call import MAX_CALLS, MAX_REVOCATIONS, Call, PieceCall
+from wingbeat._call import MAX_CALLS, MAX_REMOVALS, Call, PieceCall
 from wingbeat._clock import now
 from wingbeat._error import WingbeatError
 from wingbeat._health import Health
@@ -45,13 +45,13 @@ class Session:
         self.transport = Transport(settings)
         self.sender = Sender(partial(_send_pieces, self.health, self.transport), settings.timeout)
         self._calls = _Places(MAX_CALLS)
-        self._revocations = _Places(MAX_REVOCATIONS)
+        self._removals = _Places(MAX_REMOVALS)
 
     def run(self, operation: Operation[Result]) -> Result:
         call = Call(self.health, operation, now())
         if call.is_done:
             return call.result
-        places = self._revocations if call.is_revocation else self._calls
+        places = self._removals if call.request.is_removal else self._calls
         has_waited = places.take()
         try:
             call.begin(now(), has_waited=has_waited)

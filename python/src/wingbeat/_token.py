@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from wingbeat._arguments import User, seconds, text, texts, user_id, wrong_type
+from wingbeat._arguments import SURROGATE, User, seconds, text, texts, user_id, wrong_type
 from wingbeat._json import to_json
 from wingbeat._secret import hides_arguments, secret_text
 
@@ -96,9 +96,8 @@ def _further_claims(claims: object) -> dict[str, Any]:
 
 def _subject(user: object) -> str:
     subject = user_id(user)
-    if not subject:
-        raise ValueError("user: expected an ID, found an empty string")
-    size = len(subject.encode(errors="surrogatepass"))
+    _check_name("user", subject)
+    size = len(subject.encode())
     if size > _MAX_USER_BYTES:
         raise ValueError(f"user: expected an ID of at most {_MAX_USER_BYTES} bytes, found {size}")
     return subject
@@ -127,14 +126,20 @@ def _rules(topics: object, patterns: object) -> dict[str, list[str]]:
 def _add_rules(rules: dict[str, list[str]], name: str, granted: object, check: Callable[[str], None]) -> None:
     for key, value in _mapping(name, granted).items():
         topic = text(name, key)
-        if not topic:
-            raise ValueError(f"{name}: expected a name, found an empty string")
+        _check_name(name, topic)
         check(topic)
         permissions = texts("permissions", value)
         for permission in permissions:
             if permission not in _PERMISSIONS:
                 raise ValueError(f"{name}: expected the permission join, presence or send, found {permission!r}")
         rules[topic] = list(dict.fromkeys(rules[topic] + permissions)) if topic in rules else permissions
+
+
+def _check_name(argument: str, name: str) -> None:
+    if not name:
+        raise ValueError(f"{argument}: expected at least one character, found an empty string")
+    if SURROGATE.search(name):
+        raise ValueError(f"{argument}: expected valid Unicode, found a lone surrogate")
 
 
 def _check_exact_name(topic: str) -> None:
