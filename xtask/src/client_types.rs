@@ -1,5 +1,5 @@
 //! `cargo xtask client-types`: renews the files that are generated from our JavaScript. Servers send the browser client
-//! as one module. The npm package also has its other entries as one module each, the types, which `tsc` makes from the
+//! as one module. The npm package also has bundles of its other entries, the types, which `tsc` makes from the
 //! JSDoc, and copies of the licences.
 //!
 //! Each file is committed in the crate that includes it, because the crates must build without Node.js.
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::conformance::npm_tool;
 use crate::workspace::{Failure, Workspace};
@@ -15,8 +15,8 @@ use crate::workspace::{Failure, Workspace};
 const SERVED_FOLDER: &str = "crates/channels/js/generated";
 const PACKAGE_FOLDER: &str = "crates/cli/src/client/generated";
 
-/// The entries of the npm package that no endpoint serves.
-const OTHER_ENTRIES: [&str; 2] = ["backend", "stream"];
+/// These entries share their modules, so that `FakeApi` and both kinds of `Api` have the same `WingbeatError`.
+const BACKEND_ENTRIES: [&str; 3] = ["backend", "backend-node", "backend/testing"];
 
 /// The text of files, by their path in a folder.
 type Files = BTreeMap<String, String>;
@@ -62,17 +62,36 @@ fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
     Ok(fs::read_to_string(file)?)
 }
 
-fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
-    let output = workspace.target.join("npm/types");
-    if output.exists() {
-        fs::remove_dir_all(&output)?;
+/// Returns the entries for backends, and the modules that they share.
+fn backend_bundles(workspace: &Workspace) -> Result<Files, Failure> {
+    let output = empty_folder(workspace, "npm/backend")?;
+    let mut rolldown = npm_tool(workspace, "rolldown");
+    for entry in BACKEND_ENTRIES {
+        rolldown.args(["--input", &format!("{entry}=crates/channels/js/{entry}.js")]);
     }
+    rolldown.args(["--format", "esm", "--platform", "node", "--no-comments"]);
+    rolldown.args(["--chunk-file-names", "backend/[name].shared.js"]);
+    rolldown.args(["--banner", "// @ts-nocheck: generated; the types are in the .d.ts files"]);
+    workspace.run(rolldown.arg("--dir").arg(&output))?;
+    Ok(read(&output)?)
+}
+
+/// Removes what an earlier run left in a folder below `target`, and returns its path.
+fn empty_folder(workspace: &Workspace, name: &str) -> io::Result<PathBuf> {
+    let folder = workspace.target.join(name);
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    Ok(folder)
+}
+
+fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
+    let output = empty_folder(workspace, "npm/types")?;
     let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
     let mut files = read(&output)?;
-    for entry in OTHER_ENTRIES {
-        files.insert(format!("{entry}.js"), bundle(workspace, entry)?);
-    }
+    files.insert("stream.js".to_owned(), bundle(workspace, "stream")?);
+    files.extend(backend_bundles(workspace)?);
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
     }

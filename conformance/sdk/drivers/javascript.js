@@ -1,4 +1,5 @@
-// Carries out the commands of `../driver.js` with wingbeat/backend, on Node.js, Deno or Bun.
+// Carries out the commands of `../driver.js` with wingbeat/backend, on Node.js, Deno or Bun. With the argument
+// `web`, it uses the entry for the web APIs.
 
 import { Buffer } from "node:buffer";
 import { EventEmitter, on } from "node:events";
@@ -6,7 +7,11 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { inspect } from "node:util";
 
-import { Api, signToken, WingbeatError } from "../../../crates/channels/js/backend.js";
+import * as web from "../../../crates/channels/js/backend.js";
+import { FakeApi } from "../../../crates/channels/js/backend/testing.js";
+import * as node from "../../../crates/channels/js/backend-node.js";
+
+const { Api, signToken, WingbeatError } = process.argv.includes("web") ? web : node;
 
 /** @type {Map<string, any>} */
 const apis = new Map();
@@ -35,9 +40,21 @@ async function* chunks(queue) {
   }
 }
 
+/** @type {Record<string, (fake: FakeApi, command: any) => unknown>} */
+const FAKE_ACTIONS = {
+  messages: (fake) => fake.messages,
+  calls: (fake) => fake.calls,
+  streamed: (fake, { topic }) => fake.streamed(topic),
+  reset: (fake) => fake.reset(),
+  fail: (fake, { error, times }) => fake.fail(error && new WingbeatError("the test's reason", error), times),
+  setPresences: (fake, { topic, presences }) => void Object.assign(fake.presences, { [topic]: presences }),
+  setOnline: (fake, { users }) => void Object.assign(fake, { onlineUsers: new Set(users) }),
+};
+
 /** @type {Record<string, (command: any) => unknown>} */
 const COMMANDS = {
-  open: ({ api, url, key, timeoutMs }) => void apis.set(api, new Api(url, key, { timeoutMs })),
+  open: ({ api, fake, url, key, timeoutMs }) => void apis.set(api, fake ? new FakeApi() : new Api(url, key, { timeoutMs })),
+  fake: (command) => FAKE_ACTIONS[command.action]?.(apis.get(command.api), command),
   describe: ({ api }) => inspect(apis.get(api), { depth: 10, showHidden: true }) + JSON.stringify(apis.get(api)),
   call: ({ api, name, args }) => apis.get(api)[name](...args),
   sign: ({ secret, user, options }) => signToken(secret, user, options),

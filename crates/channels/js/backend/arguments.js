@@ -1,7 +1,7 @@
-// Checks and encodes what the application passes in. An error names the type of a value and never its content, because
-// a secret may have been passed in the wrong place.
+// Checks what the application passes in. An error about a type never shows the value, because a secret may have been
+// passed in the wrong place.
 
-import { classOf, sendable } from "../wingbeat/json.js";
+import { classOf } from "../wingbeat/json.js";
 
 /** @param {string} expected @param {unknown} value */
 export function wrongType(expected, value) {
@@ -9,18 +9,20 @@ export function wrongType(expected, value) {
   return new TypeError(`expected ${expected}, found ${found}`);
 }
 
+/** Quotes the start of a name for an error message. @param {string} name */
+export const quote = (name) => JSON.stringify(name.length > 24 ? `${name.slice(0, 24)}…` : name);
+
 /** @param {string} what such as "a topic" @param {unknown} value */
 export function text(what, value) {
-  if (typeof value !== "string") throw wrongType(`${what} as a string`, value);
-  return value;
+  if (typeof value === "string") return value;
+  if (classOf(value) === "String") return String.prototype.valueOf.call(value);
+  throw wrongType(`${what} as a string`, value);
 }
-
-/** @param {unknown} topic */
-export const topicName = (topic) => text("a topic", topic);
 
 /** Returns a user's id as a string. @param {unknown} user */
 export function userId(user) {
   if (typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user)) return String(user);
+  if (classOf(user) === "String") return text("a user's id", user);
   // A larger number may have been rounded to the id of another user.
   throw wrongType("a user's id as a string, or as a whole number below 2^53", user);
 }
@@ -31,13 +33,25 @@ export function userId(user) {
  * @param {(value: unknown) => string} read
  */
 export function oneOrMany(values, read) {
+  if (typeof values === "string") return [read(values)];
   const isList = Array.isArray(values) || classOf(values) === "Set";
   return isList ? Array.from(/** @type {Iterable<unknown>} */ (values), read) : [read(values)];
 }
 
-/** Reads a secret or an API key. @param {string} what @param {unknown} value */
+/**
+ * Reads a secret or an API key. It may be the text of a file, so this drops what the server drops from such a file: a
+ * byte order mark, line endings and blank lines.
+ * @param {string} what
+ * @param {unknown} value
+ */
 export function singleSecret(what, value) {
-  const secret = text(what, value);
+  let secret = text(what, value);
+  if (/^\ufeff|[\r\n]/.test(secret)) {
+    const lines = secret.replace(/^\ufeff/, "").split(/[\r\n]/).filter((line) => line.trim() !== "");
+    if (lines.length > 1) throw new TypeError(`expected ${what} as one line, found ${lines.length} lines`);
+    secret = lines[0] ?? "";
+  }
+  if (secret !== secret.trim()) throw new TypeError(`expected only ${what}, found a space around it`);
   if (secret.includes(",")) {
     throw new TypeError(`expected ${what} without a comma: only the server takes OLD,NEW, so pass one of the two`);
   }
@@ -58,12 +72,4 @@ export function checkOptions(options, known) {
   checkObject("the options", options);
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined) throw new TypeError(`expected only the options ${known.join(", ")}, found ${unknown}`);
-}
-
-/** As `JSON.stringify`, but throws where it would write `null` for NaN, or `{}` for a Map. @param {unknown} value */
-export function toJson(value) {
-  return JSON.stringify(value, (_, part) => {
-    if (typeof part === "number" && !Number.isFinite(part)) throw new TypeError(`expected a JSON value, found ${part}`);
-    return sendable(part);
-  });
 }

@@ -1,56 +1,152 @@
 // One call of the HTTP API: its requests share a deadline, and each is repeated until that deadline.
 
-import { Failure } from "./failure.js";
-import { pause } from "./pause.js";
+import { Attempts } from "./attempts.js";
+import { Failure, timeoutFailure } from "./failure.js";
+
+/** The server forgets an idempotency key after two minutes, and a retry may itself have to wait for the broker. */
+export const MAX_TIMEOUT_MS = 60_000;
+
+/** During an outage, a call gets its timeout divided by this. */
+const OUTAGE_DIVISOR = 10;
 
 const FIRST_PAUSE_MS = 100;
 const MAX_PAUSE_MS = 1000;
 
-/** The routes that remove clients. After a 503, they may still have reached some. */
-const REMOVALS = ["revoke", "disconnect", "kick"];
+/** A timer that is this late shows that the process was blocked or frozen. */
+const STALL_MS = 100;
+
+/**
+ * @typedef {object} CallRules
+ * @property {(failure: Failure) => boolean} repeats
+ * @property {boolean} [isPatient] whether the call gets its full timeout even during an outage
+ * @property {boolean} [isRemoval] whether it removes clients, some of which it may have reached even after a 503
+ */
+/**
+ * What all calls of an `Api` share.
+ * @typedef {object} Link
+ * @property {import("./transport.js").Transport} transport
+ * @property {import("./outage.js").Outage} outage
+ * @property {number} timeoutMs
+ */
 
 export class Call {
   /** Whether any request of this call has changed something, or may have. */
   maybeDone = false;
-  #server;
-  #deadline;
-  #repeats;
-  #attemptMs;
+  /** Whether any attempt may have been written to a connection. */
+  wasSent = false;
+  /** By `performance.now()`, as all times here. */
+  deadline = 0;
+  #link;
+  #rules;
+  /** The deadline if the wait in the queue counts, as it does during an outage. */
+  #outageDeadline;
+  #beganAt = 0;
+  #isCutShort = false;
 
-  /**
-   * @param {import("./server.js").Server} server
-   * @param {{ timeoutMs: number, repeats: (failure: Failure) => boolean, attemptMs?: () => number }} rules
-   *   `attemptMs` limits each attempt, except those of a removal, whose failure leaves a user with access
-   */
-  constructor(server, { timeoutMs, repeats, attemptMs = () => timeoutMs }) {
-    this.#server = server;
-    this.#deadline = performance.now() + timeoutMs;
-    this.#repeats = repeats;
-    this.#attemptMs = attemptMs;
+  /** @param {Link} link @param {CallRules} rules */
+  constructor(link, rules) {
+    this.#link = link;
+    this.#rules = rules;
+    this.#outageDeadline = performance.now() + this.#allowedMs();
+  }
+
+  /** Starts the timeout, because the call's turn has come. */
+  begin() {
+    const allowedMs = this.#allowedMs();
+    this.#beganAt = performance.now();
+    this.#isCutShort = allowedMs < this.#link.timeoutMs;
+    this.deadline = this.#beganAt + allowedMs;
+    const hasExpired = this.#link.outage.isOn && this.#outageDeadline <= this.#beganAt;
+    if (this.#isCutShort || hasExpired) this.deadline = Math.min(this.deadline, this.#outageDeadline);
   }
 
   /**
    * Returns the response, or throws the last `Failure`. If that one is to be repeated, the call has run out of time.
-   * @param {import("./server.js").ApiRequest} request
+   * @param {import("./transport.js").ApiRequest} request
    */
   async send(request) {
+    if (performance.now() >= this.deadline) throw timeoutFailure();
     const isWrite = request.body !== undefined;
-    const isRemoval = REMOVALS.includes(request.route);
-    const attemptMs = isRemoval ? Number.POSITIVE_INFINITY : this.#attemptMs();
-    for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, MAX_PAUSE_MS)) {
-      try {
-        const response = await this.#server.send(request, Math.min(attemptMs, this.#deadline - performance.now()));
-        this.maybeDone ||= isWrite;
-        return response;
-      } catch (failure) {
-        if (!(failure instanceof Failure)) throw failure;
-        const isPartial = failure.status === 503 && isRemoval;
-        this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
-        if (!this.#repeats(failure)) throw failure;
-        const pauseMs = (failure.retryAfterMs ?? 0) + longestMs * (1 - Math.random() / 2);
-        if (performance.now() + pauseMs >= this.#deadline) throw failure;
-        await pause(pauseMs);
+    const attempts = new Attempts(this.#link.transport, request);
+    try {
+      const json = await this.#repeat(attempts, isWrite);
+      this.wasSent = true;
+      this.maybeDone ||= isWrite;
+      return json;
+    } finally {
+      this.wasSent ||= attempts.isSent;
+      this.maybeDone ||= isWrite && attempts.isSent;
+      if (this.#isCutShort && attempts.isPending) this.#link.outage.probe(attempts);
+      else attempts.abort();
+    }
+  }
+
+  /** @param {Attempts} attempts @param {boolean} isWrite */
+  async #repeat(attempts, isWrite) {
+    const { transport, outage, timeoutMs } = this.#link;
+    let longestPauseMs = FIRST_PAUSE_MS;
+    let now = performance.now();
+    let retryAt = now + timeoutMs / 2;
+    attempts.start();
+    for (;;) {
+      // An attempt in the last millisecond could not succeed.
+      const isLastWait = retryAt >= this.deadline - 1;
+      const wakeAt = isLastWait ? this.deadline : retryAt;
+      const outcome = await attempts.next(wakeAt - now);
+      if (outcome) {
+        outage.handleOutcome(outcome);
+        if ("json" in outcome) return outcome.json;
+        const failure = this.#handleError(outcome.error, isWrite);
+        now = Math.max(performance.now(), now);
+        retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
+        longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
+        if (retryAt < this.deadline - 1 || attempts.isPending) continue;
+        const isTimeout = !failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs;
+        if (isTimeout) outage.handleTimeout();
+        throw failure;
+      }
+
+      // The timer counts even if a test has frozen the clock.
+      now = Math.max(performance.now(), wakeAt);
+      if (now < this.deadline) {
+        // A silent connection makes the idle ones suspect, too.
+        if (attempts.isPending) transport.closeIdle?.();
+        attempts.start();
+        retryAt = now + timeoutMs / 2;
+      } else if (now - wakeAt > STALL_MS && attempts.isPending && retryAt !== Number.POSITIVE_INFINITY) {
+        // The process could neither send nor read meanwhile, so the attempts get that time back, once.
+        this.deadline = now + Math.min(now - wakeAt, this.#allowedMs() / 2);
+        retryAt = Number.POSITIVE_INFINITY;
+      } else {
+        transport.closeIdle?.();
+        outage.handleTimeout();
+        throw timeoutFailure();
       }
     }
+  }
+
+  /**
+   * Returns the failure if the request is to be repeated, and otherwise throws.
+   * @param {unknown} failure
+   * @param {boolean} isWrite
+   */
+  #handleError(failure, isWrite) {
+    if (!(failure instanceof Failure)) throw failure;
+    const { transport, outage, timeoutMs } = this.#link;
+    const isPartial = failure.status === 503 && this.#rules.isRemoval === true;
+    this.wasSent ||= failure.isUncertain || failure.status !== undefined;
+    this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
+    if (failure.status === undefined) transport.closeIdle?.();
+    if (!this.#rules.repeats(failure)) throw failure;
+    // The calls of a burst share the server's rate limit. While the others get through, this one waits for its turn.
+    if (failure.status === 429 && outage.succeededAt > this.#beganAt) {
+      this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
+    }
+    return failure;
+  }
+
+  #allowedMs() {
+    const { outage, timeoutMs } = this.#link;
+    return outage.isOn && !this.#rules.isPatient ? timeoutMs / OUTAGE_DIVISOR : timeoutMs;
   }
 }

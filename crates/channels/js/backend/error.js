@@ -1,6 +1,9 @@
 // The error that a failed call of the HTTP API throws.
 
-/** A call of the HTTP API has failed, and was repeated as far as the retry rules allow. */
+/** Ends the message of an error if no attempt was written to a connection. */
+export const NEVER_SENT = "the request was never sent";
+
+/** A call of the HTTP API is invalid, or has failed after the retries that the rules allow. */
 export class WingbeatError extends Error {
   /**
    * @param {string} message
@@ -12,7 +15,10 @@ export class WingbeatError extends Error {
     this.name = "WingbeatError";
     /** The server's `error`, such as `invalid`. If Wingbeat did not answer, `connection` or `timeout`. */
     this.code = code;
-    /** The HTTP status of the last response, which may be a proxy's; `null` if there was none. */
+    /**
+     * The HTTP status of the last response, which may be a proxy's; `null` if there was none. An invalid call is not
+     * sent, and has the status that the server would return.
+     */
     this.status = status;
     /** How long the server asked callers to wait; `null` if it did not ask. */
     this.retryAfterMs = retryAfterMs;

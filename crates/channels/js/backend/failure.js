@@ -1,5 +1,7 @@
 // Decides what a failed attempt means: whether to repeat it, and whether it may have taken effect.
 
+import { NEVER_SENT, WingbeatError } from "./error.js";
+
 const REPEATED_STATUSES = [408, 429, 502, 503, 504];
 
 // `fetch` has no standard way to say why it failed. Node.js and Bun set a code, and Deno has only a message.
@@ -12,65 +14,80 @@ const NOT_CONNECTED_MESSAGE = /client error \(Connect\)/;
 export class Failure extends Error {
   /**
    * @param {string} message
-   * @param {{ code: string, status?: number, field?: string | null, retryAfterMs?: number | null,
-   *   isTransient?: boolean, isUncertain?: boolean, cause?: unknown }} details
+   * @param {{ code: string, status?: number, retryAfterMs?: number | null, isTransient?: boolean,
+   *   isUncertain?: boolean, isFromHealthyServer?: boolean, cause?: unknown }} details
    */
-  constructor(message, { code, status, field, retryAfterMs, isTransient = false, isUncertain = false, cause }) {
-    super(message, { cause });
-    this.code = code;
-    this.status = status;
-    /** The part of the request that the server blames. */
-    this.field = field;
-    this.retryAfterMs = retryAfterMs;
+  constructor(message, details) {
+    super(message, { cause: details.cause });
+    this.code = details.code;
+    this.status = details.status;
+    this.retryAfterMs = details.retryAfterMs;
     /** Whether a repetition can succeed. */
-    this.isTransient = isTransient;
+    this.isTransient = details.isTransient ?? false;
     /** Whether the server may have carried out the request. */
-    this.isUncertain = isUncertain;
+    this.isUncertain = details.isUncertain ?? false;
+    /** Whether Wingbeat itself has responded, and blames the caller. */
+    this.isFromHealthyServer = details.isFromHealthyServer ?? false;
   }
 }
 
 /** No complete response came before the call's deadline. */
 export function timeoutFailure() {
-  return new Failure("expected a response within timeoutMs, found none", {
-    code: "timeout",
-    isTransient: true,
-    isUncertain: true,
-  });
+  return new Failure("expected a response within timeoutMs, found none", { code: "timeout", isTransient: true });
 }
 
-/** `fetch` has thrown. @param {any} cause */
-export function connectionFailure(cause) {
-  const reason = cause?.cause ?? cause;
+/**
+ * The HTTP client has reported an error.
+ * @param {any} error
+ * @param {boolean} [isSent] whether the request was written to a connection, if the transport knows that
+ */
+export function connectionFailure(error, isSent) {
+  const reason = error?.cause ?? error;
   const code = String(reason?.code);
-  const messages = `${cause?.message} ${reason?.message}`;
+  const messages = `${error?.message} ${reason?.message}`;
   const isCertificate = CERTIFICATE_CODE.test(code) || CERTIFICATE_MESSAGE.test(messages);
   const isUnsent = isCertificate || NOT_CONNECTED_CODE.test(code) || NOT_CONNECTED_MESSAGE.test(messages);
-  return new Failure(`the connection to Wingbeat failed: ${reason?.message || code}`, {
+  // The original error can hold the bytes of a malformed response, which may repeat the request's headers.
+  const cause = Object.assign(new Error(reason?.message || code), { code: reason?.code });
+  return new Failure(`the connection to Wingbeat failed: ${cause.message}`, {
     code: "connection",
     isTransient: !isCertificate,
-    isUncertain: !isUnsent,
+    isUncertain: !isUnsent && isSent !== false,
     cause,
   });
 }
 
 /**
  * The response is an error, or does not come from the API.
- * @param {Response} response
+ * @param {number} status
  * @param {any} body the parsed JSON, if any
+ * @param {string | null} retryAfter that header
  */
-export function responseFailure({ status, headers }, body) {
+export function responseFailure(status, body, retryAfter) {
   const isOwn = typeof body?.error === "string" && typeof body.message === "string" && "field" in body;
   // Do not quote another program's response: some error pages repeat the request's headers.
   const message = isOwn ? body.message : `expected a response of Wingbeat's API, found another with status ${status}`;
   return new Failure(message, {
     code: isOwn ? body.error : "connection",
     status,
-    field: isOwn ? body.field : null,
-    retryAfterMs: retryAfterMs(headers.get("retry-after")),
+    retryAfterMs: retryAfterMs(retryAfter),
     isTransient: REPEATED_STATUSES.includes(status),
     // Wingbeat's own 503 says that nothing was sent. Some proxies also return 503 when they lose the response.
     isUncertain: status < 300 || (status >= 500 && !(isOwn && status === 503)),
+    isFromHealthyServer: isOwn && status < 500,
   });
+}
+
+/**
+ * Returns the error that the application gets.
+ * @param {unknown} error
+ * @param {{ maybeDone: boolean, wasSent: boolean }} call
+ */
+export function publicError(error, { maybeDone, wasSent }) {
+  if (!(error instanceof Failure)) return error;
+  const { code, status, retryAfterMs, cause } = error;
+  const message = wasSent ? error.message : `${error.message}; ${NEVER_SENT}`;
+  return new WingbeatError(message, { code, status, retryAfterMs, maybeDone, cause });
 }
 
 /** Reads seconds or a date (RFC 9110 §10.2.3). @param {string | null} field */

@@ -1,15 +1,14 @@
 // Cuts the text of a stream into numbered pieces. This file does no IO.
 
 import { wrongType } from "./arguments.js";
+import { utf8Length, utf8Prefix } from "./utf8.js";
+import { classOf } from "../wingbeat/json.js";
 
 /** The most text of one piece, in bytes of UTF-8. */
 const MAX_PIECE_BYTES = 32 * 1024;
 
 /** The most text that can wait to be sent, in bytes of UTF-8. */
 export const MAX_BUFFER_BYTES = 16 * 1024 * 1024;
-
-const encoder = new TextEncoder();
-const scratch = new Uint8Array(MAX_PIECE_BYTES);
 
 /** @typedef {{ n: number, text: string, end?: "ok" | "failed" }} Piece */
 
@@ -22,7 +21,8 @@ export class Pieces {
   #bytes = 0;
   /** The first half of a surrogate pair with which the last chunk ended. The decoder holds the same for bytes. */
   #half = "";
-  #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  /** @type {TextDecoder | undefined} created for the first bytes, because Jest's jsdom has no such class */
+  #decoder;
   /** @type {Piece["end"]} */
   #end;
 
@@ -45,7 +45,7 @@ export class Pieces {
 
   /** @param {"ok" | "failed"} end */
   finish(end) {
-    this.#append(this.#half + this.#decoder.decode());
+    this.#append(this.#half + this.#flush());
     this.#end = end;
   }
 
@@ -59,27 +59,33 @@ export class Pieces {
 
   /** Returns the next piece, which may be empty. @returns {Piece} */
   take() {
-    // `encodeInto` stops before a character that does not fit.
-    const { read, written } = encoder.encodeInto(this.#text.slice(0, MAX_PIECE_BYTES), scratch);
-    const piece = { n: this.#next, text: this.#text.slice(0, read) };
+    const { length, bytes } = utf8Prefix(this.#text, MAX_PIECE_BYTES);
+    const piece = { n: this.#next, text: this.#text.slice(0, length) };
     this.#next += 1;
-    this.#text = this.#text.slice(read);
-    this.#bytes -= written;
+    this.#text = this.#text.slice(length);
+    this.#bytes -= bytes;
     return this.#text === "" && this.#end ? { ...piece, end: this.#end } : piece;
   }
 
   /** @param {unknown} chunk */
   #decode(chunk) {
-    if (typeof chunk === "string") return chunk === "" ? "" : this.#decoder.decode() + chunk;
-    if (ArrayBuffer.isView(chunk)) return this.#decoder.decode(/** @type {Uint8Array} */ (chunk), { stream: true });
-    throw wrongType("each chunk as a string or a Uint8Array", chunk);
+    if (typeof chunk === "string") return chunk === "" ? "" : this.#flush() + chunk;
+    if (classOf(chunk) === "String") return this.#flush() + chunk;
+    if (classOf(chunk) !== "Uint8Array") throw wrongType("each chunk as a string or a Uint8Array", chunk);
+    this.#decoder ??= new TextDecoder("utf-8", { ignoreBOM: true });
+    return this.#decoder.decode(/** @type {Uint8Array} */ (chunk), { stream: true });
+  }
+
+  /** Returns U+FFFD if the last bytes ended within a character. */
+  #flush() {
+    return this.#decoder?.decode() ?? "";
   }
 
   /** @param {string} text */
   #append(text) {
     if (this.hasHole) return;
     this.#text += text.replace(/[\ud800-\udfff]/gu, "\ufffd");
-    this.#bytes += encoder.encode(text).length;
+    this.#bytes += utf8Length(text);
     if (this.#bytes > MAX_BUFFER_BYTES) this.leaveHole();
   }
 }

@@ -1,10 +1,11 @@
 // Relays an iterator to a topic. It reads and sends independently, so an outage of Wingbeat never stops the iterator,
 // and an iterator that blocks never stops the keep-alive pieces.
 
-import { Call } from "./call.js";
+import { text } from "./arguments.js";
 import { Failure } from "./failure.js";
 import { pause } from "./pause.js";
 import { MAX_BUFFER_BYTES, Pieces } from "./pieces.js";
+import * as requests from "./requests.js";
 
 /** Text gathers for this long. */
 const INTERVAL_MS = 100;
@@ -33,20 +34,20 @@ const isOutage = ({ status }) => status === undefined || !REFUSALS.includes(stat
 export class Relay {
   /** Whether the page may have got a piece. */
   maybeDone = false;
+  /** Whether any attempt may have been written to a connection. */
+  wasSent = false;
   #pieces = new Pieces();
   /** Aborted when the iterator has ended. */
   #reading = new AbortController();
   /** @type {Failure | undefined} why the server first refused a piece */
   #refusal;
   #topic;
-  #server;
-  #timeoutMs;
+  #sender;
 
-  /** @param {string} topic @param {import("./server.js").Server} server @param {number} timeoutMs */
-  constructor(topic, server, timeoutMs) {
-    this.#topic = topic;
-    this.#server = server;
-    this.#timeoutMs = timeoutMs;
+  /** @param {unknown} topic @param {import("./sender.js").Sender} sender */
+  constructor(topic, sender) {
+    this.#topic = text("a topic", topic);
+    this.#sender = sender;
   }
 
   /**
@@ -98,12 +99,11 @@ export class Relay {
    * @param {Piece} piece
    */
   async #deliver(piece) {
-    const body = JSON.stringify({ topic: this.#topic, event: "piece", payload: piece });
+    const request = requests.piece(this.#topic, piece);
     for (;;) {
       const isLastCall = this.#reading.signal.aborted;
-      const call = new Call(this.#server, { timeoutMs: this.#timeoutMs, repeats: isOutage });
       try {
-        await call.send({ route: "broadcast", body });
+        await this.#sender.sendPiece(request, isOutage, this);
         return;
       } catch (failure) {
         if (!(failure instanceof Failure) || (isOutage(failure) && isLastCall)) throw failure;
@@ -114,8 +114,6 @@ export class Relay {
         }
         const pauseMs = RETRY_MS + Math.min(failure.retryAfterMs ?? 0, MAX_RETRY_AFTER_MS);
         await pause(pauseMs, this.#reading.signal);
-      } finally {
-        this.maybeDone ||= call.maybeDone;
       }
     }
   }

@@ -1,86 +1,163 @@
-// Signs the JSON Web Tokens with which clients connect (RFC 7519, with HS256).
+// The contents of the JSON Web Tokens with which clients connect (RFC 7519, with HS256). Each entry of the package signs
+// them with its own cryptography. This file does no IO.
 
-import { encodeBase64 } from "../wingbeat/base64.js";
+import { checkObject, checkOptions, oneOrMany, quote, singleSecret, text, userId, wrongType } from "./arguments.js";
+import { checkJsonObject } from "./json_value.js";
+import { utf8Length } from "./utf8.js";
 import { classOf } from "../wingbeat/json.js";
-import { checkObject, checkOptions, oneOrMany, singleSecret, text, toJson, userId, wrongType } from "./arguments.js";
+
+/** `{"alg":"HS256","typ":"JWT"}` in base64url. */
+export const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
 
 /** RFC 7518 §3.2: the key must be at least as long as the hash. */
 const MIN_SECRET_BYTES = 32;
 
+// The server rejects a token beyond these limits.
+const MAX_USER_BYTES = 255;
+const MAX_INFO_BYTES = 4096;
+const MAX_GRANTS = 100;
+const MAX_EXPIRY_SECONDS = 100_000_000_000;
+const MAX_AHEAD_MS = 60_000;
+
+const OPTIONS = ["lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
+const PERMISSIONS = ["join", "presence", "send"];
+
 /** The claims that arguments of their own set. */
 const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
 
+/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants `join`, `presence` or `send` */
 /**
  * @typedef {object} TokenOptions
  * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600
- * @property {Record<string, string | readonly string[]>} [topics] permissions by pattern: `{ "doc:12": ["join"] }`
+ * @property {Grants} [topics] permissions by the exact name of a topic: `{ "doc:12": ["join"] }`
+ * @property {Grants} [patterns] permissions by pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern from text
+ *   that users choose.
  * @property {object} [info] what other users see in presence lists
  * @property {Record<string, unknown>} [claims] further claims, such as `aud`
  * @property {Date} [issuedAt] by default now. Take this time before you read the user's permissions, so that a
  *   revocation in between also applies to this token.
  */
 
-/**
- * Returns a token for a user.
- * @param {string | Uint8Array} secret the server's `--jwt-secret`, or the decoded bytes of `--jwt-secret-base64`
- * @param {string | number | bigint} user
- * @param {TokenOptions} [options]
- * @returns {Promise<string>}
- */
-export async function signToken(secret, user, options = {}) {
-  const hmac = { name: "HMAC", hash: "SHA-256" };
-  const bytes = secretBytes(secret);
-  const parts = [{ alg: "HS256", typ: "JWT" }, allClaims(user, options)];
-  const signed = parts.map((part) => base64url(utf8(toJson(part)))).join(".");
-  const key = await crypto.subtle.importKey("raw", bytes, hmac, false, ["sign"]);
-  const signature = await crypto.subtle.sign(hmac, key, utf8(signed));
-  return `${signed}.${base64url(new Uint8Array(signature))}`;
+/** Returns the key that signs tokens. @param {string | Uint8Array} given */
+export function tokenSecret(given) {
+  const isBytes = typeof given !== "string" && classOf(given) === "Uint8Array";
+  const secret = isBytes ? given : singleSecret("a secret", given);
+  if (secret.length >= MIN_SECRET_BYTES) return secret;
+  const bytes = typeof secret === "string" ? utf8Length(secret) : secret.length;
+  if (bytes >= MIN_SECRET_BYTES) return secret;
+  throw new RangeError(`expected a secret of at least ${MIN_SECRET_BYTES} bytes, found ${bytes}`);
 }
 
-/** @param {string | Uint8Array} secret */
-function secretBytes(secret) {
-  const isBytes = classOf(secret) === "Uint8Array";
-  const bytes = isBytes ? new Uint8Array(/** @type {Uint8Array} */ (secret)) : utf8(singleSecret("a secret", secret));
-  if (bytes.length < MIN_SECRET_BYTES) {
-    throw new RangeError(`expected a secret of at least ${MIN_SECRET_BYTES} bytes, found ${bytes.length}`);
-  }
-  return bytes;
-}
-
-/** @param {unknown} user @param {TokenOptions} options */
-function allClaims(user, options) {
-  checkOptions(options, ["lifetimeSeconds", "topics", "info", "claims", "issuedAt"]);
-  const { lifetimeSeconds = 600, issuedAt = new Date() } = options;
-  const sub = userId(user);
-  if (sub === "") throw new RangeError("expected a user's id, found an empty string");
+/** Returns a token's claims as JSON. @param {unknown} user @param {TokenOptions} [options] */
+export function tokenClaims(user, options = {}) {
+  checkOptions(options, OPTIONS);
+  const { lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
+  const sub = wellFormed("a user's id", userId(user));
+  checkSize("a user's id", sub, MAX_USER_BYTES);
   if (typeof lifetimeSeconds !== "number") throw wrongType("lifetimeSeconds as a number", lifetimeSeconds);
   if (!(lifetimeSeconds > 0)) throw new RangeError(`expected lifetimeSeconds above 0, found ${lifetimeSeconds}`);
-  if (classOf(issuedAt) !== "Date") throw wrongType("issuedAt as a Date", issuedAt);
+  // Round down: a token that is dated too late would escape a revocation.
+  const iat = Math.floor(issuedAtMs(issuedAt) / 1000);
+  const exp = iat + Math.ceil(lifetimeSeconds);
+  if (exp > MAX_EXPIRY_SECONDS) {
+    throw new RangeError(`expected lifetimeSeconds that end before the year 5138, found ${lifetimeSeconds}`);
+  }
 
-  const claims = options.claims ?? {};
+  let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
+  if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics, patterns)}`;
+  if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
+  const others = isGiven(claims) ? claimsJson(claims) : "{}";
+  return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
+}
+
+/** @template T @param {T} value @returns {value is NonNullable<T>} */
+const isGiven = (value) => value !== undefined && value !== null;
+
+/** @param {Date | undefined} issuedAt */
+function issuedAtMs(issuedAt) {
+  if (issuedAt === undefined) return Date.now();
+  if (classOf(issuedAt) !== "Date") throw wrongType("issuedAt as a Date", issuedAt);
+  const ms = issuedAt.getTime();
+  if (Number.isNaN(ms)) throw new TypeError("expected issuedAt as a valid Date, found an invalid Date");
+  if (ms < 0) throw new RangeError("expected issuedAt in 1970 or later, found an earlier Date");
+  if (ms > Date.now() + MAX_AHEAD_MS) throw new RangeError("expected issuedAt in the past, found a Date in the future");
+  return ms;
+}
+
+/** @param {Record<string, unknown>} claims */
+function claimsJson(claims) {
   checkObject("claims", claims);
   const repeated = OWN_CLAIMS.find((name) => name in claims);
   if (repeated) throw new TypeError(`expected claims without ${OWN_CLAIMS.join(", ")}, found ${repeated}`);
-
-  const info = options.info ?? undefined;
-  if (info !== undefined) checkObject("info", info);
-  const topics = topicsClaim(options.topics);
-
-  // Round down: a token that is dated too late would escape a revocation.
-  const iat = Math.floor(issuedAt.getTime() / 1000);
-  return { ...claims, sub, iat, exp: iat + Math.ceil(lifetimeSeconds), topics, info };
+  return objectJson("claims", { ...claims, toJSON: undefined });
 }
 
-/** @param {TokenOptions["topics"]} topics */
-function topicsClaim(topics) {
-  if (topics === undefined || topics === null) return undefined;
-  checkObject("topics", topics);
-  const permission = (/** @type {unknown} */ name) => text("a permission", name);
-  return Object.fromEntries(Object.entries(topics).map(([pattern, names]) => [pattern, oneOrMany(names, permission)]));
+/** @param {string} what @param {unknown} value */
+function objectJson(what, value) {
+  checkJsonObject(what, value, (why) => new RangeError(why));
+  return JSON.stringify(value);
 }
 
-/** @param {string} string */
-const utf8 = (string) => new TextEncoder().encode(string);
+/** The token has one claim for both, in which every key is a pattern. @param {unknown} topics @param {unknown} patterns */
+function topicsJson(topics, patterns) {
+  /** @type {Map<string, string[]>} */
+  const grants = new Map();
+  if (isGiven(topics)) addGrants(grants, "topics", topics, checkExactName);
+  if (isGiven(patterns)) addGrants(grants, "patterns", patterns, checkPattern);
+  if (grants.size > MAX_GRANTS) {
+    throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${grants.size}`);
+  }
+  let json = "";
+  for (const [key, names] of grants) json += `,${JSON.stringify(key)}:${JSON.stringify(names)}`;
+  return `{${json.slice(1)}}`;
+}
 
-/** @param {Uint8Array} bytes */
-const base64url = (bytes) => encodeBase64(bytes).replaceAll("=", "").replaceAll("+", "-").replaceAll("/", "_");
+/** @param {Map<string, string[]>} grants @param {string} what @param {any} given @param {(key: string) => void} check */
+function addGrants(grants, what, given, check) {
+  checkObject(what, given);
+  for (const key of Object.keys(given)) {
+    check(wellFormed(`each key of ${what}`, key));
+    const names = oneOrMany(given[key], permission);
+    const earlier = grants.get(key);
+    grants.set(key, earlier ? [...new Set([...earlier, ...names])] : names);
+  }
+}
+
+/** @param {string} topic */
+function checkExactName(topic) {
+  if (topic.includes("*") || topic.includes("{sub}")) {
+    throw new RangeError(`expected exact names in topics, found ${quote(topic)}; pass a pattern in patterns instead`);
+  }
+}
+
+/** @param {string} pattern */
+function checkPattern(pattern) {
+  if (pattern.slice(0, -1).includes("*")) {
+    throw new RangeError(`expected a star only at the end of a pattern, such as doc:*, found ${quote(pattern)}`);
+  }
+  if (/^\{sub\}$|[^:]\{sub\}|\{sub\}[^:]/.test(pattern)) {
+    const expected = "{sub} as a whole segment between colons, such as inbox:{sub}";
+    throw new RangeError(`expected ${expected}, found ${quote(pattern)}`);
+  }
+}
+
+/** @param {unknown} value */
+function permission(value) {
+  const name = text("a permission", value);
+  if (PERMISSIONS.includes(name)) return name;
+  throw new RangeError(`expected the permission join, presence or send, found ${quote(name)}`);
+}
+
+/** @param {string} what @param {string} name */
+function wellFormed(what, name) {
+  if (name === "") throw new RangeError(`expected ${what} with at least one character, found an empty string`);
+  if (/[\ud800-\udfff]/u.test(name)) throw new RangeError(`expected ${what} in Unicode, found half a surrogate pair`);
+  return name;
+}
+
+/** @param {string} what @param {string} value @param {number} maxBytes */
+function checkSize(what, value, maxBytes) {
+  // A UTF-16 unit takes at most three bytes, so only long text needs counting.
+  if (3 * value.length <= maxBytes || utf8Length(value) <= maxBytes) return value;
+  throw new RangeError(`expected ${what} of at most ${maxBytes} bytes, found ${utf8Length(value)}`);
+}

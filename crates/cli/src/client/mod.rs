@@ -1,8 +1,8 @@
 //! `wingbeat client`: writes the npm package.
 //!
-//! Its main entry is the browser client, which every endpoint serves. `cargo xtask client-types` writes the entries
-//! `wingbeat/backend` and `wingbeat/stream`, and the TypeScript declarations, to the folder `generated`. The bundle of
-//! each entry is also converted to CommonJS.
+//! Its main entry is the browser client, which every endpoint serves. `cargo xtask client-types` writes the other
+//! entries and the TypeScript declarations to the folder `generated`. All bundles and declarations are also converted to
+//! CommonJS.
 
 mod commonjs;
 mod update;
@@ -41,8 +41,10 @@ impl Client {
     /// Writes or updates the package. If that fails, the folder is as it was.
     pub(crate) fn run(self) -> Result<(), BoxError> {
         let folder = self.out.display();
+        let package = package();
+        let wanted = package.iter().map(|(path, text)| (path.as_str(), text.clone())).collect();
         own_files(&self.out)
-            .and_then(|own| Ok(update::apply(&self.out, &own, &package())?))
+            .and_then(|own| Ok(update::apply(&self.out, &own, &wanted)?))
             .map_err(|error| format!("cannot write the package to {folder}: {error}"))?;
         let argument = npm_argument(&self.out);
         Ok(output::print(format_args!("Wrote the package to {folder}. To install it:\n\n    npm install {argument}"))?)
@@ -50,17 +52,21 @@ impl Client {
 }
 
 /// The text of each file of the package, by its path.
-pub(crate) fn package() -> BTreeMap<&'static str, String> {
+pub(crate) fn package() -> BTreeMap<String, String> {
     let others = CLIENT_MODULES.iter().chain(GENERATED).chain(&[("README.md", include_str!("README.md"))]);
     let mut files: BTreeMap<_, _> =
-        others.map(|(path, text)| (path.trim_start_matches('/'), (*text).to_owned())).collect();
-    files.insert("wingbeat.cjs", commonjs::from_bundle(CLIENT_BUNDLE));
-    for (module, converted) in [("backend.js", "backend.cjs"), ("stream.js", "stream.cjs")] {
-        files.insert(converted, commonjs::from_bundle(&files[module]));
+        others.map(|(path, text)| (path.trim_start_matches('/').to_owned(), (*text).to_owned())).collect();
+    files.insert("wingbeat.cjs".to_owned(), commonjs::from_bundle(CLIENT_BUNDLE));
+    for (path, text) in GENERATED {
+        if let Some(name) = path.strip_suffix(".js") {
+            files.insert(format!("{name}.cjs"), commonjs::from_bundle(text));
+        } else if let Some(name) = path.strip_suffix(".d.ts") {
+            files.insert(format!("{name}.d.cts"), commonjs::with_own_paths(text));
+        }
     }
-    let paths = files.keys().copied().collect::<Vec<_>>().join("\",\n    \"");
+    let paths = files.keys().map(String::as_str).collect::<Vec<_>>().join("\",\n    \"");
     let manifest = include_str!("package.json").replace("{{version}}", env!("CARGO_PKG_VERSION"));
-    files.insert(MANIFEST, manifest.replace("{{files}}", &paths));
+    files.insert(MANIFEST.to_owned(), manifest.replace("{{files}}", &paths));
     files
 }
 

@@ -1,0 +1,25 @@
+// `backend.js` with Node's own modules, which take a fraction of the CPU time of `fetch` and WebCrypto, and give
+// control over connections. The documentation and the types are in `backend.js`.
+
+import { Buffer } from "node:buffer";
+import { createHmac } from "node:crypto";
+
+import { BaseApi } from "./backend/api.js";
+import { NodeTransport } from "./backend/node_transport.js";
+import { TOKEN_HEADER, tokenClaims, tokenSecret } from "./backend/token.js";
+
+export { WingbeatError } from "./backend/error.js";
+
+export class Api extends BaseApi {
+  /** @param {string | URL} url @param {string} key @param {import("./backend/api.js").ApiOptions} [options] */
+  constructor(url, key, options) {
+    super(new NodeTransport(url, key), options);
+  }
+}
+
+/** @type {typeof import("./backend.js").signToken} */
+export async function signToken(secret, user, options) {
+  const key = tokenSecret(secret);
+  const signed = `${TOKEN_HEADER}.${Buffer.from(tokenClaims(user, options)).toString("base64url")}`;
+  return `${signed}.${createHmac("sha256", key).update(signed).digest("base64url")}`;
+}

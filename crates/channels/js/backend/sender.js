@@ -1,0 +1,105 @@
+// Runs each call in the queue of its kind, so that no kind holds up another.
+
+import { Call } from "./call.js";
+import { publicError } from "./failure.js";
+import { Outage } from "./outage.js";
+import { Queue } from "./queue.js";
+
+const MAX_CALLS = 32;
+
+/** A revocation waits up to a second in the server, so more of them run at once. */
+const MAX_REMOVALS = 128;
+
+/** @typedef {import("./transport.js").ApiRequest} ApiRequest */
+/** @typedef {import("./failure.js").Failure} Failure */
+/** @typedef {{ queue: Queue, rules: import("./call.js").CallRules }} Lane */
+
+/** @param {Failure} failure */
+const isTransient = (failure) => failure.isTransient;
+
+export class Sender {
+  #link;
+  #ordinary;
+  #removals;
+  #pieces;
+
+  /** @param {import("./transport.js").Transport} transport @param {number} timeoutMs */
+  constructor(transport, timeoutMs) {
+    this.#link = { transport, timeoutMs, outage: new Outage(transport, timeoutMs) };
+    this.#ordinary = { queue: new Queue(MAX_CALLS, timeoutMs), rules: { repeats: isTransient } };
+    // A removal that fails leaves a user with access.
+    const rules = { repeats: isTransient, isPatient: true, isRemoval: true };
+    this.#removals = { queue: new Queue(MAX_REMOVALS, timeoutMs), rules };
+    this.#pieces = new Queue(MAX_CALLS, timeoutMs);
+  }
+
+  /** Sends messages, with one idempotency key for all attempts. @param {ApiRequest | undefined} request */
+  publish(request) {
+    if (!request) return undefined;
+    return this.#run(this.#ordinary, request, (call) => {
+      return call.send({ route: request.route, body: request.body, idempotencyKey: this.#link.transport.newKey() });
+    });
+  }
+
+  /** @param {ApiRequest | undefined} request */
+  remove(request) {
+    return request && this.#run(this.#removals, request, (call) => call.send(request));
+  }
+
+  /** @param {ApiRequest} request */
+  read(request) {
+    return this.#run(this.#ordinary, request, (call) => call.send(request));
+  }
+
+  /** Returns all pages of a list. @param {ApiRequest} request */
+  list(request) {
+    const { route } = request;
+    return this.#run(this.#ordinary, request, async (call) => {
+      const pages = [await call.send(request)];
+      while (typeof pages.at(-1).next === "string") {
+        const after = new URLSearchParams({ after: pages.at(-1).next });
+        pages.push(await call.send({ route: `${route}${route.includes("?") ? "&" : "?"}${after}` }));
+      }
+      return pages;
+    });
+  }
+
+  /**
+   * Sends a piece of a stream, or throws a `Failure`. A stream holds up no request of the application, so it gets the
+   * full timeout even during an outage.
+   * @param {ApiRequest} request
+   * @param {(failure: Failure) => boolean} repeats
+   * @param {{ maybeDone: boolean, wasSent: boolean }} stream learns what became of the attempts
+   */
+  async sendPiece(request, repeats, stream) {
+    const call = new Call(this.#link, { repeats, isPatient: true });
+    try {
+      await this.#pieces.enter(call);
+      await call.send(request);
+    } finally {
+      this.#pieces.leave(call);
+      stream.maybeDone ||= call.maybeDone;
+      stream.wasSent ||= call.wasSent;
+    }
+  }
+
+  /**
+   * @template T
+   * @param {Lane} lane
+   * @param {ApiRequest} request the call's first one
+   * @param {(call: Call) => Promise<T>} sendRequests
+   */
+  async #run({ queue, rules }, request, sendRequests) {
+    const announcement = this.#link.transport.announce?.(request);
+    if (announcement) await announcement;
+    const call = new Call(this.#link, rules);
+    try {
+      await queue.enter(call);
+      return await sendRequests(call);
+    } catch (error) {
+      throw publicError(error, call);
+    } finally {
+      queue.leave(call);
+    }
+  }
+}

@@ -1,0 +1,122 @@
+// A stand-in for `Api` in an application's tests: the real methods and checks, with a server in memory below them.
+//
+//   import { FakeApi } from "wingbeat/backend/testing";
+//   const api = new FakeApi();
+//   await shipOrder(api, 12);
+//   expect(api.messages).toEqual([{ topic: "inbox:7", event: "shipped", payload: { order: 12 } }]);
+
+import { BaseApi } from "./api.js";
+import { WingbeatError } from "./error.js";
+
+/** @typedef {import("./transport.js").ApiRequest} ApiRequest */
+
+/** Has the methods of `Api`, and records what they send. It uses no network, and works with fake timers. */
+export class FakeApi extends BaseApi {
+  /**
+   * The messages that were sent, one for each topic, as clients would decode them.
+   * @type {{ topic: string, event: string, payload: any }[]}
+   */
+  messages = [];
+  /**
+   * The other writes that succeeded. `route` is `kick`, `disconnect` or `revoke`.
+   * @type {{ route: string, body: any }[]}
+   */
+  calls = [];
+  /**
+   * What `presence` returns, by topic.
+   * @type {Record<string, Record<string, { metas: Record<string, any>[] }>>}
+   */
+  presences = {};
+  /**
+   * The users that `online` returns.
+   * @type {Set<import("./api.js").User> | import("./api.js").User[]}
+   */
+  onlineUsers = new Set();
+  /** @type {{ error: unknown, times: number } | undefined} */
+  #failure;
+
+  /**
+   * Needs no arguments, but takes those of `Api`, so that it can replace that class in a mocked module.
+   * @param {string | URL} [_url]
+   * @param {string} [_key]
+   * @param {import("./api.js").ApiOptions} [options]
+   */
+  constructor(_url, _key, options) {
+    /** @type {import("./transport.js").Transport["start"]} */
+    const start = (request, report) => {
+      const outcome = this.#respond(request);
+      Promise.resolve(outcome).then(report);
+      return { isSent: true, abort() {} };
+    };
+    super({ start, newKey: () => "" }, options);
+  }
+
+  /**
+   * Returns the text of a topic's latest answer from `stream`, or an empty string if it has none.
+   * @param {string} topic
+   * @returns {string}
+   */
+  streamed(topic) {
+    let text = "";
+    for (const { topic: other, event, payload } of this.messages) {
+      if (other !== topic || event !== "piece") continue;
+      if (payload.n === 0) text = "";
+      text += payload.text;
+    }
+    return text;
+  }
+
+  /**
+   * Makes calls fail at once, without retries. A call that fails records nothing.
+   * @param {Error | null} [error] by default a `WingbeatError` with the code `connection`
+   * @param {number | null} [times] how many calls fail; by default all, until `reset`
+   */
+  fail(error, times) {
+    const details = { code: "connection" };
+    this.#failure = {
+      error: error ?? new WingbeatError("FakeApi was told to fail", details),
+      times: times ?? Number.POSITIVE_INFINITY,
+    };
+  }
+
+  /** Forgets what was recorded and set, and ends a `fail`. */
+  reset() {
+    this.messages = [];
+    this.calls = [];
+    this.presences = {};
+    this.onlineUsers = new Set();
+    this.#failure = undefined;
+  }
+
+  /** @param {ApiRequest} request @returns {import("./transport.js").Outcome} */
+  #respond({ route, body }) {
+    if (this.#failure && this.#failure.times > 0) {
+      this.#failure.times -= 1;
+      return { error: this.#failure.error };
+    }
+    if (body === undefined) return { json: JSON.parse(JSON.stringify(this.#read(route))) };
+    this.#write(route, JSON.parse(body));
+    return { json: {} };
+  }
+
+  /** @param {string} route @param {any} body */
+  #write(route, body) {
+    if (route !== "broadcast" && route !== "batch") {
+      this.calls.push({ route, body });
+      return;
+    }
+    for (const { topic, topics = [topic], event, payload = {} } of body.messages ?? [body]) {
+      for (const topic of topics) this.messages.push({ topic, event, payload });
+    }
+  }
+
+  /** @param {string} route */
+  #read(route) {
+    const [path, query] = route.split("?");
+    if (path === "online") return { users: Array.from(this.onlineUsers, String) };
+    if (path === "user") return { connections: [] };
+    if (path === "topic") return { members: 0, history: null };
+    const topic = new URLSearchParams(query).get("topic") ?? "";
+    return { presences: Object.hasOwn(this.presences, topic) ? this.presences[topic] : {} };
+  }
+}
