@@ -101,9 +101,42 @@ test("passes the tests of its sources", async () => {
 
 test("loads as CommonJS where require cannot load ES modules, as in Jest", async () => {
   const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
-  for (const [name, file] of [["wingbeat", "wingbeat.js"], ["wingbeat/backend", "backend.js"], ["wingbeat/stream", "stream.js"]]) {
+  for (const file of ["wingbeat.js", "backend.js", "backend/testing.js", "stream.js"]) {
+    const name = file === "wingbeat.js" ? "wingbeat" : `wingbeat/${file.replace(".js", "")}`;
     const { stdout } = await run("node", [...flags, "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
     assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(join(dirname(entry), file)))).join());
+  }
+});
+
+test("gives a backend Node's modules, except on an edge runtime", async () => {
+  const code = 'console.log(import.meta.resolve("wingbeat/backend").split("/").at(-1))';
+  for (const [condition, file] of [["node", "backend-node.js"], ["workerd", "backend.js"], ["edge-light", "backend.js"]]) {
+    const { stdout } = await run("node", [`--conditions=${condition}`, "--input-type=module", "--eval", code], { cwd: home });
+    assert.equal(stdout.trim(), file);
+  }
+});
+
+test("has a fake that throws the real WingbeatError, even in CommonJS", async () => {
+  const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
+  const code = `const fake = new (require("wingbeat/backend/testing").FakeApi)();
+    fake.fail();
+    fake.revoke(7).catch((error) => console.log(error instanceof require("wingbeat/backend").WingbeatError));`;
+  assert.equal((await run("node", [...flags, "--eval", code], { cwd: home })).stdout, "true\n");
+});
+
+test("has types for CommonJS and for ES modules", async () => {
+  const code = `import { Socket } from "wingbeat";
+    import type { Api } from "wingbeat/backend";
+    import { FakeApi } from "wingbeat/backend/testing";
+    import { resumableFetch } from "wingbeat/stream";
+    export const api: Api = new FakeApi();
+    export const read = resumableFetch(new Socket("/socket"));`;
+  const files = ["both.cts", "both.mts"];
+  for (const file of files) await writeFile(join(home, file), code);
+  const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
+  for (const module of ["node16", "nodenext", "preserve"]) {
+    const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "--module", module, ...files], { cwd: home });
+    await tsc.catch(({ stdout }) => assert.fail(`${module}: ${stdout}`));
   }
 });
 

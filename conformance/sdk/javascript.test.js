@@ -1,10 +1,13 @@
 // What only wingbeat/backend has, and the table therefore cannot test.
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { inspect, promisify } from "node:util";
 
-import { Api, signToken, WingbeatError } from "../../crates/channels/js/backend.js";
+import { Api as WebApi } from "../../crates/channels/js/backend.js";
+import { Api, signToken, WingbeatError } from "../../crates/channels/js/backend-node.js";
 import { limit } from "../kit/wait.js";
 import { API_KEY, SECRET, serve } from "../standalone/server.js";
 import { Gateway, page } from "./gateway.js";
@@ -50,4 +53,57 @@ test("a time without its unit is refused", async () => {
   await assert.rejects(signToken(SECRET, 7, { lifetime: 60 }), /lifetimeSeconds/);
   await assert.rejects(signToken(SECRET, 7, { issuedAt: Date.now() }), /as a Date/);
   await assert.rejects(signToken(SECRET, 7, { issuedAt: new Date("never") }), TypeError);
+});
+
+test("a signal of Next.js reaches it unchanged, so that no call is prerendered", limit, async (t) => {
+  const { gateway, api } = await setUp(t);
+  const signal = Object.assign(new Error("dynamic"), { digest: "DYNAMIC_SERVER_USAGE" });
+  t.mock.method(globalThis, "fetch", async (_, { cache }) => {
+    throw cache === "no-store" ? signal : new Error("the page is prerendered");
+  });
+  const isSignal = (error) => error === signal;
+  for (const each of [api, new WebApi(gateway.url, API_KEY)]) {
+    for (const read of ["presence", "online", "topicInfo", "userInfo"]) await assert.rejects(each[read]("7"), isSignal);
+    fetch.__nextPatched = true;
+    await assert.rejects(each.broadcast("inbox:7", "news"), isSignal);
+    await assert.rejects(each.revoke(7), isSignal);
+  }
+  assert.deepEqual(gateway.requests, []);
+});
+
+test("a connection that was idle for 30 s is not used, even if no timer has fired", limit, async (t) => {
+  const { gateway, api } = await setUp(t);
+  const ports = [];
+  gateway.otherwise = ({ response }) => {
+    ports.push(response.socket.remotePort);
+    response.end("{}");
+  };
+  t.mock.timers.enable({ apis: ["Date"] });
+  for (const idleMs of [0, 29_000, 29_000, 30_000]) {
+    t.mock.timers.tick(idleMs);
+    await api.broadcast("inbox:7", "news");
+  }
+  assert.deepEqual(ports.map((port) => port === ports[0]), [true, true, true, false]);
+});
+
+test("a process exits while its connections are idle", limit, async (t) => {
+  const { gateway } = await setUp(t);
+  const code = `import { Api } from "${new URL("../../crates/channels/js/backend-node.js", import.meta.url)}";
+    const api = new Api("${gateway.url}", "${API_KEY}", { timeoutMs: 60_000 });
+    await Promise.all(Array.from({ length: 100 }, () => api.broadcast("inbox:7", "news")));
+    setImmediate(() => console.log(process.getActiveResourcesInfo().filter((name) => /TCP|Timeout/.test(name))));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", code]);
+  assert.equal(stdout, "[]\n");
+});
+
+test("a malformed response that repeats the key stays out of the error", limit, async (t) => {
+  const { gateway } = await setUp(t);
+  gateway.otherwise = ({ response, headers }) => response.socket.end(`? ${headers.authorization}\r\n\r\n`);
+  for (const Kind of [Api, WebApi]) {
+    const error = await new Kind(gateway.url, API_KEY, { timeoutMs: 1000 }).disconnect(7).catch((error) => error);
+    assert.ok(error instanceof WingbeatError);
+    const report = inspect(error, { depth: null, showHidden: true }) + JSON.stringify(error);
+    assert.ok(!report.includes(API_KEY), report);
+    assert.doesNotMatch(report, /Buffer/);
+  }
 });

@@ -15,9 +15,6 @@ use crate::workspace::{Failure, Workspace};
 const SERVED_FOLDER: &str = "crates/channels/js/generated";
 const PACKAGE_FOLDER: &str = "crates/cli/src/client/generated";
 
-/// These entries share their modules, so that `FakeApi` and both kinds of `Api` have the same `WingbeatError`.
-const BACKEND_ENTRIES: [&str; 3] = ["backend", "backend-node", "backend/testing"];
-
 /// The text of files, by their path in a folder.
 type Files = BTreeMap<String, String>;
 
@@ -66,12 +63,7 @@ fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
 fn backend_bundles(workspace: &Workspace) -> Result<Files, Failure> {
     let output = empty_folder(workspace, "npm/backend")?;
     let mut rolldown = npm_tool(workspace, "rolldown");
-    for entry in BACKEND_ENTRIES {
-        rolldown.args(["--input", &format!("{entry}=crates/channels/js/{entry}.js")]);
-    }
-    rolldown.args(["--format", "esm", "--platform", "node", "--no-comments"]);
-    rolldown.args(["--chunk-file-names", "backend/[name].shared.js"]);
-    rolldown.args(["--banner", "// @ts-nocheck: generated; the types are in the .d.ts files"]);
+    rolldown.args(["--config", "crates/channels/js/backend.rolldown.js"]);
     workspace.run(rolldown.arg("--dir").arg(&output))?;
     Ok(read(&output)?)
 }

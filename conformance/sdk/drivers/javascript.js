@@ -1,5 +1,5 @@
-// Carries out the commands of `../driver.js` with wingbeat/backend, on Node.js, Deno or Bun. With the argument
-// `web`, it uses the entry for the web APIs.
+// Carries out the commands of `../driver.js` with wingbeat/backend, on Node.js, Deno or Bun. It imports the sources, and
+// chooses between them as the package's `exports` do.
 
 import { Buffer } from "node:buffer";
 import { EventEmitter, on } from "node:events";
@@ -11,7 +11,7 @@ import * as web from "../../../crates/channels/js/backend.js";
 import { FakeApi } from "../../../crates/channels/js/backend/testing.js";
 import * as node from "../../../crates/channels/js/backend-node.js";
 
-const { Api, signToken, WingbeatError } = process.argv.includes("web") ? web : node;
+const { Api, signToken, WingbeatError } = process.execArgv.includes("--conditions=workerd") ? web : node;
 
 /** @type {Map<string, any>} */
 const apis = new Map();

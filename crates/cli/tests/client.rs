@@ -42,6 +42,7 @@ fn the_package_lists_its_files_and_goes_to_a_new_or_empty_folder() {
     assert!(files["wingbeat/socket.d.ts"].contains("class Socket"));
     assert!(files["wingbeat.cjs"].contains("\nexports.Socket = Socket;\n"));
     assert!(files["backend.cjs"].contains("\nexports.Api = Api;\n"));
+    assert!(files["backend.d.cts"].contains("\"./backend/api.cjs\""));
     assert!(files["stream.cjs"].contains("\nexports.resumableFetch = resumableFetch;\n"));
     assert!(write(&place, "vendor/wingbeat").contains("npm install ./vendor/wingbeat\n"));
 }

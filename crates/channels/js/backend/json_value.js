@@ -52,7 +52,7 @@ function objectFits(object, key, levels) {
   }
   if (isThenable(object)) throw notJson("Promise", key, "await it");
   const names = Object.keys(object);
-  if (object.constructor !== Object) {
+  if (!isPlain(object)) {
     if (isBoxed(object)) return fits(object.valueOf(), key, levels);
     checkClass(object, names, key);
   }
@@ -67,13 +67,15 @@ function checkClass(object, names, key) {
   if (name === "Error" || name === "DOMException") throw notJson("Error", key, "pass its message");
   if (ArrayBuffer.isView(object)) throw notJson(name, key, "convert it to an array or to base64");
   // A Map, a Response or an iterator keeps its content out of sight, and would become `{}`.
-  const isCollection = name !== "Object" && Symbol.iterator in object;
   const isOpaque = names.length === 0 && (name !== "Object" || Symbol.iterator in object);
-  if (isCollection || isOpaque || name === "Blob" || name === "File") throw notJson(name, key);
+  if (isOpaque || /^(Map|Set|Blob|File)$/.test(name)) throw notJson(name, key);
 }
 
 /** @param {object} object */
-const isBoxed = (object) => object.constructor !== Object && /^(String|Number|Boolean|BigInt)$/.test(classOf(object));
+const isPlain = (object) => Object.getPrototypeOf(object) === Object.prototype;
+
+/** @param {object} object */
+const isBoxed = (object) => !isPlain(object) && /^(String|Number|Boolean|BigInt)$/.test(classOf(object));
 
 /** @param {string} found @param {string} key @param {string} [advice] */
 function notJson(found, key, advice) {

@@ -48,7 +48,8 @@ mod tests {
 
     #[test]
     fn imports_and_renamed_exports_are_converted() {
-        let bundle = "// comment\nimport { n as A, b } from \"./a.js\";\nimport http from \"node:http\";\nexport { A as t };\n";
+        let bundle =
+            "// comment\nimport { n as A, b } from \"./a.js\";\nimport http from \"node:http\";\nexport { A as t };\n";
         let imports = "const { n: A, b } = require(\"./a.cjs\");\nconst http = require(\"node:http\");\n";
         assert_eq!(from_bundle(bundle), format!("// comment\n{PROLOGUE}{imports}exports.t = A;\n"));
     }

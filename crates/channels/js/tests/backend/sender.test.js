@@ -1,0 +1,139 @@
+// The rules for timeouts, queues and outages, on a paused clock and with a transport that the test controls.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
+
+import { BaseApi } from "../../backend/api.js";
+import { Queue } from "../../backend/queue.js";
+import { responseOutcome } from "../../backend/transport.js";
+
+const OK = { json: {} };
+const LIMITED = responseOutcome(429, '{"error": "rate_limited", "field": null, "message": ""}', () => "1");
+
+function setUp(t) {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
+  const attempts = [];
+  const transport = {
+    isSent: true,
+    newKey: () => "key",
+    start(request, report) {
+      const attempt = { request, report, isSent: transport.isSent, abort: () => Object.assign(attempt, { isAborted: true }) };
+      attempts.push(attempt);
+      return attempt;
+    },
+  };
+  const api = new BaseApi(transport);
+
+  /** Lets time pass while the process is blocked. */
+  async function jump(ms) {
+    await settle();
+    now += ms;
+    t.mock.timers.tick(ms);
+    await settle();
+  }
+  async function pass(ms) {
+    for (let passed = 0; passed < ms; passed += 50) await jump(50);
+  }
+  /** Starts a broadcast, and returns an object that gets its `result`. */
+  function broadcast() {
+    const call = {};
+    api.broadcast("inbox:7", "news").then(() => "ok", (error) => error).then((result) => Object.assign(call, { result }));
+    return call;
+  }
+  return { attempts, transport, jump, pass, broadcast };
+}
+
+test("a late response to the first attempt counts, and ends the retry", async (t) => {
+  const { attempts, pass, broadcast } = setUp(t);
+  const call = broadcast();
+  await pass(4000);
+  assert.equal(attempts.length, 2);
+  attempts[0].report(OK);
+  await settle();
+  assert.equal(call.result, "ok");
+  assert.equal(attempts[1].isAborted, true);
+});
+
+test("when the server hangs, queued calls fail unsent at their own timeout", async (t) => {
+  const { attempts, pass, broadcast } = setUp(t);
+  const calls = Array.from({ length: 1000 }, broadcast);
+  await pass(5000);
+  assert.equal(attempts.length, 2 * 32);
+  assert.deepEqual(calls.map(({ result }) => result.maybeDone), calls.map((_, index) => index < 32));
+  assert.match(calls[32].result.message, /was never sent/);
+});
+
+test("one call that times out does not fail a burst that gets responses", async (t) => {
+  const { attempts, pass, broadcast } = setUp(t);
+  const [unlucky, ...others] = Array.from({ length: 400 }, broadcast);
+  await settle();
+  const { request } = attempts[0];
+  while (others.some(({ result }) => !result)) {
+    await pass(1000);
+    for (const attempt of attempts.splice(0)) if (attempt.request !== request) attempt.report(OK);
+    await settle();
+  }
+  assert.equal(unlucky.result.code, "timeout");
+  assert.deepEqual(new Set(others.map(({ result }) => result)), new Set(["ok"]));
+});
+
+test("time in which the process was blocked fails no call", async (t) => {
+  const { attempts, jump, broadcast } = setUp(t);
+  const call = broadcast();
+  await jump(600_000);
+  // The server has forgotten the idempotency key, so a retry could deliver the message twice.
+  assert.equal(attempts.length, 1);
+  attempts[0].report(OK);
+  await settle();
+  assert.equal(call.result, "ok");
+});
+
+for (const isSent of [true, false]) {
+  test(`a slow server ends an outage if the call that was cut short was ${isSent ? "sent" : "not sent"}`, async (t) => {
+    const { attempts, transport, pass, broadcast } = setUp(t);
+    broadcast();
+    await pass(5000);
+    transport.isSent = isSent;
+    const short = broadcast();
+    await pass(500);
+    assert.equal(short.result.maybeDone, isSent);
+    const running = attempts.filter(({ isAborted }) => !isAborted);
+    assert.deepEqual(running.map(({ request }) => request.body !== undefined), [isSent]);
+    await pass(1000);
+    running[0].report(OK);
+    await settle();
+    const later = broadcast();
+    await pass(2000);
+    assert.equal(later.result, undefined);
+  });
+}
+
+for (const othersSucceed of [true, false]) {
+  test(`the rate limit ${othersSucceed ? "fails no call while others succeed" : "fails a call by itself"}`, async (t) => {
+    const { attempts, pass, broadcast } = setUp(t);
+    const call = broadcast();
+    await settle();
+    const { request } = attempts[0];
+    for (let round = 0; round < 40; round++) {
+      if (othersSucceed) broadcast();
+      await settle();
+      for (const attempt of attempts.splice(0)) attempt.report(attempt.request === request ? LIMITED : OK);
+      await pass(500);
+    }
+    assert.equal(call.result?.code, othersSucceed ? undefined : "rate_limited");
+  });
+}
+
+test("a call that an edge runtime has canceled does not keep its place", async (t) => {
+  const { jump } = setUp(t);
+  const queue = new Queue(1, 5000);
+  queue.enter({ begin() {}, deadline: 1000 });
+  const begin = t.mock.fn();
+  queue.enter({ begin, deadline: Number.POSITIVE_INFINITY });
+  assert.equal(begin.mock.callCount(), 0);
+  await jump(5000);
+  assert.equal(begin.mock.callCount(), 1);
+});
