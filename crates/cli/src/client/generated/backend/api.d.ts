@@ -1,3 +1,9 @@
+export type ApiOptions = {
+    /**
+     * covers a whole call, from when its turn comes; default 5,000, at most 60,000
+     */
+    timeoutMs?: number;
+};
 export type User = string | number | bigint;
 export type Users = User | readonly User[] | ReadonlySet<User>;
 export type Topics = string | readonly string[] | ReadonlySet<string>;
@@ -59,6 +65,10 @@ export type UserInfo = {
      */
     unanswered?: string[];
 };
+/**
+ * @typedef {object} ApiOptions
+ * @property {number} [timeoutMs] covers a whole call, from when its turn comes; default 5,000, at most 60,000
+ */
 /** @typedef {string | number | bigint} User the `sub` of the user's token */
 /** @typedef {User | readonly User[] | ReadonlySet<User>} Users */
 /** @typedef {string | readonly string[] | ReadonlySet<string>} Topics */
@@ -86,23 +96,11 @@ export type UserInfo = {
  * @property {true} [truncated] set if connections or topics were left out, because the answer would be too large
  * @property {string[]} [unanswered] the nodes whose connections are missing
  */
-/**
- * A client of the HTTP API. Create one, and share it.
- *
- * A call repeats its request after a failed connection, 408, 429, 502, 503 or 504, until `timeoutMs` has passed. Then
- * it rejects with a `WingbeatError`, and later calls make only one attempt until one of them succeeds. While the server
- * hangs, most of them also wait only a tenth of `timeoutMs`.
- */
-export declare class Api {
+/** The methods of `Api` and `FakeApi`, which differ only in their transport. */
+export declare class BaseApi {
     #private;
-    /**
-     * @param {string | URL} url the server, without `/api`, such as `http://127.0.0.1:4000`
-     * @param {string} key one of the server's API keys
-     * @param {{ timeoutMs?: number }} [options] `timeoutMs` covers a whole call; default 5,000, at most 60,000
-     */
-    constructor(url: string | URL, key: string, options?: {
-        timeoutMs?: number;
-    });
+    /** @param {import("./transport.js").Transport} transport @param {ApiOptions} [options] */
+    constructor(transport: import("./transport.js").Transport, options?: ApiOptions);
     /**
      * Sends a message to the members of one topic or of several.
      * @param {Topics} topics
@@ -118,7 +116,7 @@ export declare class Api {
      */
     batch(messages: readonly Message[]): Promise<void>;
     /**
-     * Logs users out: closes their connections, and refuses the tokens that were issued until now.
+     * Logs users out: closes their connections, and rejects the tokens that were issued until now.
      * @param {Users} users
      * @param {never[]} nothing a topic here is an error, because it would not limit the revocation
      * @returns {Promise<void>}

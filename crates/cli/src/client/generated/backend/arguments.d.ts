@@ -1,9 +1,9 @@
 /** @param {string} expected @param {unknown} value */
 export declare function wrongType(expected: string, value: unknown): TypeError;
+/** Quotes the start of a name for an error message. @param {string} name */
+export declare const quote: (name: string) => string;
 /** @param {string} what such as "a topic" @param {unknown} value */
 export declare function text(what: string, value: unknown): string;
-/** @param {unknown} topic */
-export declare const topicName: (topic: unknown) => string;
 /** Returns a user's id as a string. @param {unknown} user */
 export declare function userId(user: unknown): string;
 /**
@@ -12,7 +12,12 @@ export declare function userId(user: unknown): string;
  * @param {(value: unknown) => string} read
  */
 export declare function oneOrMany(values: unknown, read: (value: unknown) => string): string[];
-/** Reads a secret or an API key. @param {string} what @param {unknown} value */
+/**
+ * Reads a secret or an API key. It may be the text of a file, so this drops what the server drops from such a file: a
+ * byte order mark, line endings and blank lines.
+ * @param {string} what
+ * @param {unknown} value
+ */
 export declare function singleSecret(what: string, value: unknown): string;
 /** Throws unless `value` is an ordinary object. @param {string} what @param {unknown} value */
 export declare function checkObject(what: string, value: unknown): void;
@@ -22,5 +27,3 @@ export declare function checkObject(what: string, value: unknown): void;
  * @param {string[]} known
  */
 export declare function checkOptions(options: object, known: string[]): void;
-/** As `JSON.stringify`, but throws where it would write `null` for NaN, or `{}` for a Map. @param {unknown} value */
-export declare function toJson(value: unknown): string;

@@ -1,8 +1,13 @@
-/** A call of the HTTP API has failed, and was repeated as far as the retry rules allow. */
+/** Ends the message of an error if no attempt was written to a connection. */
+export declare const NEVER_SENT = "the request was never sent";
+/** A call of the HTTP API is invalid, or has failed after the retries that the rules allow. */
 export declare class WingbeatError extends Error {
     /** The server's `error`, such as `invalid`. If Wingbeat did not answer, `connection` or `timeout`. */
     code: string;
-    /** The HTTP status of the last response, which may be a proxy's; `null` if there was none. */
+    /**
+     * The HTTP status of the last response, which may be a proxy's; `null` if there was none. An invalid call is not
+     * sent, and has the status that the server would return.
+     */
     status: number | null;
     /** How long the server asked callers to wait; `null` if it did not ask. */
     retryAfterMs: number | null;

@@ -2,35 +2,49 @@
 export declare class Failure extends Error {
     code: string;
     status: number | undefined;
-    /** The part of the request that the server blames. */
-    field: string | null | undefined;
     retryAfterMs: number | null | undefined;
     /** Whether a repetition can succeed. */
     isTransient: boolean;
     /** Whether the server may have carried out the request. */
     isUncertain: boolean;
+    /** Whether Wingbeat itself has responded, and blames the caller. */
+    isFromHealthyServer: boolean;
     /**
      * @param {string} message
-     * @param {{ code: string, status?: number, field?: string | null, retryAfterMs?: number | null,
-     *   isTransient?: boolean, isUncertain?: boolean, cause?: unknown }} details
+     * @param {{ code: string, status?: number, retryAfterMs?: number | null, isTransient?: boolean,
+     *   isUncertain?: boolean, isFromHealthyServer?: boolean, cause?: unknown }} details
      */
-    constructor(message: string, { code, status, field, retryAfterMs, isTransient, isUncertain, cause }: {
+    constructor(message: string, details: {
         code: string;
         status?: number;
-        field?: string | null;
         retryAfterMs?: number | null;
         isTransient?: boolean;
         isUncertain?: boolean;
+        isFromHealthyServer?: boolean;
         cause?: unknown;
     });
 }
 /** No complete response came before the call's deadline. */
 export declare function timeoutFailure(): Failure;
-/** `fetch` has thrown. @param {any} cause */
-export declare function connectionFailure(cause: any): Failure;
+/**
+ * The HTTP client has reported an error.
+ * @param {any} error
+ * @param {boolean} [isSent] whether the request was written to a connection, if the transport knows that
+ */
+export declare function connectionFailure(error: any, isSent?: boolean): Failure;
 /**
  * The response is an error, or does not come from the API.
- * @param {Response} response
+ * @param {number} status
  * @param {any} body the parsed JSON, if any
+ * @param {string | null} retryAfter that header
  */
-export declare function responseFailure({ status, headers }: Response, body: any): Failure;
+export declare function responseFailure(status: number, body: any, retryAfter: string | null): Failure;
+/**
+ * Returns the error that the application gets.
+ * @param {unknown} error
+ * @param {{ maybeDone: boolean, wasSent: boolean }} call
+ */
+export declare function publicError(error: unknown, { maybeDone, wasSent }: {
+    maybeDone: boolean;
+    wasSent: boolean;
+}): unknown;

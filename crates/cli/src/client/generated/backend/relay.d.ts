@@ -4,8 +4,10 @@ export declare class Relay {
     #private;
     /** Whether the page may have got a piece. */
     maybeDone: boolean;
-    /** @param {string} topic @param {import("./server.js").Server} server @param {number} timeoutMs */
-    constructor(topic: string, server: import("./server.js").Server, timeoutMs: number);
+    /** Whether any attempt may have been written to a connection. */
+    wasSent: boolean;
+    /** @param {unknown} topic @param {import("./sender.js").Sender} sender */
+    constructor(topic: unknown, sender: import("./sender.js").Sender);
     /**
      * Returns when the iterator has ended and its text is sent. Throws the iterator's error, or else a `Failure`.
      * @param {AsyncIterable<unknown> | Iterable<unknown>} chunks

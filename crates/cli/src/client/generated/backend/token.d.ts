@@ -1,12 +1,20 @@
+/** `{"alg":"HS256","typ":"JWT"}` in base64url. */
+export declare const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
+export type Grants = Record<string, string | readonly string[] | ReadonlySet<string>>;
 export type TokenOptions = {
     /**
      * how long after `issuedAt` the token expires; default 600
      */
     lifetimeSeconds?: number;
     /**
-     * permissions by pattern: `{ "doc:12": ["join"] }`
+     * permissions by the exact name of a topic: `{ "doc:12": ["join"] }`
      */
-    topics?: Record<string, string | readonly string[]>;
+    topics?: Grants;
+    /**
+     * permissions by pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern from text
+     * that users choose.
+     */
+    patterns?: Grants;
     /**
      * what other users see in presence lists
      */
@@ -21,20 +29,19 @@ export type TokenOptions = {
      */
     issuedAt?: Date;
 };
+/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants `join`, `presence` or `send` */
 /**
  * @typedef {object} TokenOptions
  * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600
- * @property {Record<string, string | readonly string[]>} [topics] permissions by pattern: `{ "doc:12": ["join"] }`
+ * @property {Grants} [topics] permissions by the exact name of a topic: `{ "doc:12": ["join"] }`
+ * @property {Grants} [patterns] permissions by pattern: `{ "doc:12:*": ["join"] }`. Never build a pattern from text
+ *   that users choose.
  * @property {object} [info] what other users see in presence lists
  * @property {Record<string, unknown>} [claims] further claims, such as `aud`
  * @property {Date} [issuedAt] by default now. Take this time before you read the user's permissions, so that a
  *   revocation in between also applies to this token.
  */
-/**
- * Returns a token for a user.
- * @param {string | Uint8Array} secret the server's `--jwt-secret`, or the decoded bytes of `--jwt-secret-base64`
- * @param {string | number | bigint} user
- * @param {TokenOptions} [options]
- * @returns {Promise<string>}
- */
-export declare function signToken(secret: string | Uint8Array, user: string | number | bigint, options?: TokenOptions): Promise<string>;
+/** Returns the key that signs tokens. @param {string | Uint8Array} given */
+export declare function tokenSecret(given: string | Uint8Array): string | Uint8Array<ArrayBufferLike>;
+/** Returns a token's claims as JSON. @param {unknown} user @param {TokenOptions} [options] */
+export declare function tokenClaims(user: unknown, options?: TokenOptions): string;

@@ -1,0 +1,121 @@
+// @ts-nocheck: generated; the types are in the .d.ts files
+import { Buffer } from "node:buffer";
+import { createHmac, randomUUID } from "node:crypto";
+import { i as connectionFailure, o as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
+import http from "node:http";
+import https from "node:https";
+import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
+// backend/node_transport.js
+const MAX_IDLE_MS = 3e4;
+const agents = new Map();
+const usedAt = new WeakMap();
+var NodeTransport = class {
+	#client;
+	#agent;
+	#address;
+	#headers;
+	constructor(url, key) {
+		const { protocol, origin, host, hostname, port, pathname } = apiUrl(url);
+		this.#headers = {
+			host,
+			authorization: authorization(key),
+			"user-agent": "wingbeat"
+		};
+		this.#address = {
+			host: hostname.replace(/^\[|\]$/g, ""),
+			port,
+			path: pathname
+		};
+		this.#client = protocol === "https:" ? https : http;
+		this.#agent = agents.get(origin) ?? new this.#client.Agent({
+			keepAlive: true,
+			timeout: MAX_IDLE_MS
+		});
+		agents.set(origin, this.#agent);
+	}
+	newKey() {
+		return randomUUID();
+	}
+	announce({ body }) {
+		if (body !== void 0 && !globalThis.fetch?.__nextPatched) return void 0;
+		return fetchNothing();
+	}
+	start({ route, body, idempotencyKey }, report) {
+		this.#closeIdleFor(MAX_IDLE_MS);
+		const headers = { ...this.#headers };
+		if (body !== void 0) headers["content-type"] = "application/json";
+		if (idempotencyKey !== void 0) headers["idempotency-key"] = idempotencyKey;
+		const method = body === void 0 ? "GET" : "POST";
+		const { host, port, path } = this.#address;
+		const request = this.#client.request({
+			agent: this.#agent,
+			host,
+			port,
+			path: path + route,
+			method,
+			headers
+		});
+		const attempt = {
+			isSent: false,
+			abort: () => void request.destroy(),
+			unref: () => void request.socket?.unref()
+		};
+		const markSent = () => {
+			attempt.isSent = true;
+		};
+		const fail = (error) => report({ error: connectionFailure(error, attempt.isSent) });
+		request.on("socket", (socket) => {
+			if (socket.connecting) socket.once(this.#client === https ? "secureConnect" : "connect", markSent);
+			else markSent();
+		});
+		request.on("response", (response) => read(response.on("error", fail), report));
+		request.on("error", fail).end(body);
+		return attempt;
+	}
+	closeIdle() {
+		this.#closeIdleFor(0);
+	}
+	#closeIdleFor(idleMs) {
+		const now = Date.now();
+		for (const sockets of Object.values(this.#agent.freeSockets)) for (const socket of sockets ?? []) {
+			if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
+			socket.destroy();
+		}
+	}
+};
+function read(response, report) {
+	const { socket, statusCode = 0 } = response;
+	const finish = (body) => report(responseOutcome(statusCode, body, () => response.headers["retry-after"]));
+	const chunks = [];
+	let bytes = 0;
+	response.on("data", (chunk) => {
+		chunks.push(chunk);
+		bytes += chunk.length;
+		if (bytes <= 16777216) return;
+		finish("");
+		response.destroy();
+	});
+	response.on("end", () => {
+		usedAt.set(socket, Date.now());
+		finish(Buffer.concat(chunks, bytes).toString());
+	});
+}
+async function fetchNothing() {
+	try {
+		await fetch("data:,", { cache: "no-store" });
+	} catch (error) {
+		if (isSignal(error)) throw error;
+	}
+}
+// backend-node.js
+var Api = class extends BaseApi {
+	constructor(url, key, options) {
+		super(new NodeTransport(url, key), options);
+	}
+};
+async function signToken(secret, user, options) {
+	const key = tokenSecret(secret);
+	const signed = `${TOKEN_HEADER}.${Buffer.from(tokenClaims(user, options)).toString("base64url")}`;
+	return `${signed}.${createHmac("sha256", key).update(signed).digest("base64url")}`;
+}
+export { Api, WingbeatError, signToken };

@@ -1,0 +1,151 @@
+// @ts-nocheck: generated; the types are in the .d.ts files
+import { a as responseFailure, c as checkOptions, d as singleSecret, f as text, h as classOf, l as oneOrMany, m as wrongType, n as checkJsonObject, p as userId, r as utf8Length, s as checkObject, u as quote } from "./api.shared.js";
+// backend/transport.js
+const MAX_RESPONSE_BYTES = 16777216;
+function apiUrl(url) {
+	const expected = "the server's URL, such as http://127.0.0.1:4000";
+	if (!["String", "URL"].includes(classOf(url))) throw wrongType(expected, url);
+	const parsed = parseUrl(`${url}`);
+	if (!parsed || !["http:", "https:"].includes(parsed.protocol) || `${url}`.split("://").length > 2) throw new TypeError(`expected ${expected}, found text that is not one URL with http or https`);
+	if (parsed.username || parsed.password || parsed.search || parsed.hash) throw new TypeError(`expected ${expected}, found a URL with a user, a password, a query or a fragment`);
+	return new URL(`${parsed.origin}${parsed.pathname.replace(/\/+$/, "")}/api/`);
+}
+function authorization(apiKey) {
+	const key = singleSecret("an API key", apiKey);
+	if (!/^[!-~]+$/.test(key)) throw new TypeError(`expected an API key of visible ASCII characters, found ${key === "" ? "an empty string" : "a space or another character"}`);
+	return `Bearer ${key}`;
+}
+function responseOutcome(status, body, retryAfter) {
+	const json = parseObject(body);
+	if (status === 200 && json !== void 0) return { json };
+	return { error: responseFailure(status, json, retryAfter() ?? null) };
+}
+const isSignal = (error) => typeof error?.digest === "string" || error?.$$typeof !== void 0;
+function parseUrl(text) {
+	try {
+		return new URL(text);
+	} catch {
+		return;
+	}
+}
+function parseObject(text) {
+	try {
+		return text.trimStart().startsWith("{") ? JSON.parse(text) : void 0;
+	} catch {
+		return;
+	}
+}
+// backend/token.js
+const TOKEN_HEADER = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9";
+const MIN_SECRET_BYTES = 32;
+const MAX_USER_BYTES = 255;
+const MAX_INFO_BYTES = 4096;
+const MAX_GRANTS = 100;
+const MAX_EXPIRY_SECONDS = 1e11;
+const MAX_AHEAD_MS = 6e4;
+const OPTIONS = [
+	"lifetimeSeconds",
+	"topics",
+	"patterns",
+	"info",
+	"claims",
+	"issuedAt"
+];
+const PERMISSIONS = [
+	"join",
+	"presence",
+	"send"
+];
+const OWN_CLAIMS = [
+	"sub",
+	"iat",
+	"exp",
+	"topics",
+	"info"
+];
+function tokenSecret(given) {
+	const secret = typeof given !== "string" && classOf(given) === "Uint8Array" ? given : singleSecret("a secret", given);
+	if (secret.length >= MIN_SECRET_BYTES) return secret;
+	const bytes = typeof secret === "string" ? utf8Length(secret) : secret.length;
+	if (bytes >= MIN_SECRET_BYTES) return secret;
+	throw new RangeError(`expected a secret of at least ${MIN_SECRET_BYTES} bytes, found ${bytes}`);
+}
+function tokenClaims(user, options = {}) {
+	checkOptions(options, OPTIONS);
+	const { lifetimeSeconds = 600, issuedAt, topics, patterns, info, claims } = options;
+	const sub = wellFormed("a user's id", userId(user));
+	checkSize("a user's id", sub, MAX_USER_BYTES);
+	if (typeof lifetimeSeconds !== "number") throw wrongType("lifetimeSeconds as a number", lifetimeSeconds);
+	if (!(lifetimeSeconds > 0)) throw new RangeError(`expected lifetimeSeconds above 0, found ${lifetimeSeconds}`);
+	const iat = Math.floor(issuedAtMs(issuedAt) / 1e3);
+	const exp = iat + Math.ceil(lifetimeSeconds);
+	if (exp > MAX_EXPIRY_SECONDS) throw new RangeError(`expected lifetimeSeconds that end before the year 5138, found ${lifetimeSeconds}`);
+	let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
+	if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics, patterns)}`;
+	if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
+	const others = isGiven(claims) ? claimsJson(claims) : "{}";
+	return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
+}
+const isGiven = (value) => value !== void 0 && value !== null;
+function issuedAtMs(issuedAt) {
+	if (issuedAt === void 0) return Date.now();
+	if (classOf(issuedAt) !== "Date") throw wrongType("issuedAt as a Date", issuedAt);
+	const ms = issuedAt.getTime();
+	if (Number.isNaN(ms)) throw new TypeError("expected issuedAt as a valid Date, found an invalid Date");
+	if (ms < 0) throw new RangeError("expected issuedAt in 1970 or later, found an earlier Date");
+	if (ms > Date.now() + MAX_AHEAD_MS) throw new RangeError("expected issuedAt in the past, found a Date in the future");
+	return ms;
+}
+function claimsJson(claims) {
+	checkObject("claims", claims);
+	const repeated = OWN_CLAIMS.find((name) => name in claims);
+	if (repeated) throw new TypeError(`expected claims without ${OWN_CLAIMS.join(", ")}, found ${repeated}`);
+	return objectJson("claims", {
+		...claims,
+		toJSON: void 0
+	});
+}
+function objectJson(what, value) {
+	checkJsonObject(what, value, (why) => new RangeError(why));
+	return JSON.stringify(value);
+}
+function topicsJson(topics, patterns) {
+	const grants = new Map();
+	if (isGiven(topics)) addGrants(grants, "topics", topics, checkExactName);
+	if (isGiven(patterns)) addGrants(grants, "patterns", patterns, checkPattern);
+	if (grants.size > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${grants.size}`);
+	let json = "";
+	for (const [key, names] of grants) json += `,${JSON.stringify(key)}:${JSON.stringify(names)}`;
+	return `{${json.slice(1)}}`;
+}
+function addGrants(grants, what, given, check) {
+	checkObject(what, given);
+	for (const key of Object.keys(given)) {
+		check(wellFormed(`each key of ${what}`, key));
+		const names = oneOrMany(given[key], permission);
+		const earlier = grants.get(key);
+		grants.set(key, earlier ? [...new Set([...earlier, ...names])] : names);
+	}
+}
+function checkExactName(topic) {
+	if (topic.includes("*") || topic.includes("{sub}")) throw new RangeError(`expected exact names in topics, found ${quote(topic)}; pass a pattern in patterns instead`);
+}
+function checkPattern(pattern) {
+	if (pattern.slice(0, -1).includes("*")) throw new RangeError(`expected a star only at the end of a pattern, such as doc:*, found ${quote(pattern)}`);
+	if (/^\{sub\}$|[^:]\{sub\}|\{sub\}[^:]/.test(pattern)) throw new RangeError(`expected {sub} as a whole segment between colons, such as inbox:{sub}, found ${quote(pattern)}`);
+}
+function permission(value) {
+	const name = text("a permission", value);
+	if (PERMISSIONS.includes(name)) return name;
+	throw new RangeError(`expected the permission join, presence or send, found ${quote(name)}`);
+}
+function wellFormed(what, name) {
+	if (name === "") throw new RangeError(`expected ${what} with at least one character, found an empty string`);
+	if (/[\ud800-\udfff]/u.test(name)) throw new RangeError(`expected ${what} in Unicode, found half a surrogate pair`);
+	return name;
+}
+function checkSize(what, value, maxBytes) {
+	if (3 * value.length <= maxBytes || utf8Length(value) <= maxBytes) return value;
+	throw new RangeError(`expected ${what} of at most ${maxBytes} bytes, found ${utf8Length(value)}`);
+}
+export { apiUrl as a, responseOutcome as c, MAX_RESPONSE_BYTES as i, tokenClaims as n, authorization as o, tokenSecret as r, isSignal as s, TOKEN_HEADER as t };
