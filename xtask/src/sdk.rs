@@ -29,7 +29,8 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         .env("WINGBEAT_BINARY", &binary);
     pytest.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     let mut modules = workspace.command("node");
-    modules.args(["--test", "backend/pieces.test.js", "cache.test.js", "stream.test.js"]);
+    modules.args(["--test", "backend/pieces.test.js", "backend/sender.test.js", "backend/values.test.js"]);
+    modules.args(["cache.test.js", "stream.test.js"]);
     modules.current_dir(workspace.root.join("crates/channels/js/tests"));
     let mut table = node_test(workspace, "sdk");
     table.args(["javascript.test.js", "packages.test.js"]).env("WINGBEAT_BINARY", &binary);
