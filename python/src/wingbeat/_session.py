@@ -3,6 +3,7 @@
 import contextlib
 import queue
 import threading
+from collections import deque
 from concurrent.futures import Future
 from functools import partial
 from typing import Any, Protocol
@@ -69,20 +70,35 @@ class _Places:
     """Limits the calls that run at a time. Under gevent, a program can make thousands."""
 
     def __init__(self, count: int) -> None:
-        self._free = threading.Semaphore(count)
-        # Without this line, a thread that has just given its place back would overtake those that wait.
-        self._line = threading.Lock()
+        self._lock = threading.Lock()
+        self._free = count
+        # With a semaphore, a thread that has just given its place back would overtake those that wait.
+        self._waiting: deque[threading.Event] = deque()
 
     def take(self) -> bool:
         """Returns whether the call had to wait."""
-        has_waited = self._line.locked()
-        with self._line:
-            if self._free.acquire(blocking=False):
-                return has_waited
-            return self._free.acquire()
+        with self._lock:
+            if self._free:
+                self._free -= 1
+                return False
+            turn = threading.Event()
+            self._waiting.append(turn)
+        try:
+            return turn.wait()
+        except BaseException:
+            with self._lock:
+                if not turn.is_set():
+                    self._waiting.remove(turn)
+                    raise
+            self.give_back()
+            raise
 
     def give_back(self) -> None:
-        self._free.release()
+        with self._lock:
+            if self._waiting:
+                self._waiting.popleft().set()
+            else:
+                self._free += 1
 
 
 def _drive(call: Call[Any], transport: Transport) -> None:
