@@ -85,8 +85,14 @@ class Call(Generic[Result]):
 
     def handle_delay(self, seconds: float, now: float) -> None:
         """Makes up for time in which the event loop was blocked, because no attempt could proceed meanwhile."""
-        if seconds > _NOTICEABLE_DELAY_SECONDS and not self._was_delayed:
-            self._was_delayed = True
+        if seconds <= _NOTICEABLE_DELAY_SECONDS or self._was_delayed:
+            return
+        self._was_delayed = True
+        if self._running and not self._was_sent and not self._running[0].is_sent:
+            # The attempt may not even have started, such as while `gather` starts thousands of calls.
+            self._extend(now + self._deadline - self._began_at)
+            self._next_attempt_at = now + self._timeout / 2
+        else:
             self._extend(max(self._deadline + seconds, now + self._timeout * _SHARE_IN_AN_OUTAGE))
 
     def abandon(self) -> None:
