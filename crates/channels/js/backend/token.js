@@ -22,6 +22,9 @@ const MAX_AHEAD_MS = 60_000;
 const OPTIONS = ["lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
 const PERMISSIONS = ["join", "presence", "send"];
 
+/** Such a name is no pattern, and needs no escapes in JSON. */
+const PLAIN_NAME = /^[\w:./@-]+$/;
+
 /** The claims that arguments of their own set. */
 const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
 
@@ -64,7 +67,7 @@ export function tokenClaims(user, options = {}) {
   }
 
   let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
-  if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics, patterns)}`;
+  if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
   if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
   const others = isGiven(claims) ? claimsJson(claims) : "{}";
   return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
@@ -98,29 +101,51 @@ function objectJson(what, value) {
   return JSON.stringify(value);
 }
 
-/** The token has one claim for both, in which every key is a pattern. @param {unknown} topics @param {unknown} patterns */
+/**
+ * Returns the claim that holds both, and in which every key is a pattern. Writing it here costs less than checking
+ * the arguments and then passing them to `JSON.stringify`.
+ * @param {Grants} topics
+ * @param {Grants} patterns
+ */
 function topicsJson(topics, patterns) {
-  /** @type {Map<string, string[]>} */
-  const grants = new Map();
-  if (isGiven(topics)) addGrants(grants, "topics", topics, checkExactName);
-  if (isGiven(patterns)) addGrants(grants, "patterns", patterns, checkPattern);
-  if (grants.size > MAX_GRANTS) {
-    throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${grants.size}`);
-  }
+  checkObject("topics", topics);
+  checkObject("patterns", patterns);
+  const names = Object.keys(topics);
+  const patternKeys = Object.keys(patterns);
   let json = "";
-  for (const [key, names] of grants) json += `,${JSON.stringify(key)}:${JSON.stringify(names)}`;
-  return `{${json.slice(1)}}`;
+  let count = 0;
+  for (const name of names) {
+    const key = keyJson(name, checkExactName);
+    // A name that is also a key of `patterns` is written below.
+    if (patternKeys.length > 0 && Object.hasOwn(patterns, name)) continue;
+    json += `${count === 0 ? '"' : ',"'}${key}${permissionsJson(topics[name])}`;
+    count += 1;
+  }
+  for (const pattern of patternKeys) {
+    const lists = Object.hasOwn(topics, pattern) ? [topics[pattern], patterns[pattern]] : [patterns[pattern]];
+    const permissions = new Set(lists.flatMap((list) => oneOrMany(list, permission)));
+    json += `${count === 0 ? '"' : ',"'}${keyJson(pattern, checkPattern)}${permissionsJson(permissions)}`;
+    count += 1;
+  }
+  if (count > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${count}`);
+  return `{${json}}`;
 }
 
-/** @param {Map<string, string[]>} grants @param {string} what @param {any} given @param {(key: string) => void} check */
-function addGrants(grants, what, given, check) {
-  checkObject(what, given);
-  for (const key of Object.keys(given)) {
-    check(wellFormed(`each key of ${what}`, key));
-    const names = oneOrMany(given[key], permission);
-    const earlier = grants.get(key);
-    grants.set(key, earlier ? [...new Set([...earlier, ...names])] : names);
+/** Returns a key as JSON, without its quotes. @param {string} key @param {(key: string) => void} check */
+function keyJson(key, check) {
+  if (PLAIN_NAME.test(key)) return key;
+  check(wellFormed("each topic and pattern", key));
+  return JSON.stringify(key).slice(1, -1);
+}
+
+/** Returns what follows a key: its closing quote, and its permissions. @param {unknown} given */
+function permissionsJson(given) {
+  if (Array.isArray(given) && given.length === 1) {
+    if (given[0] === "join") return '":["join"]';
+    if (given[0] === "presence") return '":["presence"]';
+    if (given[0] === "send") return '":["send"]';
   }
+  return `":${JSON.stringify(oneOrMany(given, permission))}`;
 }
 
 /** @param {string} topic */

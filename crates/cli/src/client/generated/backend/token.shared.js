@@ -56,6 +56,7 @@ const PERMISSIONS = [
 	"presence",
 	"send"
 ];
+const PLAIN_NAME = /^[\w:./@-]+$/;
 const OWN_CLAIMS = [
 	"sub",
 	"iat",
@@ -81,7 +82,7 @@ function tokenClaims(user, options = {}) {
 	const exp = iat + Math.ceil(lifetimeSeconds);
 	if (exp > MAX_EXPIRY_SECONDS) throw new RangeError(`expected lifetimeSeconds that end before the year 5138, found ${lifetimeSeconds}`);
 	let json = `{"sub":${JSON.stringify(sub)},"iat":${iat},"exp":${exp}`;
-	if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics, patterns)}`;
+	if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
 	if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
 	const others = isGiven(claims) ? claimsJson(claims) : "{}";
 	return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
@@ -110,22 +111,39 @@ function objectJson(what, value) {
 	return JSON.stringify(value);
 }
 function topicsJson(topics, patterns) {
-	const grants = new Map();
-	if (isGiven(topics)) addGrants(grants, "topics", topics, checkExactName);
-	if (isGiven(patterns)) addGrants(grants, "patterns", patterns, checkPattern);
-	if (grants.size > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${grants.size}`);
+	checkObject("topics", topics);
+	checkObject("patterns", patterns);
+	const names = Object.keys(topics);
+	const patternKeys = Object.keys(patterns);
 	let json = "";
-	for (const [key, names] of grants) json += `,${JSON.stringify(key)}:${JSON.stringify(names)}`;
-	return `{${json.slice(1)}}`;
-}
-function addGrants(grants, what, given, check) {
-	checkObject(what, given);
-	for (const key of Object.keys(given)) {
-		check(wellFormed(`each key of ${what}`, key));
-		const names = oneOrMany(given[key], permission);
-		const earlier = grants.get(key);
-		grants.set(key, earlier ? [...new Set([...earlier, ...names])] : names);
+	let count = 0;
+	for (const name of names) {
+		const key = keyJson(name, checkExactName);
+		if (patternKeys.length > 0 && Object.hasOwn(patterns, name)) continue;
+		json += `${count === 0 ? "\"" : ",\""}${key}${permissionsJson(topics[name])}`;
+		count += 1;
 	}
+	for (const pattern of patternKeys) {
+		const lists = Object.hasOwn(topics, pattern) ? [topics[pattern], patterns[pattern]] : [patterns[pattern]];
+		const permissions = new Set(lists.flatMap((list) => oneOrMany(list, permission)));
+		json += `${count === 0 ? "\"" : ",\""}${keyJson(pattern, checkPattern)}${permissionsJson(permissions)}`;
+		count += 1;
+	}
+	if (count > MAX_GRANTS) throw new RangeError(`expected at most ${MAX_GRANTS} topics and patterns, found ${count}`);
+	return `{${json}}`;
+}
+function keyJson(key, check) {
+	if (PLAIN_NAME.test(key)) return key;
+	check(wellFormed("each topic and pattern", key));
+	return JSON.stringify(key).slice(1, -1);
+}
+function permissionsJson(given) {
+	if (Array.isArray(given) && given.length === 1) {
+		if (given[0] === "join") return "\":[\"join\"]";
+		if (given[0] === "presence") return "\":[\"presence\"]";
+		if (given[0] === "send") return "\":[\"send\"]";
+	}
+	return `":${JSON.stringify(oneOrMany(given, permission))}`;
 }
 function checkExactName(topic) {
 	if (topic.includes("*") || topic.includes("{sub}")) throw new RangeError(`expected exact names in topics, found ${quote(topic)}; pass a pattern in patterns instead`);
