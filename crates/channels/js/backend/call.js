@@ -17,6 +17,7 @@ const STALL_MS = 100;
 
 /**
  * @typedef {object} CallRules
+ * @property {import("./queue.js").Queue} queue where the call waits for its turn
  * @property {(failure: Failure) => boolean} repeats
  * @property {boolean} [isPatient] whether the call gets its full timeout even during an outage
  * @property {boolean} [isRemoval] whether it removes clients, some of which it may have reached even after a 503
@@ -139,7 +140,7 @@ export class Call {
     if (failure.status === undefined) transport.closeIdle?.();
     if (!this.#rules.repeats(failure)) throw failure;
     // The calls of a burst share the server's rate limit. While the others get through, this one waits for its turn.
-    if (failure.status === 429 && outage.succeededAt > this.#beganAt) {
+    if (failure.status === 429 && this.#rules.queue.isInBurst && outage.succeededAt > this.#beganAt) {
       this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
     }
     return failure;

@@ -9,6 +9,8 @@ const OVERDUE_MS = 1000;
 /** @typedef {{ admit(): void, next?: Waiter }} Waiter */
 
 export class Queue {
+  /** Whether all places have been taken since the queue was last idle. */
+  isInBurst = false;
   #places;
   #checkMs;
   /** @type {Set<Caller>} */
@@ -51,7 +53,11 @@ export class Queue {
   /** @param {Caller} call */
   leave(call) {
     const waiter = this.#first;
-    if (!this.#running.delete(call) || !waiter) return;
+    if (!this.#running.delete(call)) return;
+    if (!waiter) {
+      if (this.#running.size === 0) this.isInBurst = false;
+      return;
+    }
     this.#first = waiter.next;
     if (!this.#first) this.#last = undefined;
     waiter.admit();
@@ -60,6 +66,7 @@ export class Queue {
   /** @param {Caller} call */
   #begin(call) {
     this.#running.add(call);
+    if (this.#running.size === this.#places) this.isInBurst = true;
     call.begin();
   }
 

@@ -11,7 +11,8 @@ const MAX_ITEMS = 1000;
 const MAX_NAME_CHARACTERS = 1024;
 
 const RESERVED_TOPIC = /^(phx_|phoenix$)/;
-const RESERVED_EVENT = /^(phx_|chan_reply_|(disconnect|heartbeat|reauth|presence_(state|diff|count)|wingbeat_dropped)$)/;
+const RESERVED_EVENT =
+  /^(phx_|chan_reply_|(disconnect|heartbeat|reauth|presence_(state|diff|count)|wingbeat_dropped)$)/;
 
 /** A star within a name and a UUID in braces are ordinary text. */
 const PATTERN = /\*(:|$)|\{[0-9a-f-]*[^0-9a-f{}-][^{}]*\}/i;

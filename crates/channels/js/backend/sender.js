@@ -12,7 +12,6 @@ const MAX_REMOVALS = 128;
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
 /** @typedef {import("./failure.js").Failure} Failure */
-/** @typedef {{ queue: Queue, rules: import("./call.js").CallRules }} Lane */
 
 /** @param {Failure} failure */
 const isTransient = (failure) => failure.isTransient;
@@ -26,10 +25,10 @@ export class Sender {
   /** @param {import("./transport.js").Transport} transport @param {number} timeoutMs */
   constructor(transport, timeoutMs) {
     this.#link = { transport, timeoutMs, outage: new Outage(transport, timeoutMs) };
-    this.#ordinary = { queue: new Queue(MAX_CALLS, timeoutMs), rules: { repeats: isTransient } };
+    this.#ordinary = { queue: new Queue(MAX_CALLS, timeoutMs), repeats: isTransient };
     // A removal that fails leaves a user with access.
-    const rules = { repeats: isTransient, isPatient: true, isRemoval: true };
-    this.#removals = { queue: new Queue(MAX_REMOVALS, timeoutMs), rules };
+    const queue = new Queue(MAX_REMOVALS, timeoutMs);
+    this.#removals = { queue, repeats: isTransient, isPatient: true, isRemoval: true };
     this.#pieces = new Queue(MAX_CALLS, timeoutMs);
   }
 
@@ -72,7 +71,7 @@ export class Sender {
    * @param {{ maybeDone: boolean, wasSent: boolean }} stream learns what became of the attempts
    */
   async sendPiece(request, repeats, stream) {
-    const call = new Call(this.#link, { repeats, isPatient: true });
+    const call = new Call(this.#link, { queue: this.#pieces, repeats, isPatient: true });
     try {
       await this.#pieces.enter(call);
       await call.send(request);
@@ -85,21 +84,21 @@ export class Sender {
 
   /**
    * @template T
-   * @param {Lane} lane
+   * @param {import("./call.js").CallRules} rules
    * @param {ApiRequest} request the call's first one
    * @param {(call: Call) => Promise<T>} sendRequests
    */
-  async #run({ queue, rules }, request, sendRequests) {
+  async #run(rules, request, sendRequests) {
     const announcement = this.#link.transport.announce?.(request);
     if (announcement) await announcement;
     const call = new Call(this.#link, rules);
     try {
-      await queue.enter(call);
+      await rules.queue.enter(call);
       return await sendRequests(call);
     } catch (error) {
       throw publicError(error, call);
     } finally {
-      queue.leave(call);
+      rules.queue.leave(call);
     }
   }
 }

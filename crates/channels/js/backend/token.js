@@ -1,5 +1,5 @@
-// The contents of the JSON Web Tokens with which clients connect (RFC 7519, with HS256). Each entry of the package signs
-// them with its own cryptography. This file does no IO.
+// The contents of the JSON Web Tokens with which clients connect (RFC 7519, with HS256). Each entry of the package
+// signs them with its own cryptography. This file does no IO.
 
 import { checkObject, checkOptions, oneOrMany, quote, singleSecret, text, userId, wrongType } from "./arguments.js";
 import { checkJsonObject } from "./json_value.js";

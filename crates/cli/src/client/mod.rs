@@ -1,8 +1,8 @@
 //! `wingbeat client`: writes the npm package.
 //!
 //! Its main entry is the browser client, which every endpoint serves. `cargo xtask client-types` writes the other
-//! entries and the TypeScript declarations to the folder `generated`. All bundles and declarations are also converted to
-//! CommonJS.
+//! entries and the TypeScript declarations to the folder `generated`. All bundles and declarations are also converted
+//! to CommonJS.
 
 mod commonjs;
 mod update;

@@ -111,19 +111,19 @@ for (const isSent of [true, false]) {
   });
 }
 
-for (const othersSucceed of [true, false]) {
-  test(`the rate limit ${othersSucceed ? "fails no call while others succeed" : "fails a call by itself"}`, async (t) => {
+for (const [others, code] of [[0, "rate_limited"], [1, "rate_limited"], [32, undefined]]) {
+  test(`the rate limit ${code ? "fails" : "only delays"} a call while ${others} others succeed at once`, async (t) => {
     const { attempts, pass, broadcast } = setUp(t);
     const call = broadcast();
     await settle();
     const { request } = attempts[0];
     for (let round = 0; round < 40; round++) {
-      if (othersSucceed) broadcast();
+      Array.from({ length: others }, broadcast);
       await settle();
       for (const attempt of attempts.splice(0)) attempt.report(attempt.request === request ? LIMITED : OK);
       await pass(500);
     }
-    assert.equal(call.result?.code, othersSucceed ? undefined : "rate_limited");
+    assert.equal(call.result?.code, code);
   });
 }
 

@@ -256,7 +256,7 @@ var Call = class {
 		this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
 		if (failure.status === void 0) transport.closeIdle?.();
 		if (!this.#rules.repeats(failure)) throw failure;
-		if (failure.status === 429 && outage.succeededAt > this.#beganAt) this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
+		if (failure.status === 429 && this.#rules.queue.isInBurst && outage.succeededAt > this.#beganAt) this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
 		return failure;
 	}
 	#allowedMs() {
@@ -644,6 +644,7 @@ var Outage = class {
 // backend/queue.js
 const OVERDUE_MS = 1e3;
 var Queue = class {
+	isInBurst = false;
 	#places;
 	#checkMs;
 	#running = new Set();
@@ -670,13 +671,18 @@ var Queue = class {
 	}
 	leave(call) {
 		const waiter = this.#first;
-		if (!this.#running.delete(call) || !waiter) return;
+		if (!this.#running.delete(call)) return;
+		if (!waiter) {
+			if (this.#running.size === 0) this.isInBurst = false;
+			return;
+		}
 		this.#first = waiter.next;
 		if (!this.#first) this.#last = void 0;
 		waiter.admit();
 	}
 	#begin(call) {
 		this.#running.add(call);
+		if (this.#running.size === this.#places) this.isInBurst = true;
 		call.begin();
 	}
 	#freeOverdue() {
@@ -701,16 +707,14 @@ var Sender = class {
 		};
 		this.#ordinary = {
 			queue: new Queue(MAX_CALLS, timeoutMs),
-			rules: { repeats: isTransient }
+			repeats: isTransient
 		};
-		const rules = {
+		const queue = new Queue(MAX_REMOVALS, timeoutMs);
+		this.#removals = {
+			queue,
 			repeats: isTransient,
 			isPatient: true,
 			isRemoval: true
-		};
-		this.#removals = {
-			queue: new Queue(MAX_REMOVALS, timeoutMs),
-			rules
 		};
 		this.#pieces = new Queue(MAX_CALLS, timeoutMs);
 	}
@@ -743,6 +747,7 @@ var Sender = class {
 	}
 	async sendPiece(request, repeats, stream) {
 		const call = new Call(this.#link, {
+			queue: this.#pieces,
 			repeats,
 			isPatient: true
 		});
@@ -755,17 +760,17 @@ var Sender = class {
 			stream.wasSent ||= call.wasSent;
 		}
 	}
-	async #run({ queue, rules }, request, sendRequests) {
+	async #run(rules, request, sendRequests) {
 		const announcement = this.#link.transport.announce?.(request);
 		if (announcement) await announcement;
 		const call = new Call(this.#link, rules);
 		try {
-			await queue.enter(call);
+			await rules.queue.enter(call);
 			return await sendRequests(call);
 		} catch (error) {
 			throw publicError(error, call);
 		} finally {
-			queue.leave(call);
+			rules.queue.leave(call);
 		}
 	}
 };

@@ -2,6 +2,10 @@ import { Failure } from "./failure.js";
 /** The server forgets an idempotency key after two minutes, and a retry may itself have to wait for the broker. */
 export declare const MAX_TIMEOUT_MS = 60000;
 export type CallRules = {
+    /**
+     * where the call waits for its turn
+     */
+    queue: import("./queue.js").Queue;
     repeats: (failure: Failure) => boolean;
     /**
      * whether the call gets its full timeout even during an outage
@@ -19,6 +23,7 @@ export type Link = {
 };
 /**
  * @typedef {object} CallRules
+ * @property {import("./queue.js").Queue} queue where the call waits for its turn
  * @property {(failure: Failure) => boolean} repeats
  * @property {boolean} [isPatient] whether the call gets its full timeout even during an outage
  * @property {boolean} [isRemoval] whether it removes clients, some of which it may have reached even after a 503

@@ -10,6 +10,8 @@ export type Waiter = {
 /** @typedef {{ admit(): void, next?: Waiter }} Waiter */
 export declare class Queue {
     #private;
+    /** Whether all places have been taken since the queue was last idle. */
+    isInBurst: boolean;
     /** @param {number} places @param {number} checkMs how often a waiting call looks for overdue ones */
     constructor(places: number, checkMs: number);
     /**

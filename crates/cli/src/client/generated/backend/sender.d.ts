@@ -1,10 +1,5 @@
-import { Queue } from "./queue.js";
 export type ApiRequest = import("./transport.js").ApiRequest;
 export type Failure = import("./failure.js").Failure;
-export type Lane = {
-    queue: Queue;
-    rules: import("./call.js").CallRules;
-};
 export declare class Sender {
     #private;
     /** @param {import("./transport.js").Transport} transport @param {number} timeoutMs */
