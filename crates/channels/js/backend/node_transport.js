@@ -1,4 +1,4 @@
-// Sends requests with `node:http`, and decides which connections they may use again.
+// Sends requests with `node:http`.
 
 import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
@@ -6,43 +6,25 @@ import http from "node:http";
 import https from "node:https";
 
 import { connectionFailure } from "./failure.js";
+import { markUsed, poolOf } from "./node_pool.js";
 import { apiUrl, authorization, isSignal, MAX_RESPONSE_BYTES, responseOutcome } from "./transport.js";
-
-/** A NAT or a firewall may silently forget a connection that is idle for longer. */
-const MAX_IDLE_MS = 30_000;
-
-/**
- * One agent for each origin, so that a program that creates an `Api` for each call still reuses its connections. Idle
- * connections do not keep the process alive.
- * @type {Map<string, http.Agent>}
- */
-const agents = new Map();
-
-/**
- * When each connection last finished a response. The agent's timer is not enough, because it fires too late in a
- * process that was frozen. This is the wall clock, which also runs while a machine is suspended.
- * @type {WeakMap<object, number>}
- */
-const usedAt = new WeakMap();
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
 /** @typedef {(outcome: import("./transport.js").Outcome) => void} Report */
 
 export class NodeTransport {
   #client;
-  #agent;
+  #pool;
   #address;
-  #headers;
+  #authorization;
 
   /** @param {string | URL} url @param {string} key */
   constructor(url, key) {
-    const { protocol, origin, host, hostname, port, pathname } = apiUrl(url);
-    // Some web application firewalls reject a request without a user agent.
-    this.#headers = { host, authorization: authorization(key), "user-agent": "wingbeat" };
+    const { protocol, origin, hostname, port, pathname } = apiUrl(url);
+    this.#authorization = authorization(key);
     this.#address = { host: hostname.replace(/^\[|\]$/g, ""), port, path: pathname };
     this.#client = protocol === "https:" ? https : http;
-    this.#agent = agents.get(origin) ?? new this.#client.Agent({ keepAlive: true, timeout: MAX_IDLE_MS });
-    agents.set(origin, this.#agent);
+    this.#pool = poolOf(origin, this.#client.Agent);
   }
 
   newKey() {
@@ -61,18 +43,22 @@ export class NodeTransport {
 
   /** @param {ApiRequest} request @param {Report} report */
   start({ route, body, idempotencyKey }, report) {
-    this.#closeIdleFor(MAX_IDLE_MS);
-    /** @type {http.OutgoingHttpHeaders} */
-    const headers = { ...this.#headers };
+    const agent = this.#pool.freshAgent();
+    /** @type {http.OutgoingHttpHeaders} some web application firewalls reject a request without a user agent */
+    const headers = { authorization: this.#authorization, "user-agent": "wingbeat" };
     if (body !== undefined) headers["content-type"] = "application/json";
     if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
     const method = body === undefined ? "GET" : "POST";
     const { host, port, path } = this.#address;
-    const request = this.#client.request({ agent: this.#agent, host, port, path: path + route, method, headers });
+    const request = this.#client.request({ agent, host, port, path: path + route, method, headers });
 
     const attempt = {
       isSent: false,
-      abort: () => void request.destroy(),
+      abort() {
+        // Deno takes a reused connection that closes for a stale one, and would send the request again.
+        request.reusedSocket = false;
+        request.destroy();
+      },
       unref: () => void request.socket?.unref(),
     };
     const markSent = () => {
@@ -89,19 +75,7 @@ export class NodeTransport {
   }
 
   closeIdle() {
-    this.#closeIdleFor(0);
-  }
-
-  /** @param {number} idleMs */
-  #closeIdleFor(idleMs) {
-    const now = Date.now();
-    for (const sockets of Object.values(this.#agent.freeSockets)) {
-      // The oldest connection comes first.
-      for (const socket of sockets ?? []) {
-        if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
-        socket.destroy();
-      }
-    }
+    this.#pool.closeIdle(0);
   }
 }
 
@@ -121,7 +95,7 @@ function read(response, report) {
     response.destroy();
   });
   response.on("end", () => {
-    usedAt.set(socket, Date.now());
+    markUsed(socket);
     finish(Buffer.concat(chunks, bytes).toString());
   });
 }

@@ -5,33 +5,64 @@ import { i as connectionFailure, o as WingbeatError, t as BaseApi } from "./back
 import http from "node:http";
 import https from "node:https";
 import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
-// backend/node_transport.js
+// backend/node_pool.js
 const MAX_IDLE_MS = 3e4;
-const agents = new Map();
+const pools = new Map();
 const usedAt = new WeakMap();
+function poolOf(origin, Agent) {
+	const pool = pools.get(origin) ?? new Pool(Agent);
+	pools.set(origin, pool);
+	return pool;
+}
+function markUsed(socket) {
+	usedAt.set(socket, Date.now());
+}
+var Pool = class {
+	#agent;
+	#isSweeping = false;
+	constructor(Agent) {
+		this.#agent = new Agent({ keepAlive: true });
+	}
+	freshAgent() {
+		this.closeIdle(MAX_IDLE_MS);
+		if (!this.#isSweeping) this.#sweepLater();
+		return this.#agent;
+	}
+	closeIdle(idleMs) {
+		const now = Date.now();
+		for (const sockets of Object.values(this.#agent.freeSockets)) for (const socket of sockets ?? []) {
+			if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
+			socket.destroy();
+		}
+	}
+	#sweepLater() {
+		this.#isSweeping = true;
+		setTimeout(() => {
+			this.#isSweeping = false;
+			const { sockets, freeSockets } = this.#agent;
+			if (Object.keys({
+				...sockets,
+				...freeSockets
+			}).length > 0) this.freshAgent();
+		}, MAX_IDLE_MS).unref?.();
+	}
+};
+// backend/node_transport.js
 var NodeTransport = class {
 	#client;
-	#agent;
+	#pool;
 	#address;
-	#headers;
+	#authorization;
 	constructor(url, key) {
-		const { protocol, origin, host, hostname, port, pathname } = apiUrl(url);
-		this.#headers = {
-			host,
-			authorization: authorization(key),
-			"user-agent": "wingbeat"
-		};
+		const { protocol, origin, hostname, port, pathname } = apiUrl(url);
+		this.#authorization = authorization(key);
 		this.#address = {
 			host: hostname.replace(/^\[|\]$/g, ""),
 			port,
 			path: pathname
 		};
 		this.#client = protocol === "https:" ? https : http;
-		this.#agent = agents.get(origin) ?? new this.#client.Agent({
-			keepAlive: true,
-			timeout: MAX_IDLE_MS
-		});
-		agents.set(origin, this.#agent);
+		this.#pool = poolOf(origin, this.#client.Agent);
 	}
 	newKey() {
 		return randomUUID();
@@ -41,14 +72,17 @@ var NodeTransport = class {
 		return fetchNothing();
 	}
 	start({ route, body, idempotencyKey }, report) {
-		this.#closeIdleFor(MAX_IDLE_MS);
-		const headers = { ...this.#headers };
+		const agent = this.#pool.freshAgent();
+		const headers = {
+			authorization: this.#authorization,
+			"user-agent": "wingbeat"
+		};
 		if (body !== void 0) headers["content-type"] = "application/json";
 		if (idempotencyKey !== void 0) headers["idempotency-key"] = idempotencyKey;
 		const method = body === void 0 ? "GET" : "POST";
 		const { host, port, path } = this.#address;
 		const request = this.#client.request({
-			agent: this.#agent,
+			agent,
 			host,
 			port,
 			path: path + route,
@@ -57,7 +91,10 @@ var NodeTransport = class {
 		});
 		const attempt = {
 			isSent: false,
-			abort: () => void request.destroy(),
+			abort() {
+				request.reusedSocket = false;
+				request.destroy();
+			},
 			unref: () => void request.socket?.unref()
 		};
 		const markSent = () => {
@@ -73,14 +110,7 @@ var NodeTransport = class {
 		return attempt;
 	}
 	closeIdle() {
-		this.#closeIdleFor(0);
-	}
-	#closeIdleFor(idleMs) {
-		const now = Date.now();
-		for (const sockets of Object.values(this.#agent.freeSockets)) for (const socket of sockets ?? []) {
-			if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
-			socket.destroy();
-		}
+		this.#pool.closeIdle(0);
 	}
 };
 function read(response, report) {
@@ -96,7 +126,7 @@ function read(response, report) {
 		response.destroy();
 	});
 	response.on("end", () => {
-		usedAt.set(socket, Date.now());
+		markUsed(socket);
 		finish(Buffer.concat(chunks, bytes).toString());
 	});
 }
