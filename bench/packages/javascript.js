@@ -62,7 +62,7 @@ const LIBRARIES = { "Node.js": wingbeat, pusher, "fast-jwt": fastJwt };
 const calls = LIBRARIES[library]?.() ?? {};
 
 /** @param {import("./run.js").Turn} turn @returns {Promise<number | null>} */
-async function measure({ call, args, concurrency, milliseconds }) {
+async function measure({ call, args, concurrency, milliseconds, minCalls }) {
   const makeCall = calls[call];
   if (!makeCall) return null;
   const end = performance.now() + milliseconds;
@@ -71,7 +71,7 @@ async function measure({ call, args, concurrency, milliseconds }) {
     do {
       await makeCall(...args);
       count += 1;
-    } while (performance.now() < end);
+    } while (count < minCalls || performance.now() < end);
   };
   const before = process.cpuUsage();
   await Promise.all(Array.from({ length: concurrency }, keepCalling));

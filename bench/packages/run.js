@@ -14,15 +14,18 @@ import { startServer } from "./server.js";
 /** @typedef {import("./rows.js").Row} Row */
 /**
  * One line of a library's input. It replies with the microseconds of CPU time per call, or `null` if it lacks the call.
- * @typedef {{ call: string, args: unknown[], concurrency: number, milliseconds: number }} Turn
+ * Python ignores `minCalls`, because it needs no long warm-up.
+ * @typedef {{ call: string, args: unknown[], concurrency: number, milliseconds: number, minCalls: number }} Turn
  */
 
 const USAGE = "usage: cargo xtask bench packages [--package Node.js|Api|AsyncApi] [--call TEXT] [--rounds N]";
 
 const TURN_MS = 100;
 
-/** A JavaScript engine needs thousands of calls to optimize their code, so a row with a bound warms up for longer. */
-const WARM_UP_MS = { bounded: 1200, other: 200 };
+const WARM_UP_MS = 200;
+
+/** A JavaScript engine optimizes code only after thousands of calls, so a row with a bound warms up with this many. */
+const WARM_UP_CALLS = 3000;
 
 /** @param {string} path */
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -50,8 +53,8 @@ class Library {
   }
 
   /** @param {Row} row @param {number} milliseconds @returns {Promise<number | null>} */
-  async measure({ name, call, args, concurrency = 1 }, milliseconds) {
-    this.#child.stdin.write(`${JSON.stringify({ call, args, concurrency, milliseconds })}\n`);
+  async measure({ name, call, args, concurrency = 1 }, milliseconds, minCalls = 1) {
+    this.#child.stdin.write(`${JSON.stringify({ call, args, concurrency, milliseconds, minCalls })}\n`);
     const reply = await this.#replies.next();
     if (reply.done) throw new Error(`expected the time of "${name}" from ${this.name}, but its process has ended`);
     return JSON.parse(reply.value);
@@ -75,7 +78,7 @@ async function takeTurns(libraries, row, rounds) {
   /** @type {{ library: Library, times: number[] }[]} */
   const results = [];
   for (const library of libraries) {
-    const time = await library.measure(row, row.bounds ? WARM_UP_MS.bounded : WARM_UP_MS.other);
+    const time = await library.measure(row, WARM_UP_MS, row.bounds ? WARM_UP_CALLS : 1);
     if (time !== null) results.push({ library, times: [] });
   }
   for (let round = 0; round < rounds; round++) {
