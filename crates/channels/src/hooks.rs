@@ -344,6 +344,11 @@ pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
     (reply.status, reply.payload)
 }
 
+/// The size of the payload of `reply`, in bytes.
+pub fn payload_bytes(reply: &Reply) -> usize {
+    reply.payload.as_ref().map_or(0, |payload| payload.borrow().len())
+}
+
 /// Whether `reply` is the error reply that `Refusal::reason(reason)` gives.
 pub fn has_reason(reply: &Reply, reason: &str) -> bool {
     reply.status == "error"

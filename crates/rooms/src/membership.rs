@@ -10,9 +10,11 @@ use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, Payload
 use wingbeat_transport::timeout;
 
 use crate::access::CallFilter;
-use crate::cluster::remote::{CallForwarder, CallLine, CallOrder, RemoteMember};
+use crate::cluster::remote::{CallLine, CallOrder, RemoteMember};
 use crate::cluster::wire::SessionId;
+use crate::forwarder::{MemberLine, forward_to};
 use crate::instance::RoomKind;
+use crate::line::LocalLine;
 use crate::member::Member;
 use crate::refused::{ServerRefusal, warn_of_dropped_request};
 use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomAnswer, RoomRequest, WaitingCaller};
@@ -56,7 +58,7 @@ pub async fn enter<R: Room>(
         (Arc::new(Seat { stay, recipient }), snapshot)
     };
     cx.note_seat(Arc::<Seat>::downgrade(&seat), meta);
-    Ok((Membership { seat, forwarder: None, room: PhantomData }, snapshot))
+    Ok((Membership { seat, forwarder: None, line: None, room: PhantomData }, snapshot))
 }
 
 async fn enter_as_new_member<R: Room>(
@@ -168,8 +170,10 @@ async fn join(
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
     seat: Arc<Seat>,
-    /// Set if the room is on another node, and the channel sends its pushes ahead.
+    /// Set if the channel sends its pushes ahead.
     forwarder: Option<Arc<dyn PushForwarder>>,
+    /// Set if the room is on this node, and the channel sends its pushes ahead.
+    line: Option<Arc<LocalLine>>,
     room: PhantomData<fn() -> R>,
 }
 
@@ -228,8 +232,8 @@ impl<R: Room> Membership<R> {
     /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls), later calls still run after
     /// that limit has refused one.
     ///
-    /// A channel handles one push at a time. So if `handle_in` waits for a room on another node, each push of the client
-    /// takes a round trip between the nodes. [`RoomChannel`](crate::RoomChannel) and
+    /// A channel handles one push at a time. So if `handle_in` waits for this call, each push of the client takes its
+    /// own save, and a round trip if the room is on another node. [`RoomChannel`](crate::RoomChannel) and
     /// [`AuthorizedChannel`](crate::AuthorizedChannel) do not have this limit.
     ///
     /// Dropping the future drops the call, unless it has begun or was sent to another node. A dropped call also ends
@@ -242,6 +246,9 @@ impl<R: Room> Membership<R> {
         if recipient.has_ended() {
             return ServerRefusal::Unavailable.into();
         }
+        if let Some(line) = &self.line {
+            return line.call::<R>(call).await;
+        }
         match &stay.room {
             RoomLocation::Here(slot) => {
                 let (sender, mut answer) = oneshot::channel();
@@ -249,7 +256,7 @@ impl<R: Room> Membership<R> {
                 let request = RoomRequest::Call(CallOrigin::Member(stay.id), call, WaitingCaller::Here(sender));
                 let offered = slot.offer_from(Some(recipient), request, Runner::start_here);
                 let answer = match answered_here(offered, &mut answer) {
-                    None => Box::pin(wait_here(slot, offered, answer, recipient)).await,
+                    None => Box::pin(wait_here(slot, offered, &mut answer, recipient)).await,
                     answer => answer,
                 };
                 settle(answer, &slot.kind, recipient)
@@ -261,13 +268,23 @@ impl<R: Room> Membership<R> {
         }
     }
 
-    /// If the room is on another node, sends the pushes that wait for the channel of `cx` ahead, unless `filter`
-    /// refuses them. The channel's `handle_in` must do nothing but ask the returned filter, and [call](Self::call).
+    /// If the room is on another node or its replies wait for saves, sends the pushes that wait for the channel of `cx`
+    /// ahead, unless `filter` rejects them. The channel's `handle_in` must do nothing but ask the returned filter, and
+    /// [call](Self::call).
     pub(crate) fn forward_pushes(&mut self, cx: &Context<impl Channel>, filter: CallFilter<R>) -> CallFilter<R> {
-        let RoomLocation::Elsewhere(remote) = &self.seat.stay.room else { return filter };
-        let forwarder = Arc::new(CallForwarder::<R>::new(remote.clone(), filter));
-        hooks::add_forwarder(cx, Arc::downgrade(self.forwarder.insert(forwarder.clone())));
-        Box::new(move |call| forwarder.allows(call))
+        let Seat { stay, recipient } = &*self.seat;
+        let line = match &stay.room {
+            RoomLocation::Here(slot) if slot.kind.saves_before_reply => {
+                let line = Arc::new(LocalLine::new(slot.clone(), stay.id, recipient.clone(), cx));
+                self.line = Some(line.clone());
+                MemberLine::Here(line)
+            }
+            RoomLocation::Here(_) => return filter,
+            RoomLocation::Elsewhere(remote) => MemberLine::Elsewhere(remote.clone()),
+        };
+        let (forwarder, filter) = forward_to::<R>(line, filter, cx);
+        self.forwarder = Some(forwarder);
+        filter
     }
 }
 
@@ -293,16 +310,16 @@ pub(crate) fn not_serializable(error: &PayloadError) -> ! {
 }
 
 /// Returns the answer if the request was handled on this thread at once, without waiting in the room's queue.
-fn answered_here(offered: OfferResult, answer: &mut oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
+pub(crate) fn answered_here(offered: OfferResult, answer: &mut oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
     if matches!(offered, OfferResult::Queued(_)) { None } else { answer.try_recv().ok() }
 }
 
 /// Waits for the answer to a call on this node. If the call is still queued at its timeout, this withdraws it and
 /// returns `RoomAnswer::Miss`.
-async fn wait_here(
+pub(crate) async fn wait_here(
     slot: &RoomSlot,
     offered: OfferResult,
-    answer: oneshot::Receiver<RoomAnswer>,
+    answer: &mut oneshot::Receiver<RoomAnswer>,
     member: &Recipient,
 ) -> Option<RoomAnswer> {
     let mut pending = WithdrawGuard::new(slot, offered);

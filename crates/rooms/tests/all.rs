@@ -12,6 +12,7 @@ mod joins;
 mod kicks;
 mod life;
 mod load;
+mod renewal;
 mod saves;
 mod sending;
 mod tasks;

@@ -66,8 +66,7 @@ impl<C: Channel> Context<C> {
             match step {
                 JoinStep::Push(message) => self.send(message),
                 JoinStep::Broadcast { event, payload, except } => {
-                    // The result can be ignored, because `broadcast_except` logs a failed broadcast itself.
-                    let _ = self.broadcast_except(except, &event, payload);
+                    self.finish_broadcast(&event, self.broadcast_except(except, &event, payload));
                 }
                 JoinStep::Track { key, meta } => {
                     // `join` has checked the presence limits, but other clients may have filled the topic or the key

@@ -407,7 +407,8 @@ impl<C: Channel> Context<C> {
     }
 
     /// Sends `event` to all subscribers of this topic on all nodes, including this client. If the broadcast does not
-    /// reach all of them, the endpoint logs a warning, at most one a second.
+    /// reach all of them, the endpoint logs a warning, at most one a second. If a
+    /// [history](crate::Endpoint::with_history) should have kept it, the topic's clients also get a gap.
     ///
     /// In `join`, the broadcast follows the reply, and is dropped if the join is refused.
     ///
@@ -424,11 +425,11 @@ impl<C: Channel> Context<C> {
     /// panic ends the channel.
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
-        panic_if_reserved(self.try_broadcast(event, object_or_panic(payload)));
+        self.finish_broadcast(event, self.try_broadcast(event, object_or_panic(payload)));
     }
 
     /// As [`broadcast`](Self::broadcast), but returns an error instead of panicking. If the broadcast does not reach
-    /// all subscribers, this logs the same warning, and also returns an error.
+    /// all subscribers, this logs the same warning, and returns an error instead of sending a gap.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -474,7 +475,7 @@ impl<C: Channel> Context<C> {
     /// ```
     #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
-        panic_if_reserved(self.try_broadcast_from(event, object_or_panic(payload)));
+        self.finish_broadcast(event, self.try_broadcast_from(event, object_or_panic(payload)));
     }
 
     /// As [`try_broadcast`](Self::try_broadcast), but not to this client.
@@ -483,6 +484,16 @@ impl<C: Channel> Context<C> {
     /// As [`try_broadcast`](Self::try_broadcast).
     pub fn try_broadcast_from(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.broadcast_except(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
+    }
+
+    /// Handles the result of a broadcast whose sender gets no error. The error has already been logged.
+    #[track_caller]
+    pub(super) fn finish_broadcast(&self, event: &str, sent: Result<(), BroadcastError>) {
+        match sent {
+            Ok(()) => {}
+            Err(error @ BroadcastError::Reserved(_)) => panic!("{error}"),
+            Err(_) => self.endpoint().pubsub().report_lost(&self.topic, event),
+        }
     }
 
     /// Broadcasts to the topic's subscribers other than `except`. Refuses the event `disconnect`, which closes the
@@ -607,14 +618,6 @@ impl<C: Channel> Context<C> {
 
     pub(crate) fn author(&self) -> Option<Author> {
         self.rare.as_ref()?.author
-    }
-}
-
-/// Panics if a broadcast failed because its event is reserved. Other errors have already been logged.
-#[track_caller]
-fn panic_if_reserved(sent: Result<(), BroadcastError>) {
-    if let Err(error @ BroadcastError::Reserved(_)) = sent {
-        panic!("{error}");
     }
 }
 

@@ -1,5 +1,5 @@
-//! Offers the pushes in a mailbox to their channel's [`PushForwarder`]. The channel of a room on another node has one.
-//! It sends each push ahead to that node, so that the push need not wait for the round trip of the one before.
+//! Offers the pushes in a mailbox to their channel's [`PushForwarder`]. The channel of a room may have one.
+//! It sends each push ahead, so that the push need not wait for the save or the round trip of the one before.
 //!
 //! A forwarded push stays in the mailbox until it is due, and only its outcome is on the way. So it counts towards the
 //! same limits as any other push, its reply keeps its order, and a leave waits behind it.
