@@ -41,7 +41,8 @@ class Server:
         command = [binary, "serve", "--listen", self.address, *self.flags]
         # The server refuses variables of its prefix that are not settings, such as WINGBEAT_BINARY.
         env = {name: value for name, value in os.environ.items() if not name.startswith("WINGBEAT_")}
-        env |= {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key, **self.variables}
+        env |= {"WINGBEAT_JWT_SECRET": self.secret, "WINGBEAT_API_KEY": self.key, "WINGBEAT_STATE": "off"}
+        env |= self.variables
         self.process = subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True)
         is_listening = any(line.startswith("listening on ") for line in self.process.stdout)
         assert is_listening, f"the server ended before it listened: {command}"
