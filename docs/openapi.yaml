@@ -99,7 +99,7 @@ paths:
     post:
       operationId: revoke
       summary: Refuses the earlier tokens of users, and closes their connections or removes them from topics
-      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. A call without `topic` and `topics` logs the users out. It takes at most 1,000 pairs of id and topic, and each counts towards the rate limit. The response takes up to a second, for any number of them. With a broker, the call must fit into one of its messages, so split a list that gets 413.
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. A call without `topic` and `topics` logs the users out. It takes at most 1,000 pairs of id and topic, and each counts towards the rate limit. The response takes up to a second, for any number of them. With a broker, the call must fit into one of its messages, so split a list that gets 413. A server without a broker responds once its state file has the revocation. If it may not write that file, the 200 has the fields `stored` (false) and `message`; if the write fails, the status is 503. In both cases the revocation is in effect, but a restart would undo it.
       requestBody:
         required: true
         content:
