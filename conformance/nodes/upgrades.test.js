@@ -1,6 +1,7 @@
 // Tests that the standalone server takes over what the last release has stored, and works beside it.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 
@@ -16,9 +17,9 @@ const NAMES = ["nats", "redis", "postgres"];
 const note = (n) => ({ topic: "inbox:ann", event: "note", payload: { n } });
 
 /** Starts a broker, and returns the functions that start a node of each release. */
-async function prepare(t, name, variables = {}) {
+async function prepare(t, name, variables = {}, path = "") {
   const broker = await Broker.start(t, name);
-  const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}`;
+  const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}${path}`;
   return { startOld: () => serve(t, flags, variables, earlier), startNew: () => serve(t, flags, variables) };
 }
 
@@ -51,6 +52,21 @@ async function expectKept(node, tokens, at) {
 }
 
 if (!folder) test("an earlier standalone server is replaced", { skip: "needs `wingbeat` in WINGBEAT_EARLIER_RELEASE" });
+
+// The deliberate breaks of a deploy. Each test is named after its upgrade step, and follows it.
+for (const { skip } of folder ? brokersFor(["redis"], ["redis"]) : []) {
+  const step = "If your Redis URL has a database number other than 0";
+  test(`${step}, all nodes stop first, and the new ones find the stored data`, { ...limit, skip }, async (t) => {
+    assert.ok(readFileSync(new URL("../../CHANGELOG.md", import.meta.url), "utf8").includes(step));
+    const { startOld, startNew } = await prepare(t, "redis", {}, "/3");
+    const old = await startOld();
+    const { at } = await visit(old, {});
+    const token = await revoke(old, "early");
+    for (const n of [1, 2]) await api(old, "broadcast", note(n));
+    await old.stop("SIGTERM");
+    await expectKept(await startNew(), [token], at);
+  });
+}
 
 for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
   const release = `${basename(folder).slice(0, 8)} on ${name}`;

@@ -27,7 +27,21 @@ struct Break {
 }
 
 /// The deliberate breaks of programs since the last release. `conformance/nodes/upgrades.test.js` lists those of nodes.
-const BREAKS: &[Break] = &[];
+const BREAKS: &[Break] = &[
+    Break { step: "If you revoke tokens that last longer", edits: &[] },
+    Break { step: "If you revoke tokens that have no `iat`", edits: &[] },
+    Break { step: "If you open the inspector without a token", edits: &[] },
+    Break { step: "If you use the demo chat together with `--supabase`", edits: &[] },
+    Break { step: "If your socket has `expires_at` and `id` but no `reauth`", edits: &[] },
+    Break { step: "If a room implements `save`", edits: &[] },
+    Break { step: "If a room sets `with_save_before_reply(true)`", edits: &[] },
+    Break { step: "If you pass patterns in a token's `topics`", edits: &[] },
+    Break { step: "If your Python code imports `jwt`", edits: &[] },
+    Break { step: "If you pass `datetime.utcnow()`", edits: &[] },
+    Break { step: "If your Python bot relies on `HTTPS_PROXY`", edits: &[] },
+    Break { step: "If your JavaScript tests stub `fetch`", edits: &[] },
+    Break { step: "If a JavaScript payload contains an `Error`", edits: &[] },
+];
 
 /// Compiles the release's examples and pages. Each example and each page counts as one test. Warnings are allowed.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
