@@ -32,8 +32,9 @@ pub(crate) enum CallbackEnd {
     /// client must not get.
     Joined(Box<dyn Actor>, Option<Payload>, &'static [&'static str]),
     Refused(Refusal),
-    /// The channel has not passed `join` again with a renewed socket, and has terminated.
-    NotRenewed,
+    /// The channel has not passed `join` again with a renewed socket, and has terminated. Holds its context, whose
+    /// presences must end only after the client has left the topic.
+    NotRenewed(Box<dyn Send>),
     JoinCrashed,
     JoinTimedOut,
     Handled(Box<dyn Actor>, Outcome),
@@ -49,7 +50,7 @@ impl CallbackEnd {
             Self::Joined(actor, ..) | Self::Handled(actor, _) | Self::Crashed(actor) => Some(actor),
             Self::Subscribed { .. }
             | Self::Refused(_)
-            | Self::NotRenewed
+            | Self::NotRenewed(_)
             | Self::JoinCrashed
             | Self::JoinTimedOut
             | Self::Terminated => None,

@@ -289,7 +289,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             let Self { channel, mut cx } = *self;
             match repeat_join(channel, &mut cx, old_expiry).await {
                 Some(channel) => CallbackEnd::Handled(Box::new(Self { channel, cx }), Outcome::NoReply),
-                None => CallbackEnd::NotRenewed,
+                None => CallbackEnd::NotRenewed(Box::new(cx)),
             }
         }))
     }

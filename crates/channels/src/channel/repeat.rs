@@ -77,8 +77,6 @@ pub(super) async fn repeat_join<C: Channel>(
             let _ = cx.broadcast_except(except, &event, payload);
         }
     }
-    // Dropping the presences would publish their diff at once, while the rejected client is still in the topic.
-    cx.untrack_all();
     None
 }
 

@@ -16,7 +16,7 @@ use wingbeat_transport as transport;
 use super::mailbox::{Mailbox, Notification};
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Busy, SlotStage, TaskActivity};
-use crate::callback::poll_once;
+use crate::callback::{discard, poll_once};
 use crate::channel::{
     Activation, Actor, CallbackEnd, CallbackTask, FiredAlarm, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport,
     TimeLimit,
@@ -222,8 +222,9 @@ impl OpenSocket<'_> {
         let (actor, outcome) = match done {
             CallbackEnd::Handled(actor, outcome) => (actor, outcome),
             CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
-            CallbackEnd::NotRenewed => {
+            CallbackEnd::NotRenewed(context) => {
                 self.unsubscribe(index, &join, &Reason::Expired, cx);
+                discard(context);
                 self.block_replies_if_dismissed(join.instance, &Reason::Expired, cx);
                 return self.remove_with_error(index, &join.join_ref, Reason::Expired.error(), cx);
             }
