@@ -53,10 +53,14 @@ pub(super) async fn repeat_join<C: Channel>(
     if let Some(handles) = replaced_handles {
         handles.advance(JoinStage::Replaced);
     }
-    cx.end_repetition();
+    cx.request = CurrentMessage::None;
+    cx.set_joined(true);
 
     match joined {
-        Some(Some(Ok(channel))) => return Some(channel),
+        Some(Some(Ok(channel))) => {
+            cx.end_repetition();
+            return Some(channel);
+        }
         Some(Some(Err(refusal))) => cx.log_rejection(&refusal),
         Some(None) => {
             cx.client.tally().exceptions.increment();
@@ -173,8 +177,6 @@ impl<C: Channel> Context<C> {
 
     /// Ends the effects of the earlier `join` that the repeated one has not taken over.
     fn end_repetition(&mut self) {
-        self.request = CurrentMessage::None;
-        self.set_joined(true);
         let record = self.record();
         record.end_callback();
         let Some(mut earlier) = record.earlier.take() else { return };
