@@ -95,7 +95,7 @@ pub(super) enum Event {
     SenderWaits,
     Space,
     /// So many seconds pass.
-    Wait(u32),
+    Wait(u64),
 }
 
 /// What the peer's system does with output.
