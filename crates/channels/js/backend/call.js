@@ -39,26 +39,34 @@ export class Call {
   deadline = 0;
   #link;
   #rules;
-  /** The deadline if the wait in the queue counts, as it does during an outage. */
-  #outageDeadline;
+  #createdAt = performance.now();
+  /** How long the call may wait in the queue of an unresponsive server. */
+  #maxWaitMs;
   #beganAt = 0;
+  /** Whether an outage limits the call to a share of its timeout. */
   #isCutShort = false;
+  /** Whether the call has got back time in which the process was blocked. */
+  #wasStalled = false;
 
   /** @param {Link} link @param {CallRules} rules */
   constructor(link, rules) {
     this.#link = link;
     this.#rules = rules;
-    this.#outageDeadline = performance.now() + this.#allowedMs();
+    this.#maxWaitMs = this.#allowedMs();
   }
 
-  /** Starts the timeout, because the call's turn has come. */
-  begin() {
+  /** Waits for a place, and starts the timeout. */
+  async waitForTurn() {
+    // This waits even if a place is free, so the time in which the application starts other calls does not count.
+    await this.#rules.queue.enter(this);
     const allowedMs = this.#allowedMs();
     this.#beganAt = performance.now();
     this.#isCutShort = allowedMs < this.#link.timeoutMs;
     this.deadline = this.#beganAt + allowedMs;
-    const hasExpired = this.#link.outage.isOn && this.#outageDeadline <= this.#beganAt;
-    if (this.#isCutShort || hasExpired) this.deadline = Math.min(this.deadline, this.#outageDeadline);
+    // The wait counts only if another call has timed out meanwhile, so that a burst to a healthy server loses nothing.
+    if (this.#link.outage.timedOutAt <= this.#createdAt) return;
+    const expiresAt = this.#createdAt + this.#maxWaitMs;
+    if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
   }
 
   /**
@@ -90,40 +98,49 @@ export class Call {
     let retryAt = now + timeoutMs / 2;
     attempts.start();
     for (;;) {
-      // An attempt in the last millisecond could not succeed.
-      const isLastWait = retryAt >= this.deadline - 1;
-      const wakeAt = isLastWait ? this.deadline : retryAt;
+      const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
       const outcome = await attempts.next(wakeAt - now);
+      // The timer counts even if a test has frozen the clock.
+      now = Math.max(performance.now(), outcome ? now : wakeAt);
+      if (outcome) outage.handleOutcome(outcome);
+      if (outcome && "json" in outcome) return outcome.json;
+      if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
+
       if (outcome) {
-        outage.handleOutcome(outcome);
-        if ("json" in outcome) return outcome.json;
         const failure = this.#handleError(outcome.error, isWrite);
-        now = Math.max(performance.now(), now);
         retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
         longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
-        if (retryAt < this.deadline - 1 || attempts.isPending) continue;
+        if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
         const isTimeout = !failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs;
         if (isTimeout) outage.handleTimeout();
         throw failure;
-      }
-
-      // The timer counts even if a test has frozen the clock.
-      now = Math.max(performance.now(), wakeAt);
-      if (now < this.deadline) {
+      } else if (now < this.deadline) {
+        if (now < retryAt) continue;
         // A silent connection makes the idle ones suspect, too.
         if (attempts.isPending) transport.closeIdle?.();
         attempts.start();
-        retryAt = now + timeoutMs / 2;
-      } else if (now - wakeAt > STALL_MS && attempts.isPending && retryAt !== Number.POSITIVE_INFINITY) {
-        // The process could neither send nor read meanwhile, so the attempts get that time back, once.
-        this.deadline = now + Math.min(now - wakeAt, this.#allowedMs() / 2);
-        retryAt = Number.POSITIVE_INFINITY;
+      } else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
+        // The process could neither send nor read meanwhile, so the attempts get that time back.
+        this.#wasStalled = true;
+        this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
       } else {
         transport.closeIdle?.();
         outage.handleTimeout();
         throw timeoutFailure();
       }
+      retryAt = now + timeoutMs / 2;
     }
+  }
+
+  /** An attempt in the last millisecond could not succeed. @param {number} time */
+  #mayRetryAt(time) {
+    return time < Math.min(this.deadline, this.#beganAt + MAX_TIMEOUT_MS) - 1;
+  }
+
+  /** Wingbeat has responded, so the outage no longer limits this call. */
+  #restoreTimeout() {
+    this.#isCutShort = false;
+    this.deadline = Math.max(this.deadline, this.#beganAt + this.#link.timeoutMs);
   }
 
   /**

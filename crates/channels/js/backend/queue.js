@@ -5,42 +5,42 @@
 
 const OVERDUE_MS = 1000;
 
-/** @typedef {{ begin(): void, deadline: number }} Caller `begin` sets the deadline, by `performance.now()` */
+/** @typedef {{ deadline: number }} Caller the deadline is by `performance.now()`, and 0 until the call has begun */
 /** @typedef {{ admit(): void, next?: Waiter }} Waiter */
 
 export class Queue {
   /** Whether all places have been taken since the queue was last idle. */
   isInBurst = false;
   #places;
-  #checkMs;
-  /** @type {Set<Caller>} */
-  #running = new Set();
+  #timeoutMs;
+  /** @type {Map<Caller, number>} when each call got its place */
+  #running = new Map();
   /** @type {Waiter | undefined} */
   #first;
   /** @type {Waiter | undefined} */
   #last;
 
-  /** @param {number} places @param {number} checkMs how often a waiting call looks for overdue ones */
-  constructor(places, checkMs) {
+  /** @param {number} places @param {number} timeoutMs */
+  constructor(places, timeoutMs) {
     this.#places = places;
-    this.#checkMs = checkMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
-   * Begins the call at once, or returns a promise of its turn.
+   * Gives the call a place at once, or returns a promise of its turn.
    * @param {Caller} call
    * @returns {Promise<void> | undefined}
    */
   enter(call) {
     if (this.#running.size >= this.#places) this.#freeOverdue();
-    if (this.#running.size < this.#places) return void this.#begin(call);
+    if (this.#running.size < this.#places) return void this.#admit(call);
     return new Promise((resolve) => {
-      const timer = setInterval(() => this.#freeOverdue(), this.#checkMs);
+      const timer = setInterval(() => this.#freeOverdue(), this.#timeoutMs);
       /** @type {Waiter} */
       const waiter = {
         admit: () => {
           clearInterval(timer);
-          this.#begin(call);
+          this.#admit(call);
           resolve();
         },
       };
@@ -64,14 +64,17 @@ export class Queue {
   }
 
   /** @param {Caller} call */
-  #begin(call) {
-    this.#running.add(call);
+  #admit(call) {
+    this.#running.set(call, performance.now());
     if (this.#running.size === this.#places) this.isInBurst = true;
-    call.begin();
   }
 
   #freeOverdue() {
     const limit = performance.now() - OVERDUE_MS;
-    for (const call of [...this.#running]) if (call.deadline < limit) this.leave(call);
+    for (const [call, admittedAt] of this.#running) {
+      // The others got their places later.
+      if (admittedAt + this.#timeoutMs >= limit) return;
+      if (call.deadline < limit) this.leave(call);
+    }
   }
 }

@@ -73,7 +73,7 @@ export class Sender {
   async sendPiece(request, repeats, stream) {
     const call = new Call(this.#link, { queue: this.#pieces, repeats, isPatient: true });
     try {
-      await this.#pieces.enter(call);
+      await call.waitForTurn();
       await call.send(request);
     } finally {
       this.#pieces.leave(call);
@@ -93,7 +93,7 @@ export class Sender {
     if (announcement) await announcement;
     const call = new Call(this.#link, rules);
     try {
-      await rules.queue.enter(call);
+      await call.waitForTurn();
       return await sendRequests(call);
     } catch (error) {
       throw publicError(error, call);

@@ -43,7 +43,11 @@ function setUp(t) {
     api.broadcast("inbox:7", "news").then(() => "ok", (error) => error).then((result) => Object.assign(call, { result }));
     return call;
   }
-  return { attempts, transport, jump, pass, broadcast };
+  /** Lets time pass within one turn of the event loop. */
+  function block(ms) {
+    now += ms;
+  }
+  return { api, attempts, transport, block, jump, pass, broadcast };
 }
 
 test("a late response to the first attempt counts, and ends the retry", async (t) => {
@@ -91,6 +95,71 @@ test("time in which the process was blocked fails no call", async (t) => {
   assert.equal(call.result, "ok");
 });
 
+for (const isAfterOutage of [false, true]) {
+  for (const blockedMs of [0, 600, 5500, 20_000]) {
+    test(`a burst that takes ${blockedMs} ms to start loses nothing${isAfterOutage ? " after an outage" : ""}`, async (t) => {
+      const { api, attempts, block, pass, broadcast } = setUp(t);
+      if (isAfterOutage) broadcast();
+      await pass(5000);
+      attempts.length = 0;
+      const calls = Array.from({ length: 200 }, (_, user) => (user % 4 ? api.revoke(user) : api.broadcast("a", "b")));
+      const all = Promise.all(calls);
+      block(blockedMs);
+      await settle();
+      assert.equal(attempts.length, 32 + 128);
+      while (attempts.length > 0) {
+        for (const attempt of attempts.splice(0)) attempt.report(OK);
+        await settle();
+      }
+      await all;
+    });
+  }
+}
+
+test("during an outage, queued calls wait only a tenth of the timeout", async (t) => {
+  const { pass, broadcast } = setUp(t);
+  broadcast();
+  await pass(5000);
+  const calls = Array.from({ length: 100 }, broadcast);
+  await pass(500);
+  assert.deepEqual(new Set(calls.map(({ result }) => result?.code)), new Set(["timeout"]));
+});
+
+test("a call gets its full timeout back when the server responds to another", async (t) => {
+  const { attempts, pass, broadcast } = setUp(t);
+  broadcast();
+  await pass(5000);
+  attempts.length = 0;
+  const [, slow] = [broadcast(), broadcast()];
+  await settle();
+  attempts[0].report(OK);
+  await pass(2000);
+  assert.equal(attempts.length, 2);
+  attempts[1].report(OK);
+  await settle();
+  assert.equal(slow.result, "ok");
+});
+
+test("a timeout from a minute ago shortens no call", async (t) => {
+  const { jump, pass, broadcast } = setUp(t);
+  broadcast();
+  await pass(5000);
+  await jump(60_000);
+  const call = broadcast();
+  await pass(4000);
+  assert.equal(call.result, undefined);
+});
+
+test("a process that wakes after the server has forgotten the idempotency key does not retry", async (t) => {
+  const { attempts, jump, pass, broadcast } = setUp(t);
+  const call = broadcast();
+  await jump(600_000);
+  attempts[0].report(responseOutcome(502, "", () => null));
+  await pass(1000);
+  assert.equal(attempts.length, 1);
+  assert.equal(call.result.maybeDone, true);
+});
+
 for (const isSent of [true, false]) {
   test(`a slow server ends an outage if the call that was cut short was ${isSent ? "sent" : "not sent"}`, async (t) => {
     const { attempts, transport, pass, broadcast } = setUp(t);
@@ -130,9 +199,10 @@ for (const [others, code] of [[0, "rate_limited"], [1, "rate_limited"], [32, und
 test("a call that an edge runtime has canceled does not keep its place", async (t) => {
   const { jump } = setUp(t);
   const queue = new Queue(1, 5000);
-  queue.enter({ begin() {}, deadline: 1000 });
+  queue.enter({ deadline: 0 });
   const begin = t.mock.fn();
-  queue.enter({ begin, deadline: Number.POSITIVE_INFINITY });
+  queue.enter({ deadline: 0 }).then(begin);
+  await jump(5000);
   assert.equal(begin.mock.callCount(), 0);
   await jump(5000);
   assert.equal(begin.mock.callCount(), 1);
