@@ -115,7 +115,7 @@ def test_a_rate_limit_is_no_outage(health, result, is_outage):
     call = begin(health, 0)
     send(call, 0).finish(result, 9.99)
     failure(call.poll, 9.99)
-    assert health.is_outage == is_outage
+    assert health.is_outage(10) == is_outage
 
 
 def test_a_timeout_is_no_outage_while_other_calls_succeed(health):
@@ -123,7 +123,7 @@ def test_a_timeout_is_no_outage_while_other_calls_succeed(health):
     send(call, 0)
     succeed(health, 9)
     failure(call.poll, 10)
-    assert not health.is_outage
+    assert not health.is_outage(10)
 
 
 def test_the_wait_for_a_place_counts_only_in_an_outage(health):
@@ -132,6 +132,28 @@ def test_the_wait_for_a_place_counts_only_in_an_outage(health):
     error = failure(begin(health, 110, created_at=100).poll, 110)
     assert (error.code, error.maybe_done) == ("timeout", False)
     assert "was never sent" in str(error)
+
+
+@pytest.mark.parametrize("operation", [lambda: None, lambda: operations.revoke(7)], ids=["broadcast", "removal"])
+def test_an_outage_from_before_a_burst_does_not_expire_its_calls(health, operation):
+    time_out(health, 0)
+    assert begin(health, 40, operation(), created_at=20).poll(40)
+
+
+def test_a_call_gets_its_full_timeout_back_when_the_server_responds_to_another(health):
+    time_out(health, 0)
+    call = begin(health, 20)
+    attempt = send(call, 20)
+    succeed(health, 20.5)
+    assert call.poll(21) is None
+    attempt.finish(OK, 24)
+    call.poll(24)
+    assert call.is_done
+
+
+def test_a_timeout_from_a_minute_ago_shortens_no_call(health):
+    time_out(health, 0)
+    assert [begin(health, now).poll(now).is_probe for now in [70, 69]] == [False, True]
 
 
 @pytest.mark.parametrize(("created_at", "limit"), [(0, 60), (None, 10)], ids=["in a burst", "alone"])

@@ -33,7 +33,6 @@ class Call(Generic[Result]):
         self._timeout = health.settings.timeout
         self._operation = operation
         self._created_at = now
-        self._was_created_in_outage = health.is_outage
         self._began_at = now
         self._deadline = now
         self._is_shortened = False
@@ -47,25 +46,27 @@ class Call(Generic[Result]):
         self._maybe_done = False
         self.is_done = False
         self._advance(None)
+        # How long the call may wait for a place at an unresponsive server.
+        self._max_wait = 0 if self.is_done else self._allowed_seconds(now)
 
     @property
     def wake_at(self) -> float:
         return min(self._next_attempt_at, self._deadline)
 
     def begin(self, now: float, *, has_waited: bool) -> None:
-        """Starts the timeout. The wait for a place counts only during an outage, so that a burst loses no call."""
+        """Starts the timeout."""
+        allowed = self._allowed_seconds(now)
         self._began_at = now
-        self._deadline = now + self._timeout
+        self._deadline = now + allowed
+        self._is_shortened = allowed < self._timeout
         if has_waited:
             self._health.queued_at = now
-        if not self._health.is_outage:
+        # The wait counts only if another call has timed out meanwhile, so a burst to a healthy server loses nothing.
+        if self._health.timed_out_at <= self._created_at:
             return
-        self._deadline = self._created_at + self._timeout
-        # A removal keeps its whole time, because its failure leaves a user with access.
-        if not self.request.is_removal:
-            self._is_shortened = True
-            since = self._created_at if self._was_created_in_outage else now
-            self._deadline = min(self._deadline, since + self._timeout * _SHARE_IN_AN_OUTAGE)
+        expires_at = self._created_at + self._max_wait
+        if self._is_shortened or expires_at <= now:
+            self._deadline = min(self._deadline, expires_at)
 
     def poll(self, now: float) -> Attempt | None:
         """Returns the attempt to start now, if there is one. Raises `WingbeatError` if the call has failed."""
@@ -77,6 +78,9 @@ class Call(Generic[Result]):
                 break
         if self.is_done:
             return None
+        if self._is_shortened and not self._health.is_outage(now):
+            self._is_shortened = False
+            self._extend(self._began_at + self._timeout)
         if now >= self._deadline:
             raise self._run_out_of_time(now)
         if now < self._next_attempt_at:
@@ -103,6 +107,12 @@ class Call(Generic[Result]):
                 self._was_sent = True
                 self._maybe_done |= attempt.request.body is not None
         self._running.clear()
+
+    def _allowed_seconds(self, now: float) -> float:
+        # A removal keeps its whole time, because its failure leaves a user with access.
+        if self._health.is_outage(now) and not self.request.is_removal:
+            return self._timeout * _SHARE_IN_AN_OUTAGE
+        return self._timeout
 
     def _advance(self, response: Body | None) -> None:
         try:

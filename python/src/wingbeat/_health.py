@@ -5,7 +5,6 @@ wait, but no message.
 """
 
 import math
-from contextvars import ContextVar
 
 from wingbeat._operations import Body, Request
 from wingbeat._outcome import Failure, NoResponse, Response, judge
@@ -13,12 +12,15 @@ from wingbeat._settings import Settings
 
 # NATs and firewalls silently forget a connection that is idle for a few minutes.
 MAX_CONNECTION_SECONDS = 30
+# A timeout from longer ago says nothing about the server, such as to a job that runs once an hour.
+_OUTAGE_MEMORY_SECONDS = 60
 
 
 class Health:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.is_outage = False
+        # When a call last timed out, unless Wingbeat has responded since.
+        self.timed_out_at = -math.inf
         self.succeeded_at = -math.inf
         # When a call last had to wait for its turn.
         self.queued_at = -math.inf
@@ -41,7 +43,13 @@ class Health:
     def handle_timeout(self, now: float) -> None:
         """One unlucky call is no outage while others succeed."""
         if now - self.succeeded_at >= self.settings.timeout / 2:
-            self.is_outage = True
+            self.timed_out_at = now
+
+    def is_outage(self, now: float) -> bool:
+        return now - self.timed_out_at < _OUTAGE_MEMORY_SECONDS
+
+    def end_outage(self) -> None:
+        self.timed_out_at = -math.inf
 
     def start_probe(self, now: float) -> bool:
         """Returns False if a probe is already running."""
@@ -80,7 +88,7 @@ class Attempt:
             return True
         if self.is_probe:
             # Connecting works, but takes longer than calls wait during an outage.
-            self._health.is_outage = False
+            self._health.end_outage()
         return False
 
     def finish(self, result: Response | NoResponse, now: float) -> None:
@@ -88,15 +96,11 @@ class Attempt:
         outcome = judge(health.settings.url, self.request, result, was_sent=self.is_sent)
         if not isinstance(outcome, Failure):
             health.succeeded_at = now
-            health.is_outage = False
+            health.end_outage()
         elif not outcome.suggests_outage:
-            health.is_outage = False
+            health.end_outage()
         elif outcome.status is None:
             health.retire(self.generation)
         if self.is_probe:
             health.end_probe()
         self.outcome = outcome
-
-
-# Tells the hook in an HTTP library which attempt its thread or task is making.
-current_attempt: ContextVar[Attempt] = ContextVar("wingbeat_attempt")
