@@ -55,10 +55,8 @@ export class Call {
     this.#maxWaitMs = this.#allowedMs();
   }
 
-  /** Waits for a place, and starts the timeout. */
-  async waitForTurn() {
-    // This waits even if a place is free, so the time in which the application starts other calls does not count.
-    await this.#rules.queue.enter(this);
+  /** Starts the timeout, because the call's turn has come. */
+  begin() {
     const allowedMs = this.#allowedMs();
     this.#beganAt = performance.now();
     this.#isCutShort = allowedMs < this.#link.timeoutMs;

@@ -1,6 +1,8 @@
 // Keeps the connections to one origin, and decides which of them may be used again. Idle connections do not keep the
 // process alive.
 
+import timers from "node:timers";
+
 /** A NAT or a firewall may silently forget a connection that is idle for longer. */
 const MAX_IDLE_MS = 30_000;
 
@@ -23,14 +25,10 @@ export function poolOf(origin, Agent) {
   return pool;
 }
 
-/** @param {object} socket has just finished a response */
-export function markUsed(socket) {
-  usedAt.set(socket, Date.now());
-}
-
 class Pool {
   #agent;
-  #isSweeping = false;
+  /** @type {NodeJS.Timeout | undefined} */
+  #sweep;
 
   /** @param {AgentClass} Agent */
   constructor(Agent) {
@@ -41,7 +39,6 @@ class Pool {
   /** Returns the agent, without the connections that were idle for too long. */
   freshAgent() {
     this.closeIdle(MAX_IDLE_MS);
-    if (!this.#isSweeping) this.#sweepLater();
     return this.#agent;
   }
 
@@ -57,15 +54,14 @@ class Pool {
     }
   }
 
-  /** Closes old connections even if no further request comes. */
-  #sweepLater() {
-    this.#isSweeping = true;
-    const timer = setTimeout(() => {
-      this.#isSweeping = false;
-      const { sockets, freeSockets } = this.#agent;
-      if (Object.keys({ ...sockets, ...freeSockets }).length > 0) this.freshAgent();
-    }, MAX_IDLE_MS);
-    // Jest's jsdom returns a number.
-    timer.unref?.();
+  /** @param {object} socket has just finished a response */
+  markUsed(socket) {
+    usedAt.set(socket, Date.now());
+    // This closes the connections if no further request comes. It never repeats, so a test can run all its timers.
+    this.#sweep ??= timers.setTimeout(() => {
+      this.#sweep = undefined;
+      this.closeIdle(0);
+    }, MAX_IDLE_MS).unref();
+    this.#sweep.refresh();
   }
 }

@@ -6,7 +6,7 @@ import http from "node:http";
 import https from "node:https";
 
 import { connectionFailure } from "./failure.js";
-import { markUsed, poolOf } from "./node_pool.js";
+import { poolOf } from "./node_pool.js";
 import { apiUrl, authorization, isSignal, MAX_RESPONSE_BYTES, responseOutcome } from "./transport.js";
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
@@ -69,7 +69,11 @@ export class NodeTransport {
       if (socket.connecting) socket.once(this.#client === https ? "secureConnect" : "connect", markSent);
       else markSent();
     });
-    request.on("response", (response) => read(response.on("error", fail), report));
+    request.on("response", (response) => {
+      const { socket } = response;
+      response.on("end", () => this.#pool.markUsed(socket));
+      read(response.on("error", fail), report);
+    });
     request.on("error", fail).end(body);
     return attempt;
   }
@@ -81,7 +85,7 @@ export class NodeTransport {
 
 /** @param {http.IncomingMessage} response @param {Report} report */
 function read(response, report) {
-  const { socket, statusCode = 0 } = response;
+  const { statusCode = 0 } = response;
   /** @param {string} body */
   const finish = (body) => report(responseOutcome(statusCode, body, () => response.headers["retry-after"]));
   /** @type {Buffer[]} */
@@ -94,10 +98,7 @@ function read(response, report) {
     finish("");
     response.destroy();
   });
-  response.on("end", () => {
-    markUsed(socket);
-    finish(Buffer.concat(chunks, bytes).toString());
-  });
+  response.on("end", () => finish(Buffer.concat(chunks, bytes).toString()));
 }
 
 async function fetchNothing() {

@@ -73,7 +73,8 @@ export class Sender {
   async sendPiece(request, repeats, stream) {
     const call = new Call(this.#link, { queue: this.#pieces, repeats, isPatient: true });
     try {
-      await call.waitForTurn();
+      await this.#pieces.enter(call);
+      call.begin();
       await call.send(request);
     } finally {
       this.#pieces.leave(call);
@@ -93,7 +94,9 @@ export class Sender {
     if (announcement) await announcement;
     const call = new Call(this.#link, rules);
     try {
-      await call.waitForTurn();
+      // This waits even if a place is free, so the time in which the application starts other calls does not count.
+      await rules.queue.enter(call);
+      call.begin();
       return await sendRequests(call);
     } catch (error) {
       throw publicError(error, call);

@@ -6,6 +6,7 @@
 //   expect(api.messages).toEqual([{ topic: "inbox:7", event: "shipped", payload: { order: 12 } }]);
 
 import { BaseApi } from "./api.js";
+import { wrongType } from "./arguments.js";
 import { WingbeatError } from "./error.js";
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
@@ -72,6 +73,9 @@ export class FakeApi extends BaseApi {
    * @param {number | null} [times] how many calls fail; by default all, until `reset`
    */
   fail(error, times) {
+    if (typeof (error ?? {}) !== "object") throw wrongType("an Error as the first argument", error);
+    if (typeof (times ?? 0) !== "number") throw wrongType("times as a number", times);
+    if ((times ?? 0) < 0) throw new RangeError(`expected times of 0 or more, found ${times}`);
     const details = { code: "connection" };
     this.#failure = {
       error: error ?? new WingbeatError("FakeApi was told to fail", details),

@@ -16,6 +16,8 @@ const MIN_SECRET_BYTES = 32;
 const MAX_USER_BYTES = 255;
 const MAX_INFO_BYTES = 4096;
 const MAX_GRANTS = 100;
+/** In base64, this fills the 16 KiB that the server allows for a request's URL and headers. */
+const MAX_CLAIMS_BYTES = 12_288;
 const MAX_EXPIRY_SECONDS = 100_000_000_000;
 const MAX_AHEAD_MS = 60_000;
 
@@ -70,7 +72,8 @@ export function tokenClaims(user, options = {}) {
   if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
   if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
   const others = isGiven(claims) ? claimsJson(claims) : "{}";
-  return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
+  json += others === "{}" ? "}" : `,${others.slice(1)}`;
+  return checkSize("topics, info and claims", json, MAX_CLAIMS_BYTES);
 }
 
 /** @template T @param {T} value @returns {value is NonNullable<T>} */
@@ -92,6 +95,8 @@ function claimsJson(claims) {
   checkObject("claims", claims);
   const repeated = OWN_CLAIMS.find((name) => name in claims);
   if (repeated) throw new TypeError(`expected claims without ${OWN_CLAIMS.join(", ")}, found ${repeated}`);
+  const { nbf } = claims;
+  if (isGiven(nbf) && typeof nbf !== "number") throw wrongType("the claim nbf as a number of seconds since 1970", nbf);
   return objectJson("claims", { ...claims, toJSON: undefined });
 }
 

@@ -104,3 +104,24 @@ test("the fake works with fake timers", async (t) => {
   await api.stream("answer:1", ["a".repeat(100_000), "b"]);
   assert.equal(api.streamed("answer:1").length, 100_001);
 });
+
+test("a token that no server would accept is an error", async () => {
+  const topics = Object.fromEntries(Array.from({ length: 100 }, (_, n) => [`${n}:${"x".repeat(150)}`, "join"]));
+  await assert.rejects(node.signToken(SECRET, 7, { topics }), /at most 12288 bytes/);
+  await assert.rejects(node.signToken(SECRET, 7, { claims: { nbf: new Date() } }), /nbf as a number/);
+  assert.equal(claimsOf(await node.signToken(SECRET, 7, { claims: { nbf: 12 } })).nbf, 12);
+});
+
+test("the fake checks the arguments of fail", () => {
+  const api = new FakeApi();
+  assert.throws(() => api.fail(2), /an Error as the first argument/);
+  assert.throws(() => api.fail(null, "2"), /times as a number/);
+  assert.throws(() => api.fail(null, -1), RangeError);
+});
+
+test("the fake has a message that a handler did not await as soon as the handler has returned", async () => {
+  const api = new FakeApi();
+  const handler = async () => void api.broadcast("inbox:7", "news");
+  await handler();
+  assert.equal(api.messages.length, 1);
+});
