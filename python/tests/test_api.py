@@ -16,7 +16,7 @@ import pytest
 from api_proxy import response
 from clients import failure
 
-from wingbeat import Api, AsyncApi
+from wingbeat import Api, AsyncApi, WingbeatError
 
 KEY = "a-key-that-must-stay-secret"
 
@@ -311,3 +311,10 @@ def test_an_error_can_be_pickled_for_a_task_queue(api):
     error = failure(api.broadcast, "t:1", "phx_reserved")
     copy = pickle.loads(pickle.dumps(error))
     assert (str(copy), copy.code, copy.status) == (str(error), "invalid", 400)
+
+
+def test_an_error_can_be_rebuilt_from_its_arguments_as_celery_does():
+    error = WingbeatError("lost", code="timeout", status=504, retry_after=1)
+    error.maybe_done = True
+    copy = WingbeatError(*json.loads(json.dumps(error.args)))
+    assert (str(copy), vars(copy)) == ("lost", vars(error))

@@ -65,3 +65,16 @@ def test_the_depth_and_the_numbers_of_payloads(status_of_server):
         message = {"topic": "t:1", "event": "e", "payload": {"value": value}}
         assert status_of_package(fake.broadcast, *message.values()) == status_of_server("broadcast", message)
         assert status_of_package(fake.batch, [message]) == status_of_server("batch", {"messages": [message]})
+
+
+def test_an_empty_list_hides_no_mistake_in_another_argument():
+    fake = FakeApi()
+    assert status_of_package(fake.broadcast, [], "phx_close") == 400
+    assert status_of_package(fake.broadcast, [], "e", "no object") == 400
+    assert status_of_package(fake.revoke_topics, [], "doc:*") == 400
+
+
+def test_repeated_ids_and_topics_count_once_in_a_revocation():
+    fake = FakeApi()
+    fake.revoke_topics([7, "7"] * 1000, ["t:1"] * 1001)
+    assert fake.calls == [{"route": "revoke", "body": {"ids": ["7"], "topics": ["t:1"]}}]

@@ -1,3 +1,4 @@
+import json
 import math
 import time
 from datetime import UTC, datetime
@@ -43,7 +44,7 @@ def test_topics_and_patterns_share_one_claim():
     assert claims_of(token)["topics"] == {"a:{1}": ["join"], "b": ["join", "send"], "c:*": ["join"]}
 
 
-@pytest.mark.parametrize("text", [f"{SECRET}\n", f"{SECRET}\r\n", f"\ufeff{SECRET}\r\n\r\n"])
+@pytest.mark.parametrize("text", [f"{SECRET}\n", f"{SECRET}\r\n", f"\ufeff{SECRET}\r\n\r\n", f"\n{SECRET}\n \n"])
 def test_a_secret_may_be_the_text_of_a_file(text):
     assert claims_of(sign_token(text, 7))["sub"] == "7"
 
@@ -88,6 +89,10 @@ def test_a_decoded_secret_may_contain_a_comma():
         ({"secret": f" {SECRET}"}, ValueError, "found a space"),
         ({"info": {"text": "x" * 4096}}, ValueError, "at most 4096 bytes"),
         ({"info": {"score": math.nan}}, ValueError, "JSON"),
+        ({"info": {"score": 10**400}}, ValueError, "64-bit float"),
+        ({"info": {"list": json.loads("[" * 150 + "]" * 150)}}, ValueError, "levels of nesting"),
+        ({"topics": {f"{n}:{'x' * 150}": "join" for n in range(100)}}, ValueError, "at most 12288 bytes"),
+        ({"claims": {"nbf": "2026-01-02"}}, TypeError, "nbf as a number"),
         ({"claims": {"sub": "admin"}}, ValueError, "use the argument `user`"),
     ],
 )

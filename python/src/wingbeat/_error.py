@@ -1,5 +1,7 @@
 """The one exception of the API."""
 
+from typing import Any
+
 
 class WingbeatError(Exception):
     """A call was rejected, or the server could not be reached in time.
@@ -13,11 +15,9 @@ class WingbeatError(Exception):
         maybe_done: Whether the call may have taken effect despite the error.
     """
 
-    # All but the message have defaults, because pickle and Celery rebuild an exception from its message.
     def __init__(
         self,
         message: str,
-        *,
         code: str = "connection",
         status: int | None = None,
         retry_after: float | None = None,
@@ -28,3 +28,12 @@ class WingbeatError(Exception):
         self.status = status
         self.retry_after = retry_after
         self.maybe_done = maybe_done
+
+    @property
+    def args(self) -> tuple[Any, ...]:
+        """Celery rebuilds a task's exception from these. With only the message, `maybe_done` would become false."""
+        return (str(self), self.code, self.status, self.retry_after, self.maybe_done)
+
+    @args.setter
+    def args(self, value: tuple[Any, ...]) -> None:
+        super().__init__(*value[:1])

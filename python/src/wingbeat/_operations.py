@@ -45,14 +45,14 @@ def broadcast(topics: object, event: object, payload: object, encoder: Encoder) 
     body: Body
     if isinstance(topics, str):
         body = {"topic": names.topic("topic", topics)}
-    elif listed := _checked("topics", texts("topics", topics), names.topic):
-        body = {"topics": listed}
     else:
-        return
+        body = {"topics": _checked("topics", texts("topics", topics), names.topic)}
     body["event"] = names.event("event", event)
     if payload is not None:
         body["payload"] = _payload("payload", payload, encoder)
-    yield _publication("broadcast", _encode("payload", body, encoder, outer_levels=1))
+    encoded = _encode("payload", body, encoder, outer_levels=1)
+    if body.get("topics") != []:
+        yield _publication("broadcast", encoded)
 
 
 def batch(messages: Any, encoder: Encoder) -> Operation[None]:
@@ -70,13 +70,13 @@ def revoke(users: object) -> Operation[None]:
 
 
 def revoke_topics(users: object, topics: object) -> Operation[None]:
-    ids = user_ids(users)
-    listed = texts("topics", topics)
-    if not ids or not listed:
-        return
-    body = {"ids": _checked("ids", ids, names.name), "topics": _checked("topics", listed, names.single_topic)}
-    names.check_count("topics", len(set(ids)) * len(set(listed)), "pairs of id and topic")
-    yield Request("revoke", body=to_json(body))
+    ids = [names.name(f"ids[{index}]", user) for index, user in enumerate(user_ids(users))]
+    listed = [names.single_topic(f"topics[{index}]", topic) for index, topic in enumerate(texts("topics", topics))]
+    body = {"ids": list(dict.fromkeys(ids)), "topics": list(dict.fromkeys(listed))}
+    pairs = len(body["ids"]) * len(body["topics"])
+    names.check_count("topics", pairs, "pairs of id and topic")
+    if pairs:
+        yield Request("revoke", body=to_json(body))
 
 
 def disconnect(user: object) -> Operation[None]:

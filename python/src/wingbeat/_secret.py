@@ -1,6 +1,7 @@
 """Reads secrets and API keys, and keeps them from error trackers, which record the variables of each frame."""
 
 import functools
+import re
 import traceback
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
@@ -36,12 +37,13 @@ def hides_arguments(function: Callable[_Parameters, _Result]) -> Callable[_Param
 
 
 def secret_text(name: str, value: object) -> str:
-    """Removes the byte order mark and the line ending of a file, as the server does for its `_FILE` variables."""
-    secret = text(name, value).removeprefix("\ufeff").rstrip("\r\n")
+    """Removes a file's byte order mark, line ending and blank lines, as the server does for its `_FILE` variables."""
+    lines = [line for line in re.split("[\r\n]", text(name, value).removeprefix("\ufeff")) if line.strip()]
+    if len(lines) > 1:
+        raise ValueError(f"{name}: expected one line, found a line break")
+    secret = lines[0] if lines else ""
     if secret != secret.strip():
         raise ValueError(f"{name}: expected only the {name}, found a space at its start or end")
-    if "\n" in secret:
-        raise ValueError(f"{name}: expected one line, found a line break")
     if "," in secret:
         raise ValueError(f"{name}: expected one {name}, found a comma; only the server takes OLD,NEW, so pass NEW")
     # The repr of a UnicodeEncodeError would show the secret.

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from wingbeat._arguments import SURROGATE, User, seconds, text, texts, user_id, wrong_type
-from wingbeat._json import to_json
+from wingbeat._json import to_json, why_unreadable
 from wingbeat._secret import hides_arguments, secret_text
 
 _MIN_SECRET_BYTES = 32
@@ -19,6 +19,8 @@ _MAX_SECONDS_AHEAD = 60
 _MAX_USER_BYTES = 255
 _MAX_INFO_BYTES = 4_096
 _MAX_TOPICS = 100
+# In base64, this fills the 16 KiB that the server allows for a request's URL and headers.
+_MAX_CLAIMS_BYTES = 12_288
 _PERMISSIONS = {"join", "presence", "send"}
 _ARGUMENT_OF_CLAIM = {"sub": "user", "iat": "issued_at", "exp": "lifetime", "topics": "topics", "info": "info"}
 _URL_SAFE = bytes.maketrans(b"+/", b"-_")
@@ -68,8 +70,14 @@ def sign_token(
     if info is not None:
         payload["info"] = _info(info)
 
+    encoded = to_json(payload)
+    if len(encoded) > _MAX_CLAIMS_BYTES:
+        raise ValueError(f"expected topics, info and claims of at most {_MAX_CLAIMS_BYTES} bytes, found {len(encoded)}")
+    if why := why_unreadable(encoded, outer_levels=1):
+        raise ValueError(f"info or claims: {why}")
+
     # RFC 7515 §7.1
-    signed = _HEADER + b"." + _base64url(to_json(payload))
+    signed = _HEADER + b"." + _base64url(encoded)
     return (signed + b"." + _base64url(hmac.digest(key, signed, "sha256"))).decode()
 
 
@@ -91,6 +99,9 @@ def _further_claims(claims: object) -> dict[str, Any]:
     for claim, argument in _ARGUMENT_OF_CLAIM.items():
         if claim in further:
             raise ValueError(f"claims: expected no {claim!r}; use the argument `{argument}` instead")
+    not_before = further.get("nbf")
+    if isinstance(not_before, bool) or not isinstance(not_before, int | float | None):
+        raise wrong_type("claims", "nbf as a number of seconds since 1970", not_before)
     return further
 
 

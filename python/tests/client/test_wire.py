@@ -2,6 +2,8 @@
 
 import json
 import random
+from types import MappingProxyType
+from uuid import uuid4
 
 import pytest
 
@@ -95,3 +97,9 @@ def test_any_frame_gives_a_usable_message_or_a_value_error(seed):
 def test_a_malformed_frame_is_refused(frame):
     with pytest.raises(ValueError):
         decode(frame)
+
+
+def test_a_payload_may_have_the_types_that_api_takes():
+    user = uuid4()
+    frame = Outgoing("room:1", "shout", MappingProxyType({"user": user})).encode(None, "1")
+    assert json.loads(frame) == [None, "1", "room:1", "shout", {"user": str(user)}]

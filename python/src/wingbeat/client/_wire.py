@@ -2,7 +2,10 @@
 
 import itertools
 import json
+from collections.abc import Mapping
 from typing import Any, NamedTuple
+
+from .._json import to_json
 
 SOCKET_TOPIC = "phoenix"
 """The topic of messages about the connection itself."""
@@ -114,8 +117,7 @@ class Outgoing:
                 raise ValueError(f"expected a topic and an event of up to 255 bytes for binary data, got {longest}")
             self._body = bytes(payload)
         else:
-            # A page that cuts an emoji sends a lone surrogate. UTF-8 cannot encode it, but JSON has this escape for it.
-            self._body = _to_json([topic, event, payload]).encode(errors="backslashreplace")
+            self._body = to_json([topic, event, dict(payload) if isinstance(payload, Mapping) else payload])
 
     @property
     def size_bytes(self) -> int:
@@ -125,8 +127,4 @@ class Outgoing:
         if self._is_binary:
             fields = [text.encode() for text in (join_ref or "", ref or "", self.topic, self.event)]
             return b"".join([bytes([_PUSH, *map(len, fields)]), *fields, self._body])
-        return f"[{_to_json(join_ref)},{_to_json(ref)},{self._body[1:].decode()}"
-
-
-def _to_json(value: object) -> str:
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+        return (to_json([join_ref, ref])[:-1] + b"," + self._body[1:]).decode()
