@@ -204,6 +204,22 @@ def test_the_timeout_ends_the_lookup_of_a_name(open_api, server, monkeypatch):
     assert (error.code, error.maybe_done) == ("timeout", False)
 
 
+def test_the_retry_skips_a_dead_address_of_the_host(server, monkeypatch):
+    dead, alive = ("127.0.0.1", 1), ("127.0.0.1", server.port)
+    connect = socket.socket.connect
+
+    def connect_unless_dead(sock, address):
+        if address == dead:
+            threading.Event().wait(sock.gettimeout())
+            raise TimeoutError
+        connect(sock, address)
+
+    addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", address) for address in (dead, alive)]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_: addresses)
+    monkeypatch.setattr(socket.socket, "connect", connect_unless_dead)
+    Api(f"http://localhost:{server.port}", server.key, timeout=8).broadcast("t:1", "e")
+
+
 def test_the_timeout_ends_a_list_without_a_last_page(open_api, api_proxy):
     api_proxy.intercept = lambda _: response(200, b'{"users": ["7"], "next": "7"}')
     assert failure(open_api(api_proxy.url, KEY, timeout=0.2).online).code == "timeout"

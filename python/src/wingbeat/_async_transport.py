@@ -8,7 +8,6 @@ import os
 import ssl
 import weakref
 from collections.abc import AsyncGenerator, Callable
-from contextvars import ContextVar
 from typing import Any
 
 import aiohttp
@@ -16,12 +15,9 @@ from aiohttp.connector import Connection
 from yarl import URL
 
 from wingbeat._clock import now
-from wingbeat._health import MAX_CONNECTION_SECONDS, Attempt
+from wingbeat._health import MAX_CONNECTION_SECONDS, Attempt, current_attempt
 from wingbeat._outcome import MAX_RESPONSE_BYTES, NoResponse, Response
 from wingbeat._settings import Settings
-
-# Tells the connector which attempt its task is making.
-_current_attempt: ContextVar[Attempt] = ContextVar("wingbeat_attempt")
 
 
 class Client:
@@ -54,7 +50,7 @@ class Client:
         self._connector.abort()
 
     async def make(self, attempt: Attempt, on_end: Callable[[], object]) -> None:
-        _current_attempt.set(attempt)
+        current_attempt.set(attempt)
         request = attempt.request
         result: Response | NoResponse
         try:
@@ -89,7 +85,7 @@ class _Connector(aiohttp.TCPConnector):
         transport = connection.transport
         if transport and transport not in self._opened:
             self._opened = {transport, *(other for other in self._opened if not other.is_closing())}
-        if not _current_attempt.get().may_send():
+        if not current_attempt.get().may_send():
             connection.release()
             raise TimeoutError
         return connection

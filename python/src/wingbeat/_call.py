@@ -15,6 +15,7 @@ MAX_CALLS = 32
 MAX_REMOVALS = 128
 
 _SHARE_IN_AN_OUTAGE = 0.1
+_SHARE_OF_AN_ADDRESS = 0.15
 _NOTICEABLE_DELAY_SECONDS = 0.1
 
 
@@ -125,6 +126,9 @@ class Call(Generic[Result]):
         self._retire_stalled()
         is_probe = self._is_shortened and self._health.start_probe(now)
         attempt = Attempt(self._health, self.request, now, self._deadline, is_probe=is_probe)
+        if any(not stalled.is_sent for stalled in self._running):
+            # The host's first address may be dead. The stalled attempt keeps waiting for it, so this one need not.
+            attempt.connect_seconds = self._timeout * _SHARE_OF_AN_ADDRESS
         self._running.append(attempt)
         self._next_attempt_at = now + self._timeout / 2
         return attempt

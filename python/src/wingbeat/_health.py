@@ -5,6 +5,7 @@ wait, but no message.
 """
 
 import math
+from contextvars import ContextVar
 
 from wingbeat._operations import Body, Request
 from wingbeat._outcome import Failure, NoResponse, Response, judge
@@ -68,12 +69,12 @@ class Attempt:
     A probe is an attempt that outlives its call during an outage, so that a server that is only slow can end it.
     """
 
-    __slots__ = ("_health", "deadline", "generation", "is_abandoned", "is_probe", "is_sent", "outcome", "request")
-
     def __init__(self, health: Health, request: Request, now: float, deadline: float, *, is_probe: bool) -> None:
         self._health = health
         self.request = request
         self.deadline = now + health.settings.timeout if is_probe else deadline
+        # How long to wait for each of the host's addresses, if the library tries them one after another.
+        self.connect_seconds = math.inf
         self.generation = health.current_generation(now)
         self.is_probe = is_probe
         self.is_sent = False
@@ -104,3 +105,7 @@ class Attempt:
         if self.is_probe:
             health.end_probe()
         self.outcome = outcome
+
+
+# Tells the hook in an HTTP library which attempt its thread or task is making.
+current_attempt: ContextVar[Attempt] = ContextVar("wingbeat_attempt")

@@ -7,27 +7,24 @@ the caller can stop waiting at any moment, and an interrupt finds no frame with 
 import contextlib
 import contextvars
 import encodings.idna  # noqa: F401 - A first connection would import it, which the child of a fork could not finish.
+import queue
 import ssl
 import threading
-import weakref
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TypeAlias
+from typing import Any
 
+from urllib3 import HTTPConnectionPool, HTTPSConnectionPool, Timeout
 from urllib3.connection import HTTPConnection, HTTPSConnection
 
 from wingbeat._clock import now
-from wingbeat._health import Attempt
-from wingbeat._operations import Request
+from wingbeat._health import Attempt, current_attempt
 from wingbeat._outcome import MAX_RESPONSE_BYTES, TIMED_OUT, NoResponse, Response
 from wingbeat._settings import Settings
 from wingbeat._threads import workers
 
 _READ_BYTES = 2**16
-
-# Each connection has the generation in which it was opened.
-_Connections: TypeAlias = deque[tuple[int, HTTPConnection]]
 
 
 class Transport:
@@ -35,11 +32,11 @@ class Transport:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
+        self._lock = threading.Lock()
         self._tls: ssl.SSLContext | None = None
         self._tls_lock = threading.Lock()
-        # urllib3's pool does not tell whether a request was written, and has a lock that a fork can copy while locked.
-        self._idle: _Connections = deque()
-        weakref.finalize(self, _close_all, self._idle)
+        self._pool: HTTPConnectionPool | None = None
+        self._generation = 0
 
     def start(self, attempt: Attempt, on_end: Callable[[], object]) -> None:
         # With the caller's context, tracing libraries attribute the request to the caller's span.
@@ -52,9 +49,11 @@ class Transport:
             return self._tls
 
     def close(self) -> None:
-        _close_all(self._idle)
+        """urllib3 closes a pool's connections as soon as no running attempt uses the pool."""
+        self._pool = None
 
     def _make(self, attempt: Attempt) -> None:
+        current_attempt.set(attempt)
         try:
             result = self._exchange(attempt)
         except Exception as error:  # noqa: BLE001 - No traceback may leave, because its frames have the API key.
@@ -62,62 +61,85 @@ class Transport:
         attempt.finish(result, now())
 
     def _exchange(self, attempt: Attempt) -> Response | NoResponse:
+        request = attempt.request
+        pool = self._pool_of(attempt.generation)
         seconds = attempt.deadline - now()
         if seconds <= 0:
             return TIMED_OUT
-        connection = self._take_idle(attempt.generation) or self._create_connection()
-        connection.timeout = seconds
-        try:
-            if connection.is_closed:
-                connection.connect()
-            if not attempt.may_send():
-                raise TimeoutError
-            self._write(connection, attempt.request)
-            response = _read(connection, attempt.deadline)
-        except BaseException:
-            connection.close()
-            raise
-        self._idle.append((attempt.generation, connection))
-        return response
+        response = pool.urlopen(
+            request.method,
+            f"{self._settings.path}/api/{request.route}{request.query}",
+            request.body,
+            self._settings.headers(request),
+            redirect=False,
+            assert_same_host=False,
+            timeout=Timeout(connect=min(seconds, attempt.connect_seconds), read=seconds),
+            preload_content=False,
+            decode_content=False,
+        )
+        body = bytearray()
+        # The connection returns to the pool at the end of the body.
+        while not response.closed and len(body) <= MAX_RESPONSE_BYTES and now() < attempt.deadline:
+            body += response.read1(_READ_BYTES)
+        if not response.closed:
+            response.close()
+            if len(body) <= MAX_RESPONSE_BYTES:
+                return TIMED_OUT
+        return Response(response.status, response.headers.get("Retry-After"), bytes(body))
 
-    def _take_idle(self, generation: int) -> HTTPConnection | None:
-        with contextlib.suppress(IndexError):
-            while True:
-                opened_in, connection = self._idle.pop()
-                if opened_in >= generation and connection.is_connected:
-                    return connection
-                connection.close()
-        return None
+    def _pool_of(self, generation: int) -> HTTPConnectionPool:
+        with self._lock:
+            pool = self._pool
+            if pool is None or self._generation < generation:
+                settings = self._settings
+                if settings.is_tls:
+                    pool = _TlsPool(settings.host, settings.port, retries=False, ssl_context=self.tls())
+                else:
+                    pool = _Pool(settings.host, settings.port, retries=False)
+                self._pool = pool
+                self._generation = generation
+            return pool
 
-    def _create_connection(self) -> HTTPConnection:
-        settings = self._settings
-        if settings.is_tls:
-            return HTTPSConnection(settings.host, settings.port, ssl_context=self.tls())
-        return HTTPConnection(settings.host, settings.port)
 
-    def _write(self, connection: HTTPConnection, request: Request) -> None:
-        target = f"{self._settings.path}/api/{request.route}{request.query}"
-        headers = self._settings.headers(request)
+class _Connection(HTTPConnection):
+    """Tells the attempt when its request is about to be written."""
+
+    def request(self, *arguments: Any, **keywords: Any) -> None:
+        if self.is_closed:
+            self.connect()
+        if not current_attempt.get().may_send():
+            raise TimeoutError
         # A server that rejects a large body responds and closes before it has read all of it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
-            connection.request(request.method, target, request.body, headers, preload_content=False)
+            super().request(*arguments, **keywords)
 
 
-def _read(connection: HTTPConnection, deadline: float) -> Response:
-    body = bytearray()
-    with connection.getresponse() as response:
-        while not response.closed:
-            if now() >= deadline:
-                raise TimeoutError
-            if len(body) > MAX_RESPONSE_BYTES:
-                connection.close()
-                break
-            body += response.read1(_READ_BYTES, decode_content=False)
-    return Response(response.status, response.headers.get("Retry-After"), bytes(body))
+class _TlsConnection(_Connection, HTTPSConnection):
+    pass
 
 
-def _close_all(connections: _Connections) -> None:
-    with contextlib.suppress(IndexError):
-        while True:
-            _, connection = connections.pop()
-            connection.close()
+class _Stack:
+    """Replaces urllib3's `LifoQueue`. If a fork copied its lock while locked, the child would hang when it exits."""
+
+    def __init__(self, _size: int) -> None:
+        self._connections: deque[HTTPConnection] = deque()
+
+    def get(self, block: bool, timeout: float | None = None) -> HTTPConnection:
+        try:
+            return self._connections.pop()
+        except IndexError:
+            raise queue.Empty from None
+
+    def put(self, connection: HTTPConnection | None, block: bool = False) -> None:
+        if connection is not None:
+            self._connections.append(connection)
+
+
+class _Pool(HTTPConnectionPool):
+    ConnectionCls = _Connection
+    QueueCls = _Stack  # type: ignore[assignment]
+
+
+class _TlsPool(HTTPSConnectionPool):
+    ConnectionCls = _TlsConnection
+    QueueCls = _Stack  # type: ignore[assignment]
