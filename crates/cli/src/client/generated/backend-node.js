@@ -4,6 +4,7 @@ import { createHmac, randomUUID } from "node:crypto";
 import { i as connectionFailure, o as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
 import http from "node:http";
 import https from "node:https";
+import timers from "node:timers";
 import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
 // backend/node_pool.js
 const MAX_IDLE_MS = 3e4;
@@ -14,18 +15,14 @@ function poolOf(origin, Agent) {
 	pools.set(origin, pool);
 	return pool;
 }
-function markUsed(socket) {
-	usedAt.set(socket, Date.now());
-}
 var Pool = class {
 	#agent;
-	#isSweeping = false;
+	#sweep;
 	constructor(Agent) {
 		this.#agent = new Agent({ keepAlive: true });
 	}
 	freshAgent() {
 		this.closeIdle(MAX_IDLE_MS);
-		if (!this.#isSweeping) this.#sweepLater();
 		return this.#agent;
 	}
 	closeIdle(idleMs) {
@@ -35,16 +32,13 @@ var Pool = class {
 			socket.destroy();
 		}
 	}
-	#sweepLater() {
-		this.#isSweeping = true;
-		setTimeout(() => {
-			this.#isSweeping = false;
-			const { sockets, freeSockets } = this.#agent;
-			if (Object.keys({
-				...sockets,
-				...freeSockets
-			}).length > 0) this.freshAgent();
-		}, MAX_IDLE_MS).unref?.();
+	markUsed(socket) {
+		usedAt.set(socket, Date.now());
+		this.#sweep ??= timers.setTimeout(() => {
+			this.#sweep = void 0;
+			this.closeIdle(0);
+		}, MAX_IDLE_MS).unref();
+		this.#sweep.refresh();
 	}
 };
 // backend/node_transport.js
@@ -105,7 +99,11 @@ var NodeTransport = class {
 			if (socket.connecting) socket.once(this.#client === https ? "secureConnect" : "connect", markSent);
 			else markSent();
 		});
-		request.on("response", (response) => read(response.on("error", fail), report));
+		request.on("response", (response) => {
+			const { socket } = response;
+			response.on("end", () => this.#pool.markUsed(socket));
+			read(response.on("error", fail), report);
+		});
 		request.on("error", fail).end(body);
 		return attempt;
 	}
@@ -114,7 +112,7 @@ var NodeTransport = class {
 	}
 };
 function read(response, report) {
-	const { socket, statusCode = 0 } = response;
+	const { statusCode = 0 } = response;
 	const finish = (body) => report(responseOutcome(statusCode, body, () => response.headers["retry-after"]));
 	const chunks = [];
 	let bytes = 0;
@@ -125,10 +123,7 @@ function read(response, report) {
 		finish("");
 		response.destroy();
 	});
-	response.on("end", () => {
-		markUsed(socket);
-		finish(Buffer.concat(chunks, bytes).toString());
-	});
+	response.on("end", () => finish(Buffer.concat(chunks, bytes).toString()));
 }
 async function fetchNothing() {
 	try {

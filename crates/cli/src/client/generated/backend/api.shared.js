@@ -181,21 +181,24 @@ var Call = class {
 	deadline = 0;
 	#link;
 	#rules;
-	#outageDeadline;
+	#createdAt = performance.now();
+	#maxWaitMs;
 	#beganAt = 0;
 	#isCutShort = false;
+	#wasStalled = false;
 	constructor(link, rules) {
 		this.#link = link;
 		this.#rules = rules;
-		this.#outageDeadline = performance.now() + this.#allowedMs();
+		this.#maxWaitMs = this.#allowedMs();
 	}
 	begin() {
 		const allowedMs = this.#allowedMs();
 		this.#beganAt = performance.now();
 		this.#isCutShort = allowedMs < this.#link.timeoutMs;
 		this.deadline = this.#beganAt + allowedMs;
-		const hasExpired = this.#link.outage.isOn && this.#outageDeadline <= this.#beganAt;
-		if (this.#isCutShort || hasExpired) this.deadline = Math.min(this.deadline, this.#outageDeadline);
+		if (this.#link.outage.timedOutAt <= this.#createdAt) return;
+		const expiresAt = this.#createdAt + this.#maxWaitMs;
+		if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
 	}
 	async send(request) {
 		if (performance.now() >= this.deadline) throw timeoutFailure();
@@ -220,33 +223,40 @@ var Call = class {
 		let retryAt = now + timeoutMs / 2;
 		attempts.start();
 		for (;;) {
-			const wakeAt = retryAt >= this.deadline - 1 ? this.deadline : retryAt;
+			const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
 			const outcome = await attempts.next(wakeAt - now);
+			now = Math.max(performance.now(), outcome ? now : wakeAt);
+			if (outcome) outage.handleOutcome(outcome);
+			if (outcome && "json" in outcome) return outcome.json;
+			if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
 			if (outcome) {
-				outage.handleOutcome(outcome);
-				if ("json" in outcome) return outcome.json;
 				const failure = this.#handleError(outcome.error, isWrite);
-				now = Math.max(performance.now(), now);
 				retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
 				longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
-				if (retryAt < this.deadline - 1 || attempts.isPending) continue;
+				if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
 				if (!failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs) outage.handleTimeout();
 				throw failure;
-			}
-			now = Math.max(performance.now(), wakeAt);
-			if (now < this.deadline) {
+			} else if (now < this.deadline) {
+				if (now < retryAt) continue;
 				if (attempts.isPending) transport.closeIdle?.();
 				attempts.start();
-				retryAt = now + timeoutMs / 2;
-			} else if (now - wakeAt > STALL_MS && attempts.isPending && retryAt !== Number.POSITIVE_INFINITY) {
-				this.deadline = now + Math.min(now - wakeAt, this.#allowedMs() / 2);
-				retryAt = Number.POSITIVE_INFINITY;
+			} else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
+				this.#wasStalled = true;
+				this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
 			} else {
 				transport.closeIdle?.();
 				outage.handleTimeout();
 				throw timeoutFailure();
 			}
+			retryAt = now + timeoutMs / 2;
 		}
+	}
+	#mayRetryAt(time) {
+		return time < Math.min(this.deadline, this.#beganAt + MAX_TIMEOUT_MS) - 1;
+	}
+	#restoreTimeout() {
+		this.#isCutShort = false;
+		this.deadline = Math.max(this.deadline, this.#beganAt + this.#link.timeoutMs);
 	}
 	#handleError(failure, isWrite) {
 		if (!(failure instanceof Failure)) throw failure;
@@ -598,10 +608,11 @@ var Relay = class {
 };
 // backend/outage.js
 const PROBE = { route: "presence?topic=wingbeat&limit=1" };
+const MEMORY_MS = 6e4;
 var Outage = class {
 	succeededAt = Number.NEGATIVE_INFINITY;
 	#respondedAt = Number.NEGATIVE_INFINITY;
-	#isOn = false;
+	timedOutAt = Number.NEGATIVE_INFINITY;
 	#probedAt;
 	#transport;
 	#timeoutMs;
@@ -612,22 +623,23 @@ var Outage = class {
 	get isOn() {
 		if (this.#probedAt !== void 0 && performance.now() - this.#probedAt > 2 * this.#timeoutMs) {
 			this.#probedAt = void 0;
-			this.#isOn = false;
+			this.timedOutAt = Number.NEGATIVE_INFINITY;
 		}
-		return this.#isOn;
+		return performance.now() - this.timedOutAt < MEMORY_MS;
 	}
 	handleOutcome(outcome) {
 		const isSuccess = "json" in outcome;
 		if (!isSuccess && !(outcome.error instanceof Failure && outcome.error.isFromHealthyServer)) return;
-		this.#isOn = false;
+		this.timedOutAt = Number.NEGATIVE_INFINITY;
 		this.#respondedAt = performance.now();
 		if (isSuccess) this.succeededAt = this.#respondedAt;
 	}
 	handleTimeout() {
-		if (performance.now() - this.#respondedAt >= this.#timeoutMs / 2) this.#isOn = true;
+		const now = performance.now();
+		if (now - this.#respondedAt >= this.#timeoutMs / 2) this.timedOutAt = now;
 	}
 	async probe(attempts) {
-		if (this.#probedAt !== void 0 || !this.#isOn) return attempts.abort();
+		if (this.#probedAt !== void 0 || !this.isOn) return attempts.abort();
 		let probe = attempts;
 		if (!attempts.isSent) {
 			attempts.abort();
@@ -646,22 +658,22 @@ const OVERDUE_MS = 1e3;
 var Queue = class {
 	isInBurst = false;
 	#places;
-	#checkMs;
-	#running = new Set();
+	#timeoutMs;
+	#running = new Map();
 	#first;
 	#last;
-	constructor(places, checkMs) {
+	constructor(places, timeoutMs) {
 		this.#places = places;
-		this.#checkMs = checkMs;
+		this.#timeoutMs = timeoutMs;
 	}
 	enter(call) {
 		if (this.#running.size >= this.#places) this.#freeOverdue();
-		if (this.#running.size < this.#places) return void this.#begin(call);
+		if (this.#running.size < this.#places) return void this.#admit(call);
 		return new Promise((resolve) => {
-			const timer = setInterval(() => this.#freeOverdue(), this.#checkMs);
+			const timer = setInterval(() => this.#freeOverdue(), this.#timeoutMs);
 			const waiter = { admit: () => {
 				clearInterval(timer);
-				this.#begin(call);
+				this.#admit(call);
 				resolve();
 			} };
 			if (this.#last) this.#last.next = waiter;
@@ -680,14 +692,16 @@ var Queue = class {
 		if (!this.#first) this.#last = void 0;
 		waiter.admit();
 	}
-	#begin(call) {
-		this.#running.add(call);
+	#admit(call) {
+		this.#running.set(call, performance.now());
 		if (this.#running.size === this.#places) this.isInBurst = true;
-		call.begin();
 	}
 	#freeOverdue() {
 		const limit = performance.now() - OVERDUE_MS;
-		for (const call of [...this.#running]) if (call.deadline < limit) this.leave(call);
+		for (const [call, admittedAt] of this.#running) {
+			if (admittedAt + this.#timeoutMs >= limit) return;
+			if (call.deadline < limit) this.leave(call);
+		}
 	}
 };
 // backend/sender.js
@@ -753,6 +767,7 @@ var Sender = class {
 		});
 		try {
 			await this.#pieces.enter(call);
+			call.begin();
 			await call.send(request);
 		} finally {
 			this.#pieces.leave(call);
@@ -766,6 +781,7 @@ var Sender = class {
 		const call = new Call(this.#link, rules);
 		try {
 			await rules.queue.enter(call);
+			call.begin();
 			return await sendRequests(call);
 		} catch (error) {
 			throw publicError(error, call);

@@ -3,6 +3,8 @@ export declare class Outage {
     #private;
     /** When Wingbeat last carried out a request, by `performance.now()`. */
     succeededAt: number;
+    /** When a call last timed out, unless Wingbeat has responded since. */
+    timedOutAt: number;
     /** @param {import("./transport.js").Transport} transport @param {number} timeoutMs */
     constructor(transport: import("./transport.js").Transport, timeoutMs: number);
     get isOn(): boolean;

@@ -1,21 +1,20 @@
 export type Caller = {
-    begin(): void;
     deadline: number;
 };
 export type Waiter = {
     admit(): void;
     next?: Waiter;
 };
-/** @typedef {{ begin(): void, deadline: number }} Caller `begin` sets the deadline, by `performance.now()` */
+/** @typedef {{ deadline: number }} Caller the deadline is by `performance.now()`, and 0 until the call has begun */
 /** @typedef {{ admit(): void, next?: Waiter }} Waiter */
 export declare class Queue {
     #private;
     /** Whether all places have been taken since the queue was last idle. */
     isInBurst: boolean;
-    /** @param {number} places @param {number} checkMs how often a waiting call looks for overdue ones */
-    constructor(places: number, checkMs: number);
+    /** @param {number} places @param {number} timeoutMs */
+    constructor(places: number, timeoutMs: number);
     /**
-     * Begins the call at once, or returns a promise of its turn.
+     * Gives the call a place at once, or returns a promise of its turn.
      * @param {Caller} call
      * @returns {Promise<void> | undefined}
      */

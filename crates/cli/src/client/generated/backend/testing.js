@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { o as WingbeatError, t as BaseApi } from "./api.shared.js";
+import { m as wrongType, o as WingbeatError, t as BaseApi } from "./api.shared.js";
 // backend/testing.js
 var FakeApi = class extends BaseApi {
 	messages = [];
@@ -31,6 +31,9 @@ var FakeApi = class extends BaseApi {
 		return text;
 	}
 	fail(error, times) {
+		if (typeof (error ?? {}) !== "object") throw wrongType("an Error as the first argument", error);
+		if (typeof (times ?? 0) !== "number") throw wrongType("times as a number", times);
+		if ((times ?? 0) < 0) throw new RangeError(`expected times of 0 or more, found ${times}`);
 		const details = { code: "connection" };
 		this.#failure = {
 			error: error ?? new WingbeatError("FakeApi was told to fail", details),

@@ -41,6 +41,7 @@ const MIN_SECRET_BYTES = 32;
 const MAX_USER_BYTES = 255;
 const MAX_INFO_BYTES = 4096;
 const MAX_GRANTS = 100;
+const MAX_CLAIMS_BYTES = 12288;
 const MAX_EXPIRY_SECONDS = 1e11;
 const MAX_AHEAD_MS = 6e4;
 const OPTIONS = [
@@ -85,7 +86,8 @@ function tokenClaims(user, options = {}) {
 	if (isGiven(topics) || isGiven(patterns)) json += `,"topics":${topicsJson(topics ?? {}, patterns ?? {})}`;
 	if (isGiven(info)) json += `,"info":${checkSize("info", objectJson("info", info), MAX_INFO_BYTES)}`;
 	const others = isGiven(claims) ? claimsJson(claims) : "{}";
-	return others === "{}" ? `${json}}` : `${json},${others.slice(1)}`;
+	json += others === "{}" ? "}" : `,${others.slice(1)}`;
+	return checkSize("topics, info and claims", json, MAX_CLAIMS_BYTES);
 }
 const isGiven = (value) => value !== void 0 && value !== null;
 function issuedAtMs(issuedAt) {
@@ -101,6 +103,8 @@ function claimsJson(claims) {
 	checkObject("claims", claims);
 	const repeated = OWN_CLAIMS.find((name) => name in claims);
 	if (repeated) throw new TypeError(`expected claims without ${OWN_CLAIMS.join(", ")}, found ${repeated}`);
+	const { nbf } = claims;
+	if (isGiven(nbf) && typeof nbf !== "number") throw wrongType("the claim nbf as a number of seconds since 1970", nbf);
 	return objectJson("claims", {
 		...claims,
 		toJSON: void 0
