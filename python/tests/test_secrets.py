@@ -1,7 +1,9 @@
 """No secret reaches an error tracker, which records the variables of each frame and follows chained exceptions."""
 
+import asyncio
 import secrets
 import signal
+import socket
 import threading
 import traceback
 from datetime import date
@@ -82,7 +84,7 @@ def test_a_failed_call(open_api, api_proxy, intercept):
     assert_hidden(lambda: api.stream("t:1", ["a"]))
 
 
-def test_a_signal_that_interrupts_a_request(open_api, api_proxy):
+def test_a_signal_that_interrupts_a_request(api_proxy):
     """Celery's time limits and gunicorn's worker timeout raise an exception wherever the main thread is."""
 
     def interrupt(_):
@@ -92,7 +94,24 @@ def test_a_signal_that_interrupts_a_request(open_api, api_proxy):
     api_proxy.intercept = interrupt
     previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
     try:
-        api = open_api(api_proxy.url, SECRET, timeout=60)
+        api = Api(api_proxy.url, SECRET, timeout=60)
         assert isinstance(assert_hidden(lambda: api.broadcast("t:1", "e")), KeyboardInterrupt)
     finally:
         signal.signal(signal.SIGUSR1, previous)
+
+
+@pytest.mark.parametrize("call", [lambda api: api.broadcast("t:1", "e"), lambda api: api.online()], ids=["POST", "GET"])
+def test_an_interrupt_while_an_event_loop_writes_the_key(api_proxy, monkeypatch, call):
+    def interrupt_at_the_key(write):
+        def checked(sock, data, *rest):
+            if sock.family != socket.AF_INET:
+                return write(sock, data, *rest)
+            del data
+            raise KeyboardInterrupt
+
+        return checked
+
+    for name in ["send", "sendmsg"]:
+        monkeypatch.setattr(socket.socket, name, interrupt_at_the_key(getattr(socket.socket, name)))
+    api = AsyncApi(api_proxy.url, SECRET, timeout=60)
+    assert isinstance(assert_hidden(lambda: asyncio.run(call(api))), KeyboardInterrupt)

@@ -6,11 +6,13 @@ import contextlib
 import functools
 import os
 import ssl
+import traceback
 import weakref
 from collections.abc import AsyncGenerator, Callable
 from typing import Any
 
 import aiohttp
+from aiohttp.abc import AbstractStreamWriter
 from aiohttp.connector import Connection
 from yarl import URL
 
@@ -57,7 +59,7 @@ class Client:
             async with self._session.request(
                 request.method,
                 _url(f"{self._settings.url}/api/{request.route}{request.query}"),
-                data=request.body,
+                data=None if request.body is None else _Body(request.body),
                 headers=self._settings.headers(request),
                 allow_redirects=False,
             ) as response:
@@ -67,8 +69,22 @@ class Client:
                 result = Response(response.status, response.headers.get("Retry-After"), bytes(body))
         except Exception as error:  # noqa: BLE001 - No traceback may leave, because its frames have the API key.
             result = NoResponse.of(error)
+        except BaseException as interrupt:
+            traceback.clear_frames(interrupt.__traceback__)
+            raise
         attempt.finish(result, now())
         on_end()
+
+
+class _Body(aiohttp.BytesPayload):
+    """Keeps the API key out of an interrupt's traceback. aiohttp writes the headers with the body, in another task."""
+
+    async def write_with_length(self, writer: AbstractStreamWriter, content_length: int | None) -> None:
+        try:
+            await super().write_with_length(writer, content_length)
+        except BaseException as interrupt:
+            traceback.clear_frames(interrupt.__traceback__)
+            raise
 
 
 class _Connector(aiohttp.TCPConnector):
