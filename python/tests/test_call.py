@@ -169,7 +169,7 @@ def test_a_rate_limit_extends_only_the_calls_of_a_burst(health, created_at, limi
 def test_a_call_that_a_blocked_event_loop_kept_from_starting_gets_its_whole_timeout(health):
     call = begin(health, 0)
     call.poll(0)
-    call.handle_delay(15, 20)
+    call.handle_wake(20)
     assert call.poll(20) is None
     assert call.poll(25).deadline == 30
 
@@ -177,7 +177,7 @@ def test_a_call_that_a_blocked_event_loop_kept_from_starting_gets_its_whole_time
 def test_a_blocked_event_loop_does_not_use_up_the_timeout(health):
     call = begin(health, 0)
     first = send(call, 0)
-    call.handle_delay(15, 20)
+    call.handle_wake(20)
     call.poll(20)
     first.finish(OK, 21)
     call.poll(21)

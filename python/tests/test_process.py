@@ -161,6 +161,17 @@ def test_a_burst_of_greenlets_shares_few_connections(server, api_proxy, when):
     assert len({request.client_port for request in api_proxy.requests}) <= 64
 
 
+def test_a_burst_of_greenlets_that_takes_longer_than_the_timeout_to_start_loses_nothing(server):
+    patch = "from time import sleep as block; import gevent.monkey; gevent.monkey.patch_all()\n"
+    program = """
+        api = Api(*sys.argv[1:], timeout=3)
+        calls = [gevent.spawn(api.broadcast, "t:1", "e") for _ in range(40)]
+        gevent.spawn(block, 3.5)
+        gevent.joinall(calls, raise_error=True)
+    """
+    run(server.url, server.key, program, before=patch)
+
+
 @pytest.mark.parametrize(
     "freeze",
     [

@@ -94,11 +94,9 @@ class _LoopSession:
                     self._transport.start(attempt, waker)
                 elif attempt:
                     tasks.append(self.loop.create_task(self._client_for(attempt).make(attempt, waker.wake)))
-                wake_at = call.wake_at
-                self._alarms.set(waker, wake_at)
+                self._alarms.set(waker, call.wake_at)
                 await waker.wait()
-                woke_at = now()
-                call.handle_delay(woke_at - wake_at, woke_at)
+                call.handle_wake(now())
         except GeneratorExit:  # The loop is gone, so this coroutine must not wait.
             tasks.clear()
             raise

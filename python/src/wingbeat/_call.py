@@ -23,7 +23,8 @@ class Call(Generic[Result]):
     """Takes an operation through its requests, which share one deadline.
 
     Unless the call `is_done` at once, its driver waits for a place and calls `begin`. It then calls `poll`, starts the
-    attempt that it may get, and sleeps until an attempt finishes or `wake_at` has come. It always ends with `abandon`.
+    attempt that it may get, sleeps until an attempt finishes or `wake_at` has come, and calls `handle_wake`. It always
+    ends with `abandon`.
     """
 
     result: Result
@@ -88,8 +89,9 @@ class Call(Generic[Result]):
             return None
         return self._start_attempt(now)
 
-    def handle_delay(self, seconds: float, now: float) -> None:
-        """Makes up for time in which the event loop was blocked, because no attempt could proceed meanwhile."""
+    def handle_wake(self, now: float) -> None:
+        """Makes up for time in which the process or its event loop was blocked, and no attempt could proceed."""
+        seconds = now - self.wake_at
         if seconds <= _NOTICEABLE_DELAY_SECONDS or self._was_delayed:
             return
         self._was_delayed = True

@@ -111,6 +111,7 @@ def _drive(call: Call[Any], transport: Transport) -> None:
                 return
             with contextlib.suppress(queue.Empty):
                 finished.get(timeout=max(0, call.wake_at - now()))
+            call.handle_wake(now())
     finally:
         call.abandon()
 
