@@ -24,8 +24,11 @@ const TURN_MS = 100;
 
 const WARM_UP_MS = 200;
 
-/** A JavaScript engine optimizes code only after thousands of calls, so a row with a bound warms up with this many. */
-const WARM_UP_CALLS = 3000;
+/** V8 is still compiling after 5,000 requests, so a row with a bound warms up with this many calls. */
+const WARM_UP_CALLS = 10_000;
+
+/** Fewer batches suffice, because each has many messages. */
+const WARM_UP_BATCHES = 3000;
 
 /** @param {string} path */
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -77,8 +80,9 @@ const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1]
 async function takeTurns(libraries, row, rounds) {
   /** @type {{ library: Library, times: number[] }[]} */
   const results = [];
+  const warmUpCalls = row.call === "batch" ? WARM_UP_BATCHES : WARM_UP_CALLS;
   for (const library of libraries) {
-    const time = await library.measure(row, WARM_UP_MS, row.bounds ? WARM_UP_CALLS : 1);
+    const time = await library.measure(row, WARM_UP_MS, row.bounds ? warmUpCalls : 1);
     if (time !== null) results.push({ library, times: [] });
   }
   for (let round = 0; round < rounds; round++) {
