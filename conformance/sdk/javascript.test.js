@@ -79,7 +79,7 @@ test("a connection that was idle for 30 s is not used, even if no timer has fire
     response.end("{}");
   };
   t.mock.timers.enable({ apis: ["Date"] });
-  for (const idleMs of [0, 29_000, 29_000, 30_000]) {
+  for (const idleMs of [0, 14_000, 15_000, 30_000]) {
     t.mock.timers.tick(idleMs);
     await api.broadcast("inbox:7", "news");
   }

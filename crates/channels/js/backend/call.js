@@ -72,11 +72,12 @@ export class Call {
    * @param {import("./transport.js").ApiRequest} request
    */
   async send(request) {
-    if (performance.now() >= this.deadline) throw timeoutFailure();
+    const startedAt = performance.now();
+    if (startedAt >= this.deadline) throw timeoutFailure();
     const isWrite = request.body !== undefined;
     const attempts = new Attempts(this.#link.transport, request);
     try {
-      const json = await this.#repeat(attempts, isWrite);
+      const json = await this.#repeat(attempts, isWrite, startedAt);
       this.wasSent = true;
       this.maybeDone ||= isWrite;
       return json;
@@ -88,20 +89,20 @@ export class Call {
     }
   }
 
-  /** @param {Attempts} attempts @param {boolean} isWrite */
-  async #repeat(attempts, isWrite) {
+  /** @param {Attempts} attempts @param {boolean} isWrite @param {number} startedAt */
+  async #repeat(attempts, isWrite, startedAt) {
     const { transport, outage, timeoutMs } = this.#link;
     let longestPauseMs = FIRST_PAUSE_MS;
-    let now = performance.now();
+    let now = startedAt;
     let retryAt = now + timeoutMs / 2;
     attempts.start();
     for (;;) {
       const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
       const outcome = await attempts.next(wakeAt - now);
-      // The timer counts even if a test has frozen the clock.
-      now = Math.max(performance.now(), outcome ? now : wakeAt);
       if (outcome) outage.handleOutcome(outcome);
       if (outcome && "json" in outcome) return outcome.json;
+      // The timer counts even if a test has frozen the clock.
+      now = Math.max(performance.now(), outcome ? now : wakeAt);
       if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
 
       if (outcome) {

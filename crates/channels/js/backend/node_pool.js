@@ -3,18 +3,16 @@
 
 import timers from "node:timers";
 
+import { MAX_TIMEOUT_MS } from "./call.js";
+
 /** A NAT or a firewall may silently forget a connection that is idle for longer. */
 const MAX_IDLE_MS = 30_000;
 
+/** By then, each request that started before the next renewal has ended. */
+const SWEEP_MS = MAX_IDLE_MS + MAX_TIMEOUT_MS;
+
 /** @type {Map<string, Pool>} shared, so that a program that creates an `Api` for each call still reuses connections */
 const pools = new Map();
-
-/**
- * When each connection last finished a response. A timer is not enough, because it fires too late in a process that
- * was frozen. This is the wall clock, which also runs while a machine is suspended.
- * @type {WeakMap<object, number>}
- */
-const usedAt = new WeakMap();
 
 /** @typedef {typeof import("node:http").Agent} AgentClass */
 
@@ -29,6 +27,8 @@ class Pool {
   #agent;
   /** @type {NodeJS.Timeout | undefined} */
   #sweep;
+  /** By the wall clock, which also runs while a machine is suspended. A timer fires too late in a frozen process. */
+  #renewedAt = Number.NEGATIVE_INFINITY;
 
   /** @param {AgentClass} Agent */
   constructor(Agent) {
@@ -36,32 +36,19 @@ class Pool {
     this.#agent = new Agent({ keepAlive: true });
   }
 
-  /** Returns the agent, without the connections that were idle for too long. */
+  /** Returns the agent. Closing all idle connections at intervals costs less than tracking the age of each. */
   freshAgent() {
-    this.closeIdle(MAX_IDLE_MS);
+    const now = Date.now();
+    if (Math.abs(now - this.#renewedAt) < MAX_IDLE_MS) return this.#agent;
+    this.#renewedAt = now;
+    this.closeIdle();
+    // This closes the connections if no further request comes. It never repeats, so a test can run all its timers.
+    timers.clearTimeout(this.#sweep);
+    this.#sweep = timers.setTimeout(() => this.closeIdle(), SWEEP_MS).unref();
     return this.#agent;
   }
 
-  /** Closes the connections that have been idle for at least this long. @param {number} idleMs */
-  closeIdle(idleMs) {
-    const now = Date.now();
-    for (const sockets of Object.values(this.#agent.freeSockets)) {
-      // The oldest connection comes first.
-      for (const socket of sockets ?? []) {
-        if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
-        socket.destroy();
-      }
-    }
-  }
-
-  /** @param {object} socket has just finished a response */
-  markUsed(socket) {
-    usedAt.set(socket, Date.now());
-    // This closes the connections if no further request comes. It never repeats, so a test can run all its timers.
-    this.#sweep ??= timers.setTimeout(() => {
-      this.#sweep = undefined;
-      this.closeIdle(0);
-    }, MAX_IDLE_MS).unref();
-    this.#sweep.refresh();
+  closeIdle() {
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 }

@@ -69,17 +69,13 @@ export class NodeTransport {
       if (socket.connecting) socket.once(this.#client === https ? "secureConnect" : "connect", markSent);
       else markSent();
     });
-    request.on("response", (response) => {
-      const { socket } = response;
-      response.on("end", () => this.#pool.markUsed(socket));
-      read(response.on("error", fail), report);
-    });
+    request.on("response", (response) => read(response.on("error", fail), report));
     request.on("error", fail).end(body);
     return attempt;
   }
 
   closeIdle() {
-    this.#pool.closeIdle(0);
+    this.#pool.closeIdle();
   }
 }
 

@@ -32,7 +32,7 @@ export class Outage {
       this.#probedAt = undefined;
       this.timedOutAt = Number.NEGATIVE_INFINITY;
     }
-    return performance.now() - this.timedOutAt < MEMORY_MS;
+    return Number.isFinite(this.timedOutAt) && performance.now() - this.timedOutAt < MEMORY_MS;
   }
 
   /** @param {import("./transport.js").Outcome} outcome */

@@ -13,9 +13,9 @@ test("one timer closes the idle connections, and does not repeat while others ar
   }
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   const pool = poolOf("origin", Agent);
-  pool.markUsed(idle);
   pool.freshAgent();
-  for (const [ms, closed] of [[29_000, 0], [1000, 1], [60_000, 1]]) {
+  idle.destroy.mock.resetCalls();
+  for (const [ms, closed] of [[89_000, 0], [1000, 1], [600_000, 1]]) {
     t.mock.timers.tick(ms);
     assert.equal(idle.destroy.mock.callCount(), closed);
   }

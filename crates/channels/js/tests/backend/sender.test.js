@@ -97,7 +97,8 @@ test("time in which the process was blocked fails no call", async (t) => {
 
 for (const isAfterOutage of [false, true]) {
   for (const blockedMs of [0, 600, 5500, 20_000]) {
-    test(`a burst that takes ${blockedMs} ms to start loses nothing${isAfterOutage ? " after an outage" : ""}`, async (t) => {
+    const when = isAfterOutage ? " after an outage" : "";
+    test(`a burst that takes ${blockedMs} ms to start loses nothing${when}`, async (t) => {
       const { api, attempts, block, pass, broadcast } = setUp(t);
       if (isAfterOutage) broadcast();
       await pass(5000);

@@ -1,15 +1,15 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
 import { Buffer } from "node:buffer";
 import { createHmac, randomUUID } from "node:crypto";
-import { i as connectionFailure, o as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
+import { a as connectionFailure, i as MAX_TIMEOUT_MS, s as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
 import http from "node:http";
 import https from "node:https";
 import timers from "node:timers";
 import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
 // backend/node_pool.js
 const MAX_IDLE_MS = 3e4;
+const SWEEP_MS = MAX_IDLE_MS + MAX_TIMEOUT_MS;
 const pools = new Map();
-const usedAt = new WeakMap();
 function poolOf(origin, Agent) {
 	const pool = pools.get(origin) ?? new Pool(Agent);
 	pools.set(origin, pool);
@@ -18,27 +18,21 @@ function poolOf(origin, Agent) {
 var Pool = class {
 	#agent;
 	#sweep;
+	#renewedAt = Number.NEGATIVE_INFINITY;
 	constructor(Agent) {
 		this.#agent = new Agent({ keepAlive: true });
 	}
 	freshAgent() {
-		this.closeIdle(MAX_IDLE_MS);
+		const now = Date.now();
+		if (Math.abs(now - this.#renewedAt) < MAX_IDLE_MS) return this.#agent;
+		this.#renewedAt = now;
+		this.closeIdle();
+		timers.clearTimeout(this.#sweep);
+		this.#sweep = timers.setTimeout(() => this.closeIdle(), SWEEP_MS).unref();
 		return this.#agent;
 	}
-	closeIdle(idleMs) {
-		const now = Date.now();
-		for (const sockets of Object.values(this.#agent.freeSockets)) for (const socket of sockets ?? []) {
-			if (Math.abs(now - (usedAt.get(socket) ?? 0)) < idleMs) break;
-			socket.destroy();
-		}
-	}
-	markUsed(socket) {
-		usedAt.set(socket, Date.now());
-		this.#sweep ??= timers.setTimeout(() => {
-			this.#sweep = void 0;
-			this.closeIdle(0);
-		}, MAX_IDLE_MS).unref();
-		this.#sweep.refresh();
+	closeIdle() {
+		for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
 	}
 };
 // backend/node_transport.js
@@ -99,16 +93,12 @@ var NodeTransport = class {
 			if (socket.connecting) socket.once(this.#client === https ? "secureConnect" : "connect", markSent);
 			else markSent();
 		});
-		request.on("response", (response) => {
-			const { socket } = response;
-			response.on("end", () => this.#pool.markUsed(socket));
-			read(response.on("error", fail), report);
-		});
+		request.on("response", (response) => read(response.on("error", fail), report));
 		request.on("error", fail).end(body);
 		return attempt;
 	}
 	closeIdle() {
-		this.#pool.closeIdle(0);
+		this.#pool.closeIdle();
 	}
 };
 function read(response, report) {

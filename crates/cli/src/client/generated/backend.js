@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { i as connectionFailure, o as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
+import { a as connectionFailure, s as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
 import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
 // backend/fetch_transport.js
 var FetchTransport = class {

@@ -201,11 +201,12 @@ var Call = class {
 		if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
 	}
 	async send(request) {
-		if (performance.now() >= this.deadline) throw timeoutFailure();
+		const startedAt = performance.now();
+		if (startedAt >= this.deadline) throw timeoutFailure();
 		const isWrite = request.body !== void 0;
 		const attempts = new Attempts(this.#link.transport, request);
 		try {
-			const json = await this.#repeat(attempts, isWrite);
+			const json = await this.#repeat(attempts, isWrite, startedAt);
 			this.wasSent = true;
 			this.maybeDone ||= isWrite;
 			return json;
@@ -216,18 +217,18 @@ var Call = class {
 			else attempts.abort();
 		}
 	}
-	async #repeat(attempts, isWrite) {
+	async #repeat(attempts, isWrite, startedAt) {
 		const { transport, outage, timeoutMs } = this.#link;
 		let longestPauseMs = FIRST_PAUSE_MS;
-		let now = performance.now();
+		let now = startedAt;
 		let retryAt = now + timeoutMs / 2;
 		attempts.start();
 		for (;;) {
 			const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
 			const outcome = await attempts.next(wakeAt - now);
-			now = Math.max(performance.now(), outcome ? now : wakeAt);
 			if (outcome) outage.handleOutcome(outcome);
 			if (outcome && "json" in outcome) return outcome.json;
+			now = Math.max(performance.now(), outcome ? now : wakeAt);
 			if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
 			if (outcome) {
 				const failure = this.#handleError(outcome.error, isWrite);
@@ -625,7 +626,7 @@ var Outage = class {
 			this.#probedAt = void 0;
 			this.timedOutAt = Number.NEGATIVE_INFINITY;
 		}
-		return performance.now() - this.timedOutAt < MEMORY_MS;
+		return Number.isFinite(this.timedOutAt) && performance.now() - this.timedOutAt < MEMORY_MS;
 	}
 	handleOutcome(outcome) {
 		const isSuccess = "json" in outcome;
@@ -842,4 +843,4 @@ var BaseApi = class {
 		}
 	}
 };
-export { responseFailure as a, checkOptions as c, singleSecret as d, text as f, classOf as h, connectionFailure as i, oneOrMany as l, wrongType as m, checkJsonObject as n, WingbeatError as o, userId as p, utf8Length as r, checkObject as s, BaseApi as t, quote as u };
+export { connectionFailure as a, checkObject as c, quote as d, singleSecret as f, classOf as g, wrongType as h, MAX_TIMEOUT_MS as i, checkOptions as l, userId as m, checkJsonObject as n, responseFailure as o, text as p, utf8Length as r, WingbeatError as s, BaseApi as t, oneOrMany as u };

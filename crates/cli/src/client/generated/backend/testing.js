@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { m as wrongType, o as WingbeatError, t as BaseApi } from "./api.shared.js";
+import { h as wrongType, s as WingbeatError, t as BaseApi } from "./api.shared.js";
 // backend/testing.js
 var FakeApi = class extends BaseApi {
 	messages = [];

@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { a as responseFailure, c as checkOptions, d as singleSecret, f as text, h as classOf, l as oneOrMany, m as wrongType, n as checkJsonObject, p as userId, r as utf8Length, s as checkObject, u as quote } from "./api.shared.js";
+import { c as checkObject, d as quote, f as singleSecret, g as classOf, h as wrongType, l as checkOptions, m as userId, n as checkJsonObject, o as responseFailure, p as text, r as utf8Length, u as oneOrMany } from "./api.shared.js";
 // backend/transport.js
 const MAX_RESPONSE_BYTES = 16777216;
 function apiUrl(url) {
