@@ -1,7 +1,8 @@
 // Tests what a server without a broker keeps across restarts, crashes and deploys.
 
 import assert from "node:assert/strict";
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -121,14 +122,61 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     await server.untilPrints(/cannot use the state file.*not stored/);
     await assertRejected(server, oldToken(7));
 
-    // The second round replaces a file that was deleted while the server ran.
-    for (const id of [8, 9]) {
-      rmSync(stateFolder(t), { recursive: true });
-      assert.deepEqual(await api(server, "revoke", { id }), {});
-    }
+    rmSync(stateFolder(t));
+    assert.deepEqual(await api(server, "revoke", { id: 8 }), {});
     await server.stop();
     const next = await serve(t, flags);
-    for (const id of [7, 8, 9]) await assertRejected(next, oldToken(id));
+    for (const id of [7, 8]) await assertRejected(next, oldToken(id));
+  });
+
+  /** @type {Record<string, (path: string, backup: Buffer, server: import("../kit/program.js").Program) => unknown>} */
+  const ACCIDENTS = {
+    deleted: (path) => rmSync(path),
+    "replaced by a backup": (path, backup) => {
+      writeFileSync(`${path}.old`, backup);
+      renameSync(`${path}.old`, path);
+    },
+    "overwritten with a backup": (path, backup) => writeFileSync(path, backup),
+    "emptied and then deleted": async (path, _, server) => {
+      writeFileSync(path, "");
+      await server.untilPrints(/the file is damaged/);
+      rmSync(path);
+    },
+  };
+  for (const [name, happen] of Object.entries(ACCIDENTS)) {
+    test(`running servers repair a file that is ${name}, and keep sharing it`, limit, async (t) => {
+      const { path, flags } = stateFile(t);
+      const first = await serve(t, flags);
+      await api(first, "revoke", { id: 7 });
+      const backup = readFileSync(path);
+      await api(first, "revoke", { id: 8 });
+      const servers = [first, await serve(t, flags)];
+      await happen(path, backup, first);
+      await Promise.any(servers.map((server) => server.untilPrints(/the state file is up to date again/)));
+      const next = await serve(t, flags);
+      for (const id of [7, 8]) await assertRejected(next, oldToken(id));
+
+      await api(next, "revoke", { id: 9 });
+      const rejects = (/** @type {{ address: string }} */ server) => User.connect(server, oldToken(9)).then(() => false, () => true);
+      for (const server of servers) await eventually("the revocation is enforced", () => rejects(server));
+    });
+  }
+
+  test("a server with a webhook starts on a disk that fails every write", limit, async (t) => {
+    const { path, flags } = stateFile(t);
+    const backend = await startBackend(t);
+    const first = await serve(t, flags, backend.variables);
+    await User.connect(first, sign({ sub: "ann" }));
+    await untilEvents(backend, "user.online ann");
+    await api(first, "revoke", { id: 7 });
+    await first.stop();
+    // SQLite does not follow this link, so it cannot begin a write.
+    rmSync(`${path}-journal`);
+    symlinkSync("nowhere", `${path}-journal`);
+    const second = await serve(t, `${flags} --offline-after 1s`, backend.variables);
+    await assertRejected(second, oldToken(7));
+    rmSync(`${path}-journal`);
+    await untilEvents(backend, "user.online ann", "user.offline ann");
   });
 
   test("a read-only file is still enforced", { ...limit, skip: process.getuid?.() === 0 && "root may write anything" }, async (t) => {
@@ -140,6 +188,13 @@ describe("revocations in the state file", { concurrency: 2 }, () => {
     const second = await serve(t, flags);
     assert.equal((await api(second, "revoke", { id: 8 })).stored, false);
     for (const id of [7, 8]) await assertRejected(second, oldToken(id));
+
+    // After a crash in the middle of a write, only a server that may write the file can read it.
+    await second.stop();
+    writeFileSync(`${path}-journal`, "an unfinished write");
+    const third = launch(t, flags);
+    await third.untilPrints(/state\.db: attempt to write a readonly database/);
+    assert.notEqual((await third.exited)[0], 0);
   });
 
   test("the file of version 1 opens whole", limit, async (t) => {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-use wingbeat_base::{error_throttled, random_u64};
+use wingbeat_base::{error_throttled, random_u64, warn_throttled};
 
 use super::database::{Changes, Database, DatabaseError};
 use super::server_lock::ServerLock;
@@ -71,12 +71,7 @@ impl StateFile {
             read_at: Instant::now(),
             logged_error: None,
         };
-        // The revocations are read first, so a server on a read-only disk enforces them.
-        match keeper.read() {
-            Ok(()) => {}
-            Err(error) if error.consequence() == NotStored::NotWritable => keeper.handle_failed_read(&error),
-            Err(error) => return Err(explain(error)),
-        }
+        keeper.load().map_err(explain)?;
         if keeper.database.is_some() {
             tracing::info!(path = %keeper.path.display(), "loaded the state file");
         }
@@ -88,9 +83,27 @@ impl StateFile {
 }
 
 impl StateKeeper {
+    /// Fails if the file is damaged, or may have revocations that the server cannot read. A disk that is only full or
+    /// read-only does not keep the server from starting.
+    fn load(&mut self) -> Result<(), DatabaseError> {
+        let result = match self.read_revocations() {
+            Ok(has_changed) => self.read_users(has_changed),
+            Err(error) if self.path.exists() || error.consequence() == NotStored::Failed => return Err(error),
+            // The directory is closed to this user, as another user's home directory is.
+            Err(error) => Err(error),
+        };
+        match result {
+            Ok(()) => {}
+            Err(error @ DatabaseError::Damaged(_)) => return Err(error),
+            Err(error) => self.handle_failed_read(&error),
+        }
+        Ok(())
+    }
+
     fn run(mut self) {
         loop {
             let mut work = self.wait_for_work();
+            self.check_file();
             let result = self.store(&mut work);
             if work.has_left {
                 self.is_reporting = false;
@@ -103,7 +116,7 @@ impl StateKeeper {
                 return;
             }
             if self.read_at <= Instant::now()
-                && let Err(error) = self.read()
+                && let Err(error) = self.read_revocations().and_then(|has_changed| self.read_users(has_changed))
             {
                 self.handle_failed_read(&error);
             }
@@ -116,6 +129,20 @@ impl StateKeeper {
             self.exchange.has_work.wait_for(&mut unwritten, POLL_INTERVAL);
         }
         std::mem::take(&mut unwritten)
+    }
+
+    /// Makes the next write store the whole state if the file may have lost a part of it.
+    fn check_file(&mut self) {
+        if let Some(database) = &mut self.database
+            && database.was_replaced().unwrap_or(true)
+        {
+            warn_throttled!(
+                path = %self.path.display(),
+                "the state file was deleted or changed by another program, so the server stores its state again"
+            );
+            self.database = None;
+            self.failed_write = Some(FailedWrite { cause: NotStored::Failed, retry_at: Instant::now() });
+        }
     }
 
     /// Writes the changes, if any. Returns whether the file has the whole state afterward.
@@ -197,23 +224,30 @@ impl StateKeeper {
         Ok(())
     }
 
-    /// Reads what other servers have stored, and checks whether they still run.
-    fn read(&mut self) -> Result<(), DatabaseError> {
+    /// Enforces the revocations that other servers have stored. Returns whether the file has changed.
+    fn read_revocations(&mut self) -> Result<bool, DatabaseError> {
         let mut database = match self.database.take() {
             Some(database) => database,
             None => match Database::open(&self.path)? {
                 Some(database) => database,
-                None => return Ok(()),
+                None => return Ok(false),
             },
         };
         let has_changed = database.has_changed()?;
         if has_changed && self.lasting.is_some() {
             self.enforce(&database.read_revocations()?);
         }
-        if self.is_reporting {
-            self.follow_other_servers(&mut database, has_changed)?;
-        }
         self.database = Some(database);
+        Ok(has_changed)
+    }
+
+    fn read_users(&mut self, has_changed: bool) -> Result<(), DatabaseError> {
+        if self.is_reporting
+            && let Some(mut database) = self.database.take()
+        {
+            self.follow_other_servers(&mut database, has_changed)?;
+            self.database = Some(database);
+        }
         Ok(())
     }
 

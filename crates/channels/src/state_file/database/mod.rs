@@ -5,8 +5,8 @@
 
 use std::hash::Hasher as _;
 use std::io::{self, ErrorKind};
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, Params, Row, TransactionBehavior, params};
 
@@ -26,10 +26,24 @@ type Result<T> = std::result::Result<T, DatabaseError>;
 #[derive(Debug)]
 pub(super) struct Database {
     connection: Connection,
+    path: PathBuf,
+    /// The file as it was after the last write or check.
+    stamp: FileStamp,
     /// SQLite's `data_version` at the last call of `has_changed`.
     seen_version: Option<i64>,
     /// The number of the last revocation that was read.
     last_number: i64,
+}
+
+/// Tells the writes of another server from other changes to the file.
+#[derive(Debug)]
+struct FileStamp {
+    /// `None` if the path leads to no file.
+    modified: Option<SystemTime>,
+    /// SQLite's `data_version`, which changes when another connection writes to the open file.
+    version: i64,
+    /// The highest number that a revocation has ever had.
+    highest_number: i64,
 }
 
 /// The changes of one transaction.
@@ -53,6 +67,8 @@ pub(super) enum DatabaseError {
     Damaged(String),
     #[error("expected the format {VERSION}, found {0}. Run the later release that has written the file")]
     Newer(i64),
+    #[error("{0}. Check that the server's system user may read and write the file and its directory")]
+    CannotOpen(rusqlite::Error),
     #[error(transparent)]
     Sqlite(rusqlite::Error),
     #[error(transparent)]
@@ -67,7 +83,7 @@ impl Database {
             Ok(metadata) if metadata.is_dir() => return Err(io::Error::from(ErrorKind::IsADirectory).into()),
             metadata => metadata?,
         };
-        let connection = connect(path)?;
+        let mut connection = connect(path)?;
         let pragma = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
         // SQLite takes an empty file for an empty database.
         if pragma("application_id")? != APPLICATION_ID {
@@ -83,7 +99,8 @@ impl Database {
             return Err(DatabaseError::Damaged(verdict.replace('\n', " ")));
         }
         connection.pragma_update(None, "journal_mode", "TRUNCATE")?;
-        Ok(Some(Self { connection, seen_version: None, last_number: 0 }))
+        let stamp = FileStamp::read(&mut connection, path)?;
+        Ok(Some(Self { connection, path: path.into(), stamp, seen_version: None, last_number: 0 }))
     }
 
     /// Opens the file, and creates it first if necessary. It gets its name only when it is complete, so a crash cannot
@@ -111,6 +128,18 @@ impl Database {
             return Err(failure.error.into());
         }
         Self::open(path)?.ok_or_else(|| io::Error::from(ErrorKind::NotFound).into())
+    }
+
+    /// Whether the file was deleted, replaced or overwritten with a backup, so that it may lack what was stored.
+    pub(super) fn was_replaced(&mut self) -> Result<bool> {
+        if modified(&self.path) == self.stamp.modified {
+            return Ok(false);
+        }
+        let stamp = FileStamp::read(&mut self.connection, &self.path)?;
+        let is_other_file = stamp.modified.is_none() || stamp.version == self.stamp.version;
+        let is_older = stamp.highest_number < self.stamp.highest_number;
+        self.stamp = stamp;
+        Ok(is_other_file || is_older)
     }
 
     /// Whether another server has written since the last call. The first call returns `true`.
@@ -148,6 +177,7 @@ impl Database {
         transaction.execute("DELETE FROM users WHERE server = ?", [ended])?;
         transaction.execute("DELETE FROM servers WHERE server = ?", [ended])?;
         transaction.commit()?;
+        self.stamp = FileStamp::read(&mut self.connection, &self.path)?;
         Ok(users)
     }
 
@@ -159,7 +189,20 @@ impl Database {
             summarize_expired(&transaction, oldest_in_force)?;
         }
         write_users(&transaction, changes)?;
-        Ok(transaction.commit()?)
+        transaction.commit()?;
+        self.stamp = FileStamp::read(&mut self.connection, &self.path)?;
+        Ok(())
+    }
+}
+
+impl FileStamp {
+    fn read(connection: &mut Connection, path: &Path) -> Result<Self> {
+        // After the first statement, no server can write until the transaction ends.
+        let transaction = connection.transaction()?;
+        let sql = "SELECT coalesce(max(seq), 0) FROM sqlite_sequence";
+        let highest_number = transaction.query_row(sql, [], |row| row.get(0))?;
+        let version = transaction.pragma_query_value(None, "data_version", |row| row.get(0))?;
+        Ok(Self { modified: modified(path), version, highest_number })
     }
 }
 
@@ -176,7 +219,7 @@ impl DatabaseError {
             Self::Sqlite(error) => {
                 matches!(error.sqlite_error_code(), Some(ErrorCode::ReadOnly | ErrorCode::PermissionDenied))
             }
-            Self::Damaged(_) | Self::Newer(_) => false,
+            Self::Damaged(_) | Self::Newer(_) | Self::CannotOpen(_) => false,
         };
         if is_forbidden { NotStored::NotWritable } else { NotStored::Failed }
     }
@@ -189,6 +232,7 @@ impl From<rusqlite::Error> for DatabaseError {
             None | Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase | ErrorCode::Unknown) => {
                 Self::Damaged(error.to_string())
             }
+            Some(ErrorCode::CannotOpen) => Self::CannotOpen(error),
             Some(_) => Self::Sqlite(error),
         }
     }
@@ -200,6 +244,10 @@ fn connect(path: &Path) -> Result<Connection> {
     connection.busy_timeout(BUSY_TIMEOUT)?;
     connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA fullfsync = ON")?;
     Ok(connection)
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|metadata| metadata.modified()).ok()
 }
 
 fn select<T>(

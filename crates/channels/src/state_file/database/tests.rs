@@ -39,6 +39,22 @@ fn a_server_reads_each_revocation_of_another_once_and_the_later_one_counts() {
 }
 
 #[test]
+fn the_writes_of_servers_do_not_count_as_a_replaced_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("state.db");
+    let mut servers = [(); 2].map(|()| Database::create(&path).unwrap());
+    let mut random = SeededRandom::new(1);
+    for step in 1..100 {
+        let server = &mut servers[random.index(2)];
+        match random.index(3) {
+            0 => revoke(server, step..step + 1, step.saturating_sub(3)),
+            1 => drop(server.adopt(0, step.cast_signed()).unwrap()),
+            _ => assert!(!server.was_replaced().unwrap(), "step {step}"),
+        }
+    }
+}
+
+#[test]
 fn the_file_stops_growing_when_revocations_expire_and_still_covers_them() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state.db");
