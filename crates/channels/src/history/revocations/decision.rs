@@ -49,7 +49,7 @@ impl Revocations {
         if known.is_some_and(|known| self.is_in_force(known, now)) {
             return TokenVerdict::Revoked;
         }
-        if known.is_none() && self.expired.find(&key).filter(covers).is_none() {
+        if known.is_none() && self.find_expired(&key, now).filter(covers).is_none() {
             return TokenVerdict::Valid;
         }
         if issued_at.is_some() { TokenVerdict::Expired } else { TokenVerdict::Revoked }
@@ -71,6 +71,12 @@ impl Revocations {
     /// Whether this node may have accepted a token that `revocation` covers.
     pub(super) fn has_accepted(&self, key: &RevocationKey, revocation: Revocation) -> bool {
         self.accepted.oldest(&key.user).is_some_and(|issued_at| revocation.covers(issued_at))
+    }
+
+    /// A summary is dated in the future only if a clock was wrong. It must not reject new tokens until that date.
+    fn find_expired(&self, key: &RevocationKey, now: SystemTime) -> Option<Revocation> {
+        let newest = self.expired.find(key)?;
+        if newest > Revocation::at(now) { Some(Revocation::oldest_in_force(self.lasting, now)) } else { Some(newest) }
     }
 
     fn find(&self, key: &RevocationKey) -> Option<Revocation> {
@@ -148,6 +154,28 @@ mod tests {
                 assert_eq!(map.judge(id, topic, issued_at.map(time), now.wall), expected, "{row:?}, {is_swept}");
             }
             assert_eq!(map.take_removals(), []);
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_far_ahead_locks_nobody_out_through_the_summaries() {
+        let mut map = map();
+        let at = |millis| Moment { instant: Instant::now(), wall: time(millis) };
+        revoke(&mut map, "ada", None);
+        // Enough users to fill the filters.
+        for user in 0..100_000 {
+            let key = RevocationKey::new(&user.to_string(), None);
+            map.merge(&key, Revocation::at(time(9_000_000)), RevocationSource::Message(2), at(9_999_000));
+        }
+        map.expire(at(9_999_000));
+        for row @ (id, issued_at, now, expected) in [
+            ("eve", 500_000, 500_000, Valid),
+            ("eve", 400_000, 500_000, Valid),
+            ("ada", 500_000, 500_000, Valid),
+            ("ada", 30_399, 500_000, Expired),
+            ("7", 8_999_999, 9_000_000, Expired),
+        ] {
+            assert_eq!(map.judge(id, None, Some(time(issued_at)), time(now)), expected, "{row:?}");
         }
     }
 
