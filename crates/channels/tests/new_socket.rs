@@ -17,11 +17,14 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The lifetime of the first token.
 const LIFETIME: Duration = Duration::from_secs(600);
 
-/// The handles that `join` has taken, and those that pushes have taken.
+/// What the callbacks of `Document` leave behind for a test.
 #[derive(Default)]
 struct Handles {
     of_joins: Vec<ChannelHandle>,
     of_pushes: Vec<ChannelHandle>,
+    requests: Vec<SocketRef>,
+    /// The role of the socket in each call of `terminate`.
+    terminated_as: Vec<String>,
 }
 
 struct User {
@@ -64,7 +67,23 @@ struct Document {
     ticket: Value,
 }
 
-struct AfterJoin;
+struct AfterJoin {
+    is_admin: bool,
+}
+
+/// The result of a task that loads what the client follows.
+struct Loaded;
+
+/// Starts its own timer again, as a periodic job does.
+struct Tick;
+
+fn tick_later(cx: &Context<Document>) {
+    let channel = cx.handle();
+    tokio::spawn(async move {
+        sleep(LIFETIME / 10).await;
+        let _ = channel.info(Tick);
+    });
+}
 
 impl Channel for Document {
     type Socket = User;
@@ -76,7 +95,7 @@ impl Channel for Document {
         match role.as_str() {
             "banned" => return Err(Refusal::reason("banned")),
             "panics" => panic!("asked for"),
-            "slow" => sleep(2 * SECOND).await,
+            "slow" | "slow admin" => sleep(2 * SECOND).await,
             "hangs" => sleep(10 * LIFETIME).await,
             "admin" => cx.subscribe("admins").expect("subscribed"),
             _ => {}
@@ -89,7 +108,7 @@ impl Channel for Document {
         cx.broadcast_from("entered", json!({}));
         cx.join_presence(cx.socket().name.clone(), json!({ "is_admin": role == "admin" })).await?;
         cx.state().lock().of_joins.push(cx.handle());
-        cx.handle().info(AfterJoin).expect("sent");
+        cx.handle().info(AfterJoin { is_admin: role == "slow admin" }).expect("sent");
         let deaf_to: &[&str] = if role == "guest" { &["secret"] } else { &[] };
         Ok(Joined::from(Self { role, ticket: payload["ticket"].clone() }).deaf_to(deaf_to))
     }
@@ -100,6 +119,8 @@ impl Channel for Document {
             "hang" => sleep(10 * LIFETIME).await,
             "follow" => cx.subscribe("followed").expect("subscribed"),
             "job" => cx.state().lock().of_pushes.push(cx.handle()),
+            "stream" => cx.state().lock().requests.push(cx.socket_ref()),
+            "tick" => tick_later(cx),
             "ticket" => return Outcome::ok(json!({ "role": self.ticket })),
             _ => {}
         }
@@ -108,7 +129,15 @@ impl Channel for Document {
     }
 
     async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Outcome {
-        if info.is::<AfterJoin>() {
+        if info.is::<Tick>() {
+            tick_later(cx);
+        } else if info.is::<Loaded>() {
+            cx.subscribe("followed").expect("subscribed");
+            cx.track("reader", json!({ "role": self.role })).expect("tracked");
+        } else if info.is::<AfterJoin>() {
+            if info.take::<AfterJoin>().is_ok_and(|after_join| after_join.is_admin) {
+                cx.subscribe("admins").expect("subscribed");
+            }
             cx.push("state", json!({}));
             cx.subscribe("after join").expect("subscribed");
         } else {
@@ -125,6 +154,7 @@ impl Channel for Document {
     }
 
     async fn terminate(&mut self, _: Reason, cx: &mut Context<Self>) {
+        cx.state().lock().terminated_as.push(cx.socket().role.clone());
         cx.broadcast_from("left", json!({}));
     }
 }
@@ -314,13 +344,15 @@ async fn only_the_handles_of_the_newest_join_work() {
     scene.renew("user").await;
     let [old, _bob, new] = scene.handles.lock().of_joins.clone().try_into().expect("three joins");
     assert!(old.info("old").is_err());
+    let asked = scene.endpoint.run(async { old.ask::<Value>("old", json!({})).await }).await;
+    assert!(matches!(asked, Err(AskError::Ended)), "{asked:?}");
     new.info("new").expect("sent");
     assert_eq!(scene.wait(SECOND).await, ["new", ""]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_join_cannot_check_ends_with_the_old_token() {
-    for event in ["hang", "follow", "job"] {
+    for event in ["hang", "follow", "job", "stream", "tick"] {
         let scene = Scene::start("user").await;
         scene.push(event);
         scene.wait(SECOND).await;
@@ -328,6 +360,53 @@ async fn what_join_cannot_check_ends_with_the_old_token() {
         assert_eq!(scene.wait(LIFETIME / 2).await[0], "", "{event}");
         assert_eq!(scene.wait(LIFETIME).await[0], "token_expired", "{event}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_that_is_made_again_continues_without_duplicates() {
+    let scene = Scene::start("user").await;
+    scene.push("follow");
+    scene.renew("user").await;
+    scene.push("follow");
+    scene.wait(SECOND).await;
+    scene.broadcast("followed", "once");
+    assert_eq!(scene.wait(2 * LIFETIME).await, ["once", ""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_of_a_repeated_join_subscribes_and_tracks_again() {
+    let scene = Scene::start("user").await;
+    scene.handles.lock().of_joins[0].info(Loaded).expect("sent");
+    scene.wait(SECOND).await;
+    for _ in 0..3 {
+        scene.renew("editor").await;
+        scene.handles.lock().of_joins.last().expect("a join").info(Loaded).expect("sent");
+        assert_eq!(scene.wait(SECOND).await, ["presence_diff", "presence_diff"]);
+    }
+    scene.broadcast("followed", "once");
+    assert_eq!(scene.wait(2 * LIFETIME).await, ["once", ""]);
+    assert_eq!(scene.endpoint.handle().presence_count("doc:1").metas, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn terminate_sees_the_socket_that_its_join_saw() {
+    let scene = Scene::start("admin").await;
+    scene.renew("user").await;
+    scene.push("phx_leave");
+    scene.wait(SECOND).await;
+    assert_eq!(scene.handles.lock().terminated_as, ["admin", "user"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_info_of_a_join_that_a_renewal_has_overtaken_grants_nothing() {
+    let scene = Scene::start("user").await;
+    scene.push("phx_leave");
+    scene.renew("slow admin").await;
+    scene.push("phx_join");
+    scene.renew("user").await;
+    scene.wait(5 * SECOND).await;
+    scene.broadcast("admins", "secret");
+    assert_eq!(scene.wait(SECOND).await[0], "");
 }
 
 #[tokio::test(start_paused = true)]

@@ -66,6 +66,8 @@ impl ChannelHandle {
     /// # Errors
     /// See [`AskError`].
     pub fn ask<T: DeserializeOwned>(&self, event: &str, payload: impl IntoPayload) -> Ask<T> {
-        Ask::new(self.connection.clone(), self.instance, event, payload)
+        let ask = Ask::new(self.connection.clone(), self.instance, event, payload);
+        let is_replaced = self.lineage.as_ref().is_some_and(|lineage| lineage.is_replaced());
+        if is_replaced { ask.failing(AskError::Ended) } else { ask }
     }
 }

@@ -297,6 +297,7 @@ impl<C: Channel> Context<C> {
             topic: self.topic.clone(),
             join_ref: self.join_ref.clone(),
             message_ref: message_ref.clone(),
+            _lineage: self.repeatable().map(RepeatableJoin::lineage),
         }
     }
 

@@ -78,7 +78,7 @@ impl ChannelExpiry {
         self.deadline().map_or(Duration::ZERO, ExpiryTime::remaining)
     }
 
-    fn deadline(&self) -> Option<ExpiryTime> {
+    pub(crate) fn deadline(&self) -> Option<ExpiryTime> {
         match self.plan {
             ExpiryPlan::End(at) | ExpiryPlan::AskThenEnd(at) | ExpiryPlan::Inform(at) => Some(at),
             ExpiryPlan::Overdue { .. } | ExpiryPlan::Never => None,

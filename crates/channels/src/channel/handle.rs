@@ -55,7 +55,8 @@ impl ChannelHandle {
     /// with `phx_error`, although this method returns `Ok`. To send many infos, use `call`, which waits.
     ///
     /// # Errors
-    /// The worker has stopped, or its inbox is full.
+    /// The worker has stopped, its inbox is full, or a [renewal](crate::Socket::reauth) has repeated the `join` that took
+    /// this handle.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
         let mut info = Info::new(info);
         if let Some(lineage) = &self.lineage {
@@ -212,6 +213,8 @@ pub struct SocketRef {
     pub(super) topic: Topic,
     pub(super) join_ref: RefBuf,
     pub(super) message_ref: RefBuf,
+    /// After a renewal, ends the channel if this reference outlives the old token.
+    pub(super) _lineage: Option<Arc<Lineage>>,
 }
 
 impl SocketRef {

@@ -281,13 +281,13 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         if Arc::ptr_eq(&client, &self.cx.client) {
             return Err(self);
         }
-        discard(std::mem::replace(&mut self.cx.client, client));
-        if !self.cx.must_repeat_join() {
+        if !self.cx.must_repeat_join(&client.socket) {
+            discard(std::mem::replace(&mut self.cx.client, client));
             return Err(self);
         }
         Ok(Box::pin(async move {
             let Self { channel, mut cx } = *self;
-            match repeat_join(channel, &mut cx, old_expiry).await {
+            match repeat_join(channel, &mut cx, client, old_expiry).await {
                 Some(channel) => CallbackEnd::Handled(Box::new(Self { channel, cx }), Outcome::NoReply),
                 None => CallbackEnd::NotRenewed(Box::new(cx)),
             }
@@ -297,7 +297,10 @@ impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_info(mut self: Box<Self>, mut info: Info) -> Activation {
         self.cx.cancel_timeout();
         if let Some(repeatable) = self.cx.repeatable_mut() {
-            info = repeatable.begin_info(info);
+            let Some(sent) = repeatable.begin_info(info) else {
+                return Box::pin(async move { CallbackEnd::Handled(self, Outcome::stop(Reason::Expired)) });
+            };
+            info = sent;
         }
         Box::pin(async move {
             let handled = catch_or_stop(pin!(Some(async { self.channel.handle_info(info, &mut self.cx).await }))).await;

@@ -6,6 +6,9 @@
 //!   fire twice.
 //! - Nothing repeats the work of other callbacks, such as a job that a push has started. Their handles keep working, but
 //!   if one still exists when the old token expires, the channel ends.
+//!
+//! A callback that handles an info passes the sender's lineage on to the handles that it takes. So a timer that starts
+//! itself again keeps its origin.
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,8 +28,8 @@ tokio::task_local! {
 pub(super) enum Lineage {
     /// The handles of one call of `join`, and of the callbacks that handle their infos.
     Join(Mutex<JoinStage>),
-    /// The handles and subscriptions of all other callbacks. A renewal stores the expiry of the old token here, and
-    /// dropping the last of them cancels it.
+    /// The handles, `SocketRef`s and subscriptions of all other callbacks. A renewal stores the expiry of the old token
+    /// here, and dropping the last of them cancels it.
     Later(OnceLock<Arc<ChannelExpiry>>),
 }
 
@@ -38,8 +41,8 @@ pub(super) enum JoinStage {
     Replaced,
 }
 
-/// An info that was sent through a handle of `join`.
-pub(super) struct JoinInfo {
+/// An info with the lineage of the handle through which it was sent.
+pub(super) struct RoutedInfo {
     pub(super) info: Info,
     pub(super) lineage: Arc<Lineage>,
     /// Whether the info was sent during `join`. Its callback then finishes the work of `join`.
@@ -49,17 +52,32 @@ pub(super) struct JoinInfo {
 impl Lineage {
     /// Returns the info to post to `channel`; `None` if a repeated `join` has sent it, and will handle it itself.
     pub(super) fn route(self: &Arc<Self>, channel: MemberId, info: Info) -> Result<Option<Info>, SendError> {
-        let Self::Join(stage) = &**self else { return Ok(Some(info)) };
-        let is_after_join = match &mut *stage.lock() {
-            JoinStage::Replaced => return Err(SendError::Closed),
-            JoinStage::Repeating(infos) if REPEATING.try_get().is_ok_and(|repeating| repeating == channel) => {
-                infos.push(info);
-                return Ok(None);
+        let mut is_after_join = false;
+        if let Self::Join(stage) = &**self {
+            match &mut *stage.lock() {
+                JoinStage::Replaced => return Err(SendError::Closed),
+                JoinStage::Repeating(infos) if REPEATING.try_get().is_ok_and(|repeating| repeating == channel) => {
+                    infos.push(info);
+                    return Ok(None);
+                }
+                JoinStage::First => is_after_join = true,
+                JoinStage::Repeating(_) | JoinStage::Joined => {}
             }
-            JoinStage::First => true,
-            JoinStage::Repeating(_) | JoinStage::Joined => false,
-        };
-        Ok(Some(Info::new(JoinInfo { info, lineage: self.clone(), is_after_join })))
+        }
+        Ok(Some(Info::new(RoutedInfo { info, lineage: self.clone(), is_after_join })))
+    }
+
+    /// Whether a renewal has replaced the socket that the channel had when this lineage began.
+    pub(super) fn is_outdated(&self) -> bool {
+        match self {
+            Self::Join(stage) => matches!(*stage.lock(), JoinStage::Replaced),
+            Self::Later(old_expiry) => old_expiry.get().is_some(),
+        }
+    }
+
+    /// Whether this is the lineage of a `join` that a later one has replaced.
+    pub(super) fn is_replaced(&self) -> bool {
+        matches!(self, Self::Join(_)) && self.is_outdated()
     }
 
     /// Moves the handles of a `join` to the stage `next`. Returns the infos that a repeated `join` has sent.

@@ -23,15 +23,16 @@ use super::{Channel, Context, Joined};
 use crate::callback::{catch, discard, within};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{Socket, story};
+use crate::socket::{Socket, TypedClient, story};
 
 const IS_REPEATABLE: &str = "only a channel with a record of its join repeats it";
 
-/// Returns the channel that continues with the new socket, which `cx` already has. `None` if the client must rejoin;
-/// `terminate` has then run. `old_expiry` ends the channel when the old token expires, unless it is dropped before.
+/// Returns the channel that continues with the socket of `renewed`. `None` if the client must rejoin; `terminate` has
+/// then run. `old_expiry` ends the channel when the old token expires, unless it is dropped before.
 pub(super) async fn repeat_join<C: Channel>(
     mut channel: C,
     cx: &mut Context<C>,
+    renewed: Arc<TypedClient<C::Socket>>,
     old_expiry: Arc<ChannelExpiry>,
 ) -> Option<C> {
     let limit = cx.client.mounted.options.join_timeout;
@@ -44,6 +45,8 @@ pub(super) async fn repeat_join<C: Channel>(
         within(limit, catch(pin!(Some(async { channel.terminate(Reason::Duplicate, cx).await })))).await.flatten();
     let farewell = cx.defer_steps();
     discard(channel);
+    // `terminate` needed the old socket, to release what `join` had acquired for it.
+    discard(std::mem::replace(&mut cx.client, renewed));
 
     let replaced_handles = cx.begin_repetition(EarlierJoin { seat, ..EarlierJoin::default() }, &old_expiry);
     let joined = match terminated {
@@ -77,8 +80,7 @@ pub(super) async fn repeat_join<C: Channel>(
     // The client does leave, so the other members get what `terminate` had to say.
     for step in farewell {
         if let JoinStep::Broadcast { event, payload, except } = step {
-            // `broadcast_except` logs a failed broadcast itself.
-            let _ = cx.broadcast_except(except, &event, payload);
+            cx.finish_broadcast(&event, cx.broadcast_except(except, &event, payload));
         }
     }
     None
@@ -88,7 +90,7 @@ pub(super) async fn repeat_join<C: Channel>(
 async fn join_again<C: Channel>(cx: &mut Context<C>) -> Result<C, Refusal> {
     let payload =
         cx.record().payload.clone().ok_or_else(|| Refusal::reason("the join payload is too large to keep"))?;
-    if !cx.is_in_scope(&payload) {
+    if !cx.is_in_scope(&cx.client.socket, &payload) {
         return Err(Refusal::reason("the new socket has another scope"));
     }
     let topic = cx.topic.clone();
@@ -109,17 +111,17 @@ async fn join_again<C: Channel>(cx: &mut Context<C>) -> Result<C, Refusal> {
 }
 
 impl<C: Channel> Context<C> {
-    /// Whether the channel must pass `join` again with the socket that it has just received.
-    pub(super) fn must_repeat_join(&mut self) -> bool {
+    /// Whether the channel must pass `join` again with the `renewed` socket.
+    pub(super) fn must_repeat_join(&mut self, renewed: &C::Socket) -> bool {
         let record = self.record();
         let has_read_socket = *record.has_read_socket.get_mut();
         let payload = record.payload.clone();
-        has_read_socket || !payload.is_some_and(|payload| self.is_in_scope(&payload))
+        has_read_socket || !payload.is_some_and(|payload| self.is_in_scope(renewed, &payload))
     }
 
-    /// Whether the socket gives a join with this payload the channel's topic.
-    fn is_in_scope(&self, payload: &Payload) -> bool {
-        self.client.socket.scope(C::Socket::unscope(&self.topic), payload.borrow()) == self.topic
+    /// Whether `socket` gives a join with this payload the channel's topic.
+    fn is_in_scope(&self, socket: &C::Socket, payload: &Payload) -> bool {
+        socket.scope(C::Socket::unscope(&self.topic), payload.borrow()) == self.topic
     }
 
     fn record(&mut self) -> &mut RepeatableJoin {
@@ -164,6 +166,10 @@ impl<C: Channel> Context<C> {
             }
             let of_join = effects.subscriptions.extract_if(.., |(_, lineage)| lineage.is_none());
             earlier.subscriptions = of_join.map(|(topic, _)| topic).collect();
+        }
+        if !rare.tracked.is_empty() {
+            let keys = rare.tracked.iter().map(|tracked| tracked.key().to_owned());
+            record.effects.get_or_insert_default().inherited_keys = keys.collect();
         }
         if let Some(Lineage::Later(expiry)) = record.later_handles.take().as_deref() {
             expiry.get_or_init(|| old_expiry.clone());

@@ -12,7 +12,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::hooks::{ClientCharge, ServerMemory};
 
 use super::info::Info;
-use super::lineage::{JoinInfo, JoinStage, Lineage};
+use super::lineage::{JoinStage, Lineage, RoutedInfo};
 use super::{Channel, Context};
 use crate::presence::Tracked;
 
@@ -32,7 +32,7 @@ pub(super) struct RepeatableJoin {
     pub(super) has_read_socket: AtomicBool,
     /// Whether the running callback is `join`, or handles an info that `join` has sent.
     pub(super) is_join_work: bool,
-    /// The lineage of the handle through which the running callback has received its info, if `join` gave it out.
+    /// The lineage of the handle through which the running callback has received its info.
     sender: Option<Arc<Lineage>>,
     pub(super) join_handles: OnceLock<Arc<Lineage>>,
     pub(super) later_handles: OnceLock<Arc<Lineage>>,
@@ -48,6 +48,8 @@ pub(super) struct JoinEffects {
     pub(super) presences: Vec<(String, Payload)>,
     /// Each subscription. One that `join` has not made holds the lineage of its callback.
     pub(super) subscriptions: Vec<(Topic, Option<Arc<Lineage>>)>,
+    /// The keys that other callbacks had tracked before the last renewal. The new channel does not know of them.
+    pub(super) inherited_keys: Vec<String>,
     /// The membership in a room, and the member's meta.
     pub(super) seat: Option<(Weak<Seat>, Payload)>,
 }
@@ -100,20 +102,36 @@ impl RepeatableJoin {
             return sender.clone();
         }
         if !self.is_join_work {
-            return self.later_handles.get_or_init(|| Arc::new(Lineage::Later(OnceLock::new()))).clone();
+            return self.later_lineage();
         }
         self.join_handles.get_or_init(|| Arc::new(Lineage::Join(JoinStage::First.into()))).clone()
     }
 
+    /// The lineage of work that a repeated `join` does not do again.
+    fn later_lineage(&self) -> Arc<Lineage> {
+        if let Some(sender) = &self.sender
+            && matches!(**sender, Lineage::Later(_))
+        {
+            return sender.clone();
+        }
+        self.later_handles.get_or_init(|| Arc::new(Lineage::Later(OnceLock::new()))).clone()
+    }
+
     /// Call this before `handle_info`. Returns the info as its sender has passed it.
-    pub(super) fn begin_info(&mut self, info: Info) -> Info {
-        let JoinInfo { info, lineage, is_after_join } = match info.take() {
-            Ok(from_join) => from_join,
-            Err(info) => return info,
+    ///
+    /// Returns `None` if the channel must end, because a renewal has overtaken an info of its first `join`. Handling the
+    /// info would finish that `join` with the old permissions, and dropping it would lose its pushes.
+    pub(super) fn begin_info(&mut self, info: Info) -> Option<Info> {
+        let RoutedInfo { info, lineage, is_after_join } = match info.take() {
+            Ok(routed) => routed,
+            Err(info) => return Some(info),
         };
+        if is_after_join && lineage.is_replaced() {
+            return None;
+        }
         self.sender = Some(lineage);
         self.is_join_work = is_after_join;
-        info
+        Some(info)
     }
 
     /// Call this after `handle_info`, and after the steps that `join` has deferred.
@@ -144,17 +162,30 @@ impl RepeatableJoin {
         Some(presences.swap_remove(index))
     }
 
-    /// Takes over a subscription of the earlier `join`. Returns `false` if it had none to `topic`.
+    /// Takes over a presence that another callback than `join` had tracked before the last renewal. Returns `false` if
+    /// there is none with this key.
+    pub(super) fn take_inherited_key(&mut self, key: &str) -> bool {
+        let Some(effects) = &mut self.effects else { return false };
+        effects.inherited_keys.extract_if(.., |other| other == key).next().is_some()
+    }
+
+    /// Takes over a subscription that the channel has made with an earlier socket. Returns `false` if there is none to
+    /// `topic`.
     pub(super) fn take_earlier_subscription(&mut self, topic: &Topic) -> bool {
-        let Some(earlier) = &mut self.earlier else { return false };
-        let Some(index) = earlier.subscriptions.iter().position(|other| other == topic) else { return false };
-        earlier.subscriptions.swap_remove(index);
-        true
+        if let Some(earlier) = &mut self.earlier
+            && earlier.subscriptions.extract_if(.., |other| other == topic).next().is_some()
+        {
+            return true;
+        }
+        let Some(effects) = &mut self.effects else { return false };
+        let mut outdated = effects
+            .subscriptions
+            .extract_if(.., |(other, lineage)| other == topic && lineage.as_deref().is_some_and(Lineage::is_outdated));
+        outdated.next().is_some()
     }
 
     pub(super) fn note_subscribed(&mut self, topic: Topic) {
-        let later = || self.later_handles.get_or_init(|| Arc::new(Lineage::Later(OnceLock::new()))).clone();
-        let lineage = if self.is_join_work { None } else { Some(later()) };
+        let lineage = if self.is_join_work { None } else { Some(self.later_lineage()) };
         self.effects.get_or_insert_default().subscriptions.push((topic, lineage));
     }
 

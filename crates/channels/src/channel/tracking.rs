@@ -85,6 +85,10 @@ impl<C: Channel> Context<C> {
     /// the key is too long, or the topic is full.
     pub fn track(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         let key = key.to_string();
+        let is_inherited = self.repeatable_mut().is_some_and(|repeatable| repeatable.take_inherited_key(&key));
+        if is_inherited && self.find_tracked(&key).is_ok() {
+            return self.update(key, meta);
+        }
         self.check_new_key(&key)?;
         let (tracked, phx_ref) = if self.repeatable().is_some_and(|repeatable| repeatable.is_join_work) {
             self.track_for_join(key, meta.into_payload()?)?

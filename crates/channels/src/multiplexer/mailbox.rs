@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use wingbeat_base::ExpiryTime;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, events};
 
 use crate::channel::{ChannelExpiry, FiredAlarm, ForwardedOutcome, Info, QueuedWork};
@@ -172,6 +173,14 @@ impl Mailbox {
             }
         }
         joins
+    }
+
+    /// When the socket that the channel still has expires, if a new socket waits in the mailbox.
+    pub(super) fn old_socket_deadline(&self) -> Option<ExpiryTime> {
+        self.items.iter().find_map(|item| match item {
+            MailboxItem::Notification(_, Notification::NewSocket(old_expiry)) => old_expiry.deadline(),
+            _ => None,
+        })
     }
 
     /// Empties the mailbox, and returns the work that the channel `instance` may still do: its infos, and the client's

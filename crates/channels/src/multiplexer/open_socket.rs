@@ -431,6 +431,11 @@ impl OpenSocket<'_> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.end_presences_if_dismissed(&slot.topic, busy.instance, reason);
+                    let mut right = self.access_right(&slot.topic, busy.instance);
+                    // An ending channel does not repeat its `join`, so it keeps the permissions of its old socket.
+                    if let Some(deadline) = busy.mailbox.old_socket_deadline() {
+                        right.limit_to(deadline);
+                    }
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
@@ -440,7 +445,6 @@ impl OpenSocket<'_> {
                     if work.queued.iter().any(is_push) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
                     }
-                    let right = self.access_right(&slot.topic, busy.instance);
                     busy.task.cancel_after(work, right, reason.clone());
                 }
                 SlotStage::Vacant => {}
