@@ -61,11 +61,11 @@ async fn each_connection_finds_the_primary_among_many_replicas() {
     let Some([primary, replica]) = primary_and_replica("").await else { return };
     let _closed = cut_off(&replica);
     let (_balancer, url) = balancer(&[&replica, &replica, &replica, &primary]);
-    for (id, urls) in (1..).zip([format!("{url}/1"), format!("{url}/2,{}", replica.url())]) {
+    for (id, urls) in (1..).zip([format!("{url}/1"), format!("{url}/2,{}/2", replica.url())]) {
         let node = Node::start(Redis::connect(urls));
         node.append(id).await;
         assert_eq!(node.log().read(0).await.expect("a connection").len(), 1);
-        Node::start(Redis::connect(primary.url())).reaches(&node).await;
+        Node::start(Redis::connect(format!("{}/{id}", primary.url()))).reaches(&node).await;
     }
 }
 
