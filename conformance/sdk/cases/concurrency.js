@@ -45,7 +45,8 @@ export const CONCURRENCY = {
     await Promise.all([release(), ...revocations]);
   },
 
-  async "when the server hangs, the calls that wait fail unsent"({ driver, gateway, topic }) {
+  // How many calls expire in the queue depends on how fast they start, so each package tests that with its own clock.
+  async "when the server hangs, each call of a burst says whether it was sent"({ driver, gateway, topic }) {
     const api = await driver.open(gateway.url, { timeoutMs: 2000 });
     gateway.otherwise = hang;
     const errors = await Promise.all(broadcasts({ api, topic }, 300).map((call) => call.catch((error) => error)));
@@ -55,7 +56,6 @@ export const CONCURRENCY = {
       assert.equal(message.includes("was never sent"), !maybeDone, message);
       if (sent.has(n)) assert.ok(maybeDone, `call ${n} was sent`);
     }
-    assert.ok(errors.some(({ maybeDone }) => !maybeDone));
   },
 };
 
