@@ -326,7 +326,7 @@ impl Case {
                 DeliveryProgress { silence, input_silence: silence, is_window_open: true, ..waiting }
             }
             Network::ClosedWindow => waiting,
-            Network::SlowReader => DeliveryProgress { acknowledged: self.now.into(), ..waiting },
+            Network::SlowReader => DeliveryProgress { acknowledged: self.now, ..waiting },
         };
         let written = delivery.acknowledged as u32 + delivery.waiting;
         let sent = SentBytes { written, unacknowledged: delivery.waiting, has_acknowledgements: true };
