@@ -42,7 +42,7 @@ class Client:
         # An event loop closes the async generators that have started on it before it shuts down.
         lifetime = _close_at_end(self._session, self._connector)
         _step(anext(lifetime))
-        weakref.finalize(self, lambda: _step(lifetime.aclose()))
+        weakref.finalize(self, _end, lifetime)
 
     @property
     def is_closed(self) -> bool:
@@ -127,6 +127,12 @@ async def _close_at_end(session: aiohttp.ClientSession, connector: _Connector) -
         if os.getpid() == process_id:
             with contextlib.suppress(RuntimeError):  # The loop is closed.
                 loop.call_soon_threadsafe(connector.abort)
+
+
+def _end(lifetime: AsyncGenerator[None, None]) -> None:
+    # The loop's thread may be closing it already, or may have been when this process was forked.
+    with contextlib.suppress(RuntimeError):
+        _step(lifetime.aclose())
 
 
 def _step(awaitable: Any) -> None:
