@@ -280,7 +280,14 @@ def test_a_certificate_error_is_not_retried(open_api, tls_server, monkeypatch):
     server, certificate = tls_server
     connects = []
     connect = socket.socket.connect
-    monkeypatch.setattr(socket.socket, "connect", lambda *given: connects.append(1) or connect(*given))
+
+    def count(sock, address):
+        # An attempt that an earlier test has abandoned may still connect to its own server.
+        if address[1] == server.port:
+            connects.append(address)
+        connect(sock, address)
+
+    monkeypatch.setattr(socket.socket, "connect", count)
 
     api = open_api(f"https://{server.address}", server.key, timeout=60)
     error = failure(api.broadcast, "t:1", "e")
