@@ -40,6 +40,10 @@ fn expire(transport: Transport, event: &str) -> String {
     assert_eq!(if event == "wait" { site.noted() } else { ada.recv() }, if event == "wait" { "waits" } else { "ok" });
     ada.send(&reauth(&format!("{}&note=renews", short_lived())));
     assert_eq!(site.noted(), "renews");
+    // The renewal repeats `join`, unless a callback still holds the channel.
+    if event != "wait" {
+        assert_eq!(site.noted(), "duplicate join");
+    }
     clock.advance(LIFETIME + PRECISION);
     see_ada_leave(&mut bob);
     site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
@@ -59,6 +63,7 @@ fn push_behind_expiry(transport: Transport) -> String {
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
     ada.send(&reauth(&short_lived()));
     assert_eq!(ada.recv(), "ok");
+    assert_eq!(site.noted(), "duplicate join");
     let pushes = [r#"["1","2","room:1","block",{}]"#, r#"["1","3","room:1","shout",{}]"#];
     match &mut ada {
         Peer::WebSocket(client) => client.send_all(&pushes),
