@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { createSigner } from "fast-jwt";
 import Pusher from "pusher";
 
-import { Api, signToken } from "../../crates/channels/js/backend-node.js";
+import { Api, signToken } from "../../js/backend-node.js";
 
 /** @typedef {Record<string, (...args: any[]) => unknown>} Calls */
 

@@ -97,7 +97,7 @@ export class SimulatedServer {
           ? "inspector/src/ui/index.html"
           : pathname.startsWith("/inspector/")
             ? `inspector/src/ui${pathname.slice(10)}`
-            : `channels/js${pathname}`;
+            : `../js${pathname}`;
       const body = await readFile(folder(path)).catch(() => null);
       if (body === null) return route.fulfill({ status: 404 });
       const headers = {

@@ -21,7 +21,7 @@ const CLIENTS = {
     },
   },
   phoenix: { load: () => import("phoenix"), misses: {} },
-  wingbeat: { load: () => import("../../crates/channels/js/wingbeat.js"), misses: {} },
+  wingbeat: { load: () => import("../../js/wingbeat.js"), misses: {} },
 };
 
 export const NAMES = Object.keys(CLIENTS);

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
+import { LongPoll, Socket } from "../../js/wingbeat.js";
 import { Broker, BROKERS, skipIfChosen } from "../kit/brokers.js";
 import { pathOf } from "../kit/installed.js";
 import { holdPort, isListening } from "../kit/port.js";

@@ -83,7 +83,7 @@ for (const name of ["phoenix", "phoenix17"]) {
 }
 
 test("passes the tests of its sources", async () => {
-  await cp(beside("../../crates/channels/js/tests"), join(home, "tests"), { recursive: true });
+  await cp(beside("../../js/tests"), join(home, "tests"), { recursive: true });
   // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
   await rm(join(home, "tests/refusal.test.js"));

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { resumableFetch } from "../../crates/channels/js/stream.js";
-import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
+import { resumableFetch } from "../../js/stream.js";
+import { LongPoll, Socket } from "../../js/wingbeat.js";
 import { socketMaker } from "../kit/channel.js";
 import { holdAddress } from "../kit/port.js";
 import { eventually, limit } from "../kit/wait.js";

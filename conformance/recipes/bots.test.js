@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { Socket } from "../../crates/channels/js/wingbeat.js";
+import { Socket } from "../../js/wingbeat.js";
 import { holdAddress } from "../kit/port.js";
 import { Program } from "../kit/program.js";
 import { eventually, limit, PATIENCE } from "../kit/wait.js";

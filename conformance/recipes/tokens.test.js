@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import * as client from "../../crates/channels/js/wingbeat.js";
+import * as client from "../../js/wingbeat.js";
 import { answered, socketMaker } from "../kit/channel.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { holdAddress } from "../kit/port.js";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { follow } from "../../crates/channels/js/wingbeat.js";
+import { follow } from "../../js/wingbeat.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, now, serve, sign } from "../standalone/server.js";
 import { inChromium } from "./readers.js";

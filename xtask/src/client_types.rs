@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::conformance::npm_tool;
 use crate::workspace::{Failure, Workspace};
 
-const SERVED_FOLDER: &str = "crates/channels/js/generated";
+const SERVED_FOLDER: &str = "crates/channels/src/endpoint/generated";
 const PACKAGE_FOLDER: &str = "crates/cli/src/client/generated";
 
 /// The text of files, by their path in a folder.
@@ -53,7 +53,7 @@ fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
     let banner = format!("// @ts-nocheck: generated from {entry}.js; the types are in {entry}.d.ts");
     let file = workspace.target.join("npm/esm.js");
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.arg(format!("crates/channels/js/{entry}.js"));
+    rolldown.arg(format!("js/{entry}.js"));
     rolldown.args(["--format", "esm", "--strict", "--no-comments", "--file"]);
     workspace.run(rolldown.arg(&file).args(["--banner", &banner]))?;
     Ok(fs::read_to_string(file)?)
@@ -63,7 +63,7 @@ fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
 fn backend_bundles(workspace: &Workspace) -> Result<Files, Failure> {
     let output = empty_folder(workspace, "npm/backend")?;
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.args(["--config", "crates/channels/js/backend.rolldown.js"]);
+    rolldown.args(["--config", "js/backend.rolldown.js"]);
     workspace.run(rolldown.arg("--dir").arg(&output))?;
     Ok(read(&output)?)
 }
@@ -80,7 +80,7 @@ fn empty_folder(workspace: &Workspace, name: &str) -> io::Result<PathBuf> {
 fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
     let output = empty_folder(workspace, "npm/types")?;
     let mut tsc = npm_tool(workspace, "tsc");
-    workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
+    workspace.run(tsc.args(["--project", "js/tsconfig.package.json", "--outDir"]).arg(&output))?;
     let mut files = read(&output)?;
     files.insert("stream.js".to_owned(), bundle(workspace, "stream")?);
     files.extend(backend_bundles(workspace)?);

@@ -252,7 +252,7 @@ pub(crate) fn links(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests the browser client: its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
-    let sources = workspace.root.join("crates/channels/js");
+    let sources = workspace.root.join("js");
     let mut node = workspace.command("node");
     if workspace.is_thorough && std::env::var_os("USERS_SCHEDULES").is_none() {
         node.env("USERS_SCHEDULES", "10000");

@@ -25,7 +25,7 @@ use crate::workspace::{Failure, Workspace};
 const MAX_PACKAGES: usize = 2;
 
 /// The folder that the step `client` tests.
-const BROWSER_CLIENT: &str = "crates/channels/js/";
+const BROWSER_CLIENT: &str = "js/";
 
 /// Runs the quick steps, or those of them in `only`. Returns whether all passed.
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<bool, Failure> {
@@ -165,7 +165,7 @@ mod tests {
             ("README.md crates/jwt/README.md deny.toml bench/guard/src/main.rs", ""),
             ("xtask/src/deleted.rs", "xtask"),
             ("crates/channels-client/src/lib.rs", "wingbeat-channels-client"),
-            ("crates/channels/js/a.js crates/jwt/a.rs crates/jwt/b.rs", "wingbeat-jwt wingbeat-channels"),
+            ("crates/channels/src/a.js crates/jwt/a.rs crates/jwt/b.rs", "wingbeat-jwt wingbeat-channels"),
         ] {
             let files: Vec<_> = files.split(' ').map(str::to_owned).collect();
             let changed = changed_packages(&workspace.root, &packages, &files);

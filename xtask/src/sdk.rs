@@ -31,7 +31,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut modules = workspace.command("node");
     modules.args(["--test", "backend/pieces.test.js", "backend/sender.test.js", "backend/values.test.js"]);
     modules.args(["cache.test.js", "stream.test.js"]);
-    modules.current_dir(workspace.root.join("crates/channels/js/tests"));
+    modules.current_dir(workspace.root.join("js/tests"));
     let mut table = node_test(workspace, "sdk");
     table.args(["javascript.test.js", "packages.test.js"]).env("WINGBEAT_BINARY", &binary);
     together([workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?])

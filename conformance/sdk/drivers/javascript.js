@@ -7,9 +7,9 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { inspect } from "node:util";
 
-import * as web from "../../../crates/channels/js/backend.js";
-import { FakeApi } from "../../../crates/channels/js/backend/testing.js";
-import * as node from "../../../crates/channels/js/backend-node.js";
+import * as web from "../../../js/backend.js";
+import { FakeApi } from "../../../js/backend/testing.js";
+import * as node from "../../../js/backend-node.js";
 
 const { Api, signToken, WingbeatError } = process.execArgv.includes("--conditions=workerd") ? web : node;
 

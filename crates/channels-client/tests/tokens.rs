@@ -17,8 +17,8 @@ use wingbeat_websocket::handshake::{UpgradeRequest, write_response_head};
 
 use crate::support::{Client, Peer, Server, connect, read_request};
 
-const CASES: &str = include_str!("../../channels/js/tests/tokens.tsv");
-const REFUSALS: &str = include_str!("../../channels/js/tests/refusals.json");
+const CASES: &str = include_str!("../../../js/tests/tokens.tsv");
+const REFUSALS: &str = include_str!("../../../js/tests/refusals.json");
 const START_SECOND: u64 = 10;
 const EVENT_SECOND: u64 = 60;
 /// How much later a client may be back if its connection ends after the event.

@@ -12,7 +12,7 @@ use wingbeat_channels_client::{HistoryOptions, PushError, Socket};
 
 use crate::support::{Client, Server, connect};
 
-const REFUSALS: &str = include_str!("../../channels/js/tests/refusals.json");
+const REFUSALS: &str = include_str!("../../../js/tests/refusals.json");
 
 /// A connected application, whose function gives some tokens in turn. It needs 5 s for the token `late`.
 struct Application {

@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_refusal_has_its_kind_from_its_fields_and_else_from_the_reason_of_an_earlier_release() {
-        let cases = include_str!("../../../channels/js/tests/refusal_kinds.json");
+        let cases = include_str!("../../../../js/tests/refusal_kinds.json");
         for (kind, response) in serde_json::from_str::<Vec<(String, Value)>>(cases).unwrap() {
             let found = format!("{:?}", RefusalKind::read(&response));
             assert_eq!(found.to_lowercase(), kind.replace(' ', ""), "{response}");

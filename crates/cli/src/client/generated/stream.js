@@ -1,5 +1,5 @@
 // @ts-nocheck: generated from stream.js; the types are in stream.d.ts
-// crates/channels/js/stream.js
+// js/stream.js
 const SILENCE_MS = 6e4;
 const MAX_DELAY_MS = 2 ** 31 - 1;
 const MAX_UNREAD_BYTES = 16777216;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { randomNumbers } from "../../../../../conformance/kit/random.js";
+import { randomNumbers } from "../../../conformance/kit/random.js";
 import { MAX_BUFFER_BYTES, Pieces } from "../../backend/pieces.js";
 
 const MAX_PIECE_BYTES = 32 * 1024;

@@ -20,7 +20,7 @@ test("nothing of one user reaches the next, and every promise settles", async ()
     if (!kind) continue;
     const short = await shorten(schedule, async (shorter) => kindOf(await run(shorter)) === kind);
     const setup = `${short.option}, ${short.hasCache ? "with" : "without"} a cache`;
-    const again = `USERS_SEED=${seed} node --test crates/channels/js/tests/two_users`;
+    const again = `USERS_SEED=${seed} node --test js/tests/two_users`;
     assert.fail(`${await run(short)}\n${setup}: ${short.steps.join(", ")}\nrepeat it with: ${again}/two_users.test.js`);
   }
 });

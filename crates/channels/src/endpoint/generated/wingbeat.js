@@ -1,5 +1,5 @@
 // @ts-nocheck: generated from wingbeat.js; the types are in wingbeat.d.ts
-// crates/channels/js/wingbeat/backoff.js
+// js/wingbeat/backoff.js
 function reconnectDelay(tries) {
 	return Math.min(250 * 2 ** tries, 8e3) * (tries > 1 ? 1 - Math.random() / 2 : Math.random());
 }
@@ -27,7 +27,7 @@ function backoff(delays, jitter = .5, random = Math.random) {
 		return Math.round(delay * (1 - jitter + 2 * jitter * random()));
 	};
 }
-// crates/channels/js/wingbeat/callbacks.js
+// js/wingbeat/callbacks.js
 var Callbacks = class {
 	_entries = [];
 	_refs = 0;
@@ -59,7 +59,7 @@ function callSafely(callback, ...args) {
 		});
 	}
 }
-// crates/channels/js/wingbeat/presence.js
+// js/wingbeat/presence.js
 const MAX_EARLY = 1e3;
 const ignore$1 = () => {};
 const table = (entries) => Object.assign(Object.create(null), entries);
@@ -166,7 +166,7 @@ var Presence = class Presence {
 		Presence.syncDiff(this.state, diff, this._onJoin, this._onLeave);
 	}
 };
-// crates/channels/js/wingbeat/timer.js
+// js/wingbeat/timer.js
 const MIN_HEALTHY_MS = 5e3;
 const MAX_RETRY_AFTER_MS = 36e5;
 var Timer = class {
@@ -207,7 +207,7 @@ var Timer = class {
 		}, wait + this._delayOf(this._tries + 1));
 	}
 };
-// crates/channels/js/wingbeat/deadline.js
+// js/wingbeat/deadline.js
 const MAX_GRACE_MS = 1e3;
 const MAX_DELAY_MS = 2 ** 31 - 1;
 var Deadline = class {
@@ -228,7 +228,7 @@ var Deadline = class {
 		clearTimeout(this._timer);
 	}
 };
-// crates/channels/js/wingbeat/push.js
+// js/wingbeat/push.js
 const noReply = () => ({
 	source: "client",
 	reason: "no_reply"
@@ -360,7 +360,7 @@ var Push = class {
 		this.channel.handleReply();
 	}
 };
-// crates/channels/js/wingbeat/base64.js
+// js/wingbeat/base64.js
 const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
 const toBytes = (letters) => Uint8Array.from(letters, (letter) => letter.charCodeAt(0));
 function encodeBase64(bytes) {
@@ -379,7 +379,7 @@ function encodeToken(text) {
 	const base64 = encodeBase64(encodeUtf8(String(text))).replace(/=/g, "");
 	return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
 }
-// crates/channels/js/wingbeat/json.js
+// js/wingbeat/json.js
 const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchParams|Headers|ReadableStream|RegExp|Map|Set|Promise)$/;
 const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
 const isThenable = (value) => typeof value?.then === "function";
@@ -390,7 +390,7 @@ function sendable(value) {
 	return value;
 }
 const stringify = (value) => JSON.stringify(value, (_, part) => sendable(part));
-// crates/channels/js/wingbeat/serializer.js
+// js/wingbeat/serializer.js
 const PUSH = 0;
 const REPLY = 1;
 const BROADCAST = 2;
@@ -505,7 +505,7 @@ function decodeBinary(frame) {
 	];
 	throw new TypeError(`unknown kind of binary message: ${bytes[0]}`);
 }
-// crates/channels/js/wingbeat/request.js
+// js/wingbeat/request.js
 function nonce() {
 	return Math.random().toString(36).slice(2);
 }
@@ -536,9 +536,9 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
 		xhr.send(body);
 	});
 }
-// crates/channels/js/wingbeat/transport.js
+// js/wingbeat/transport.js
 const BEARER = "base64url.bearer.phx.";
-// crates/channels/js/wingbeat/longpoll.js
+// js/wingbeat/longpoll.js
 const MAX_BATCH_LINES = 100;
 const SAFE_BATCH_LENGTH = 131072;
 const BATCH_MS = 5e3;
@@ -748,7 +748,7 @@ function bytesFrom(message) {
 		return message;
 	}
 }
-// crates/channels/js/wingbeat/params.js
+// js/wingbeat/params.js
 const wrapped = new WeakSet();
 function isFunction(given) {
 	return typeof given === "function" && !wrapped.has(given);
@@ -805,7 +805,7 @@ function endPointURL(endPoint, params) {
 	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
-// crates/channels/js/wingbeat/refusal.js
+// js/wingbeat/refusal.js
 function refusalKind(response) {
 	if (response?.other_user === true) return "other user";
 	const stale = response?.stale || staleIn(response?.reason);
@@ -823,7 +823,7 @@ function staleIn(reason) {
 	if (/revoked for this topic$/.test(reason)) return "socket";
 	return /^token (is|has) /.test(reason) ? "token" : void 0;
 }
-// crates/channels/js/wingbeat/token.js
+// js/wingbeat/token.js
 const DOUBT_MS = 4e3;
 const FRESH_FOR_MS = 3e4;
 const BASE_PAUSE_MS = 1e3;
@@ -922,7 +922,7 @@ var TokenState = class {
 		return this.backoff;
 	}
 };
-// crates/channels/js/wingbeat/rights.js
+// js/wingbeat/rights.js
 var Rights = class {
 	token = new TokenState();
 	sentToken;
@@ -1029,7 +1029,7 @@ var Rights = class {
 		return isRenewing || token.isDue();
 	}
 };
-// crates/channels/js/wingbeat/channel.js
+// js/wingbeat/channel.js
 var Channel = class {
 	state = "closed";
 	history;
@@ -1366,7 +1366,7 @@ var Channel = class {
 		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
 	}
 };
-// crates/channels/js/wingbeat/fallback.js
+// js/wingbeat/fallback.js
 const KEY = "phx:fallback:LongPoll";
 var Fallback = class {
 	_socket;
@@ -1432,7 +1432,7 @@ var Fallback = class {
 		this._deadline.start(Number(this._socket.longPollFallbackMs), this._handleOverdue);
 	}
 };
-// crates/channels/js/wingbeat/log.js
+// js/wingbeat/log.js
 const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|cookie/i;
 function filtered(event, payload) {
 	const isLogin = event === "phx_join" || event === "reauth";
@@ -1453,7 +1453,7 @@ function publicAddress(address) {
 function kindOf(cause) {
 	return typeof cause === "number" ? cause : cause?.name ?? cause?.type;
 }
-// crates/channels/js/wingbeat/login.js
+// js/wingbeat/login.js
 const REFUSAL = "wingbeat.refusal";
 var Login = class {
 	hasToken = false;
@@ -1481,7 +1481,7 @@ var Login = class {
 		return code === 3003 || code === 4401 || code === 4403 || code === 1008 && !hasOpened;
 	}
 };
-// crates/channels/js/wingbeat/outage.js
+// js/wingbeat/outage.js
 const REQUEST_TIMEOUT_MS = 2e3;
 const MAX_PAUSE_MS = 18e4;
 var Outage = class {
@@ -1520,7 +1520,7 @@ function addressOf(url) {
 	const folder = new URL(".", url.replace(/^ws/, "http"));
 	return folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
 }
-// crates/channels/js/wingbeat/page.js
+// js/wingbeat/page.js
 const isHidden = () => globalThis.document?.visibilityState === "hidden";
 function watchPage(leave, see, goOnline) {
 	if (!globalThis.document) return;
@@ -1536,7 +1536,7 @@ function watchPage(leave, see, goOnline) {
 	window.addEventListener("online", goOnline, options);
 	return () => watch.abort();
 }
-// crates/channels/js/wingbeat/stickiness.js
+// js/wingbeat/stickiness.js
 const LOSSES = 4;
 var Stickiness = class {
 	_losses = 0;
@@ -1548,7 +1548,7 @@ var Stickiness = class {
 		console.warn("wingbeat: long-poll sessions keep vanishing, so the load balancer is probably not sticky; a sticky cookie needs a browser, and withCredentials from another origin");
 	}
 };
-// crates/channels/js/wingbeat/connector.js
+// js/wingbeat/connector.js
 const CLOSE_TIMEOUT_MS = 2e3;
 const ignore = () => {};
 var Connector = class {
@@ -1839,7 +1839,7 @@ var Connector = class {
 		return conn;
 	}
 };
-// crates/channels/js/wingbeat/heartbeat.js
+// js/wingbeat/heartbeat.js
 const MIN_PROBE_MS = 3e3;
 const BYTES_PER_MS = 2;
 var Heartbeat = class {
@@ -1969,7 +1969,7 @@ var Heartbeat = class {
 		});
 	}
 };
-// crates/channels/js/wingbeat/demands.js
+// js/wingbeat/demands.js
 var Demands = class {
 	latest = 0;
 	accepted = 0;
@@ -2021,7 +2021,7 @@ var Demands = class {
 		for (const end of this._waiters) end(error);
 	}
 };
-// crates/channels/js/wingbeat/renewal.js
+// js/wingbeat/renewal.js
 const URGENT_MS = 2e4;
 var Renewal = class {
 	waiters;
@@ -2166,7 +2166,7 @@ var Renewal = class {
 		});
 	}
 };
-// crates/channels/js/wingbeat/socket.js
+// js/wingbeat/socket.js
 const STATES = [
 	"connecting",
 	"open",
@@ -2381,7 +2381,7 @@ var Socket = class {
 		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
 	}
 };
-// crates/channels/js/wingbeat/follow.js
+// js/wingbeat/follow.js
 const MAX_SILENCE_MS = 35e3;
 const MAX_RETRY_MS = 36e5;
 function follow(url, token, onEvent, { onError = () => {} } = {}) {
@@ -2507,7 +2507,7 @@ function blockParser() {
 		}
 	};
 }
-// crates/channels/js/wingbeat/cache.js
+// js/wingbeat/cache.js
 function cachedToken(request, { user, onLogout }) {
 	if (!isId(user)) throw new TypeError(`expected a string or a safe integer as user, got ${typeof user}`);
 	let requests = 0;

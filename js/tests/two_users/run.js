@@ -2,7 +2,7 @@
 
 import { setImmediate as settled } from "node:timers/promises";
 
-import { randomNumbers } from "../../../../../conformance/kit/random.js";
+import { randomNumbers } from "../../../conformance/kit/random.js";
 import { FakeTransport } from "../fake.js";
 import { Page } from "./page.js";
 import { Server } from "./server.js";

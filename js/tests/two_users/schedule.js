@@ -1,6 +1,6 @@
 // The random sequences of events. A seed determines a schedule completely.
 
-import { randomNumbers } from "../../../../../conformance/kit/random.js";
+import { randomNumbers } from "../../../conformance/kit/random.js";
 
 /**
  * @typedef {object} Schedule
