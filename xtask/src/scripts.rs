@@ -16,8 +16,7 @@ const JAVASCRIPT: &[&str] = &["*.js", "*.mjs", "*.cjs", "*.ts", "*.tsx"];
 const PYTHON: &[&str] = &["*.py"];
 
 /// The folders with a `tsconfig.json` of their own.
-const TYPED_PROJECTS: &[&str] =
-    &["js", "conformance/browser", "conformance/inspector", "conformance/projects"];
+const TYPED_PROJECTS: &[&str] = &["js", "conformance/browser", "conformance/inspector", "conformance/projects"];
 
 /// The Python whose types need no other dependencies than those of the package.
 const TYPED_PYTHON: &[&str] = &["python/src", "bench/answers", sdk::BENCH, "conformance/sdk/bursts"];

@@ -19,7 +19,7 @@ pub use crate::cluster::{
 use crate::cluster::{Envelope, Inbound, Subsystem};
 use crate::delivery::{Broadcast, Position, SubscriberId};
 use crate::endpoint::Endpoint;
-pub use crate::endpoint::assets::{BUNDLE as CLIENT_BUNDLE, MODULES as CLIENT_MODULES};
+pub use crate::endpoint::assets::BUNDLE as CLIENT_BUNDLE;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;

@@ -53,7 +53,7 @@ fn an_update_changes_only_files_of_the_package() {
     write(&place, "client");
     place.0.write("client/wingbeat/notes.txt", "mine");
     let wanted = place.files();
-    let inode = || fs::metadata(place.0.join("client/wingbeat/socket.js")).unwrap().ino();
+    let inode = || fs::metadata(place.0.join("client/wingbeat/socket.d.ts")).unwrap().ino();
     let unchanged = inode();
 
     place.0.write("client/wingbeat.js", "older");

@@ -52,9 +52,7 @@ fn the_page_and_its_policy() {
     );
     assert!(!head.contains("unsafe-"), "{head}");
     assert!(body.contains("<title>Wingbeat</title>"));
-    for path in
-        ["/page/chat.css", "/page/chat.js", "/page/session.js", "/page/wing.svg", "/wingbeat.js", "/wingbeat/socket.js"]
-    {
+    for path in ["/page/chat.css", "/page/chat.js", "/page/session.js", "/page/wing.svg", "/wingbeat.js"] {
         assert_eq!(status(&get(&server, path)), "200", "{path}");
     }
     assert_eq!(status(&get(&server, "/nothing")), "404");

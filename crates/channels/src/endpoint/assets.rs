@@ -1,5 +1,5 @@
 //! Serves the browser client. `/wingbeat.js` is one file, because during a deploy the imports of a page could reach
-//! nodes of two releases. The modules from which it is made are served under `/wingbeat/`.
+//! nodes of two releases.
 
 use std::hash::Hasher as _;
 use std::io::Write as _;
@@ -16,51 +16,12 @@ use http::header::{
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 
-/// Path and text of every module of the browser client.
-pub const MODULES: &[(&str, &str)] = &[
-    ("/wingbeat.js", include_str!("../../../../js/wingbeat.js")),
-    ("/wingbeat/backoff.js", include_str!("../../../../js/wingbeat/backoff.js")),
-    ("/wingbeat/base64.js", include_str!("../../../../js/wingbeat/base64.js")),
-    ("/wingbeat/cache.js", include_str!("../../../../js/wingbeat/cache.js")),
-    ("/wingbeat/callbacks.js", include_str!("../../../../js/wingbeat/callbacks.js")),
-    ("/wingbeat/channel.js", include_str!("../../../../js/wingbeat/channel.js")),
-    ("/wingbeat/connector.js", include_str!("../../../../js/wingbeat/connector.js")),
-    ("/wingbeat/deadline.js", include_str!("../../../../js/wingbeat/deadline.js")),
-    ("/wingbeat/demands.js", include_str!("../../../../js/wingbeat/demands.js")),
-    ("/wingbeat/fallback.js", include_str!("../../../../js/wingbeat/fallback.js")),
-    ("/wingbeat/follow.js", include_str!("../../../../js/wingbeat/follow.js")),
-    ("/wingbeat/heartbeat.js", include_str!("../../../../js/wingbeat/heartbeat.js")),
-    ("/wingbeat/json.js", include_str!("../../../../js/wingbeat/json.js")),
-    ("/wingbeat/log.js", include_str!("../../../../js/wingbeat/log.js")),
-    ("/wingbeat/login.js", include_str!("../../../../js/wingbeat/login.js")),
-    ("/wingbeat/longpoll.js", include_str!("../../../../js/wingbeat/longpoll.js")),
-    ("/wingbeat/outage.js", include_str!("../../../../js/wingbeat/outage.js")),
-    ("/wingbeat/page.js", include_str!("../../../../js/wingbeat/page.js")),
-    ("/wingbeat/params.js", include_str!("../../../../js/wingbeat/params.js")),
-    ("/wingbeat/presence.js", include_str!("../../../../js/wingbeat/presence.js")),
-    ("/wingbeat/push.js", include_str!("../../../../js/wingbeat/push.js")),
-    ("/wingbeat/refusal.js", include_str!("../../../../js/wingbeat/refusal.js")),
-    ("/wingbeat/renewal.js", include_str!("../../../../js/wingbeat/renewal.js")),
-    ("/wingbeat/request.js", include_str!("../../../../js/wingbeat/request.js")),
-    ("/wingbeat/rights.js", include_str!("../../../../js/wingbeat/rights.js")),
-    ("/wingbeat/serializer.js", include_str!("../../../../js/wingbeat/serializer.js")),
-    ("/wingbeat/socket.js", include_str!("../../../../js/wingbeat/socket.js")),
-    ("/wingbeat/stickiness.js", include_str!("../../../../js/wingbeat/stickiness.js")),
-    ("/wingbeat/timer.js", include_str!("../../../../js/wingbeat/timer.js")),
-    ("/wingbeat/token.js", include_str!("../../../../js/wingbeat/token.js")),
-    ("/wingbeat/transport.js", include_str!("../../../../js/wingbeat/transport.js")),
-];
-
-/// All modules in one file, which `cargo xtask client-types` writes.
+/// The browser client, which `cargo xtask client-types` bundles from the folder `js`.
 pub const BUNDLE: &str = include_str!("generated/wingbeat.js");
 
-/// Mounts the bundle and the modules.
-pub(crate) fn mount(mut server: Server) -> Server {
-    for &(path, source) in MODULES {
-        let text = if path == "/wingbeat.js" { BUNDLE } else { source };
-        server = server.mount(path, Module::new(text));
-    }
-    server
+/// Mounts the browser client.
+pub(crate) fn mount(server: Server) -> Server {
+    server.mount("/wingbeat.js", Module::new(BUNDLE))
 }
 
 struct Module {
@@ -164,21 +125,5 @@ mod tests {
         for list in ["", "identity", "br, gzipped", "gzip;q=0", "gzip; q=0.000", "*, gzip;q=0", "*;q=0", "gzip;q=x"] {
             assert!(!accepts(list), "{list}");
         }
-    }
-
-    /// If a module imported a file that is not served, the error would appear only in a browser.
-    #[test]
-    fn every_import_is_served() {
-        let mut imports = 0;
-        for (path, text) in MODULES {
-            let folder = &path[..=path.rfind('/').unwrap()];
-            for (_, rest) in text.match_indices("from \"./").map(|(at, found)| text.split_at(at + found.len())) {
-                let import = &rest[..rest.find('"').unwrap()];
-                let target = format!("{folder}{import}");
-                assert!(MODULES.iter().any(|(path, _)| *path == target), "{path} imports {target}");
-                imports += 1;
-            }
-        }
-        assert!(imports >= MODULES.len() - 1);
     }
 }

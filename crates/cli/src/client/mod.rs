@@ -14,7 +14,7 @@ use std::path::{Component, Path, PathBuf};
 
 use clap::Args;
 use serde::Deserialize;
-use wingbeat::channels::hooks::{CLIENT_BUNDLE, CLIENT_MODULES};
+use wingbeat::channels::hooks::CLIENT_BUNDLE;
 
 use crate::exit::BoxError;
 use crate::{files, output};
@@ -53,11 +53,11 @@ impl Client {
 
 /// The text of each file of the package, by its path.
 pub(crate) fn package() -> BTreeMap<String, String> {
-    let others = CLIENT_MODULES.iter().chain(GENERATED).chain(&[("README.md", include_str!("README.md"))]);
-    let mut files: BTreeMap<_, _> =
-        others.map(|(path, text)| (path.trim_start_matches('/').to_owned(), (*text).to_owned())).collect();
-    files.insert("wingbeat.cjs".to_owned(), commonjs::from_bundle(CLIENT_BUNDLE));
-    for (path, text) in GENERATED {
+    let mut files = BTreeMap::new();
+    for (path, text) in
+        GENERATED.iter().chain(&[("wingbeat.js", CLIENT_BUNDLE), ("README.md", include_str!("README.md"))])
+    {
+        files.insert((*path).to_owned(), (*text).to_owned());
         if let Some(name) = path.strip_suffix(".js") {
             files.insert(format!("{name}.cjs"), commonjs::from_bundle(text));
         } else if let Some(name) = path.strip_suffix(".d.ts") {
@@ -115,15 +115,6 @@ fn npm_argument(folder: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_module_has_its_types() {
-        let package = package();
-        for (path, _) in CLIENT_MODULES {
-            let types = path[1..].replace(".js", ".d.ts");
-            assert!(package.contains_key(&*types), "{types} is missing: run `cargo xtask client-types`");
-        }
-    }
 
     #[test]
     fn npm_reads_the_argument_as_a_folder() {
