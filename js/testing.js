@@ -1,0 +1,152 @@
+// A stand-in for the standalone server in the tests of a page. The page's real client connects to it in memory.
+//
+//   import { FakeServer } from "wingbeat/testing";
+//   const server = new FakeServer({ history: ["board:*"] });
+//   const socket = new Socket("ws://test/socket", server.socketOptions({ sub: "ann" }));
+//   server.broadcast("board:1", "moved", { ticket: 12 });
+
+import { Network } from "./testing/network.js";
+import { checkEvent, checkPatterns, matches } from "./testing/rules.js";
+import { Session } from "./testing/session.js";
+import { FakeTopic } from "./testing/topic.js";
+
+/** @typedef {import("./testing/rules.js").Claims} Claims */
+
+/**
+ * Plays the standalone server, your backend and the other users. It has no timers. Each member first handles what the
+ * page has sent so far, and returns when the page's handlers have run.
+ */
+export class FakeServer {
+  #network = new Network();
+  /** @type {Map<string, FakeTopic>} */
+  #topics = new Map();
+  /** @type {import("./testing/session.js").RecordedPush[]} */
+  #pushes = [];
+  #history;
+
+  /** @param {{history?: string[]}} [options] `history` has the patterns of the topics with history, as `--history` does */
+  constructor({ history = [] } = {}) {
+    checkPatterns(history);
+    this.#history = history;
+  }
+
+  /**
+   * Returns the options with which a `Socket` connects to this server, and reconnects without a delay. They replace the
+   * page's `authToken`, so the page needs no backend.
+   * @param {Claims} claims those of the user's token; without `topics`, the user has all permissions in all topics
+   * @returns {import("./wingbeat.js").SocketOptions}
+   */
+  socketOptions(claims) {
+    const user = Session.userOf(claims);
+    const topicOf = (/** @type {string} */ name) => this.#topic(name);
+    const transport = this.#network.transport((link) => new Session(link, user, topicOf, this.#pushes));
+    return { transport, vsn: "2.0.0", authToken: undefined, longPollFallbackMs: undefined, reconnectAfterMs: () => 0 };
+  }
+
+  /**
+   * Sends an event to a topic, as your backend does.
+   * @param {string} topic
+   * @param {string} event
+   * @param {object} [payload]
+   */
+  broadcast(topic, event, payload = {}) {
+    checkEvent(event);
+    if (Object.prototype.toString.call(payload) !== "[object Object]") {
+      throw new TypeError(`expected an object as the payload of "${event}"`);
+    }
+    this.#change(topic, (found) => found.broadcast(event, payload));
+  }
+
+  /**
+   * Pushes an event as another user. The page gets it as a `client` event.
+   * @param {string} user
+   * @param {string} topic
+   * @param {string} event
+   * @param {unknown} [payload]
+   */
+  pushAs(user, topic, event, payload = {}) {
+    checkEvent(event);
+    this.#change(topic, (found) => found.relay({ from: String(user), event, payload }));
+  }
+
+  /**
+   * Adds another user to a topic's presence list, or replaces that user's meta.
+   * @param {string} topic
+   * @param {string} user
+   * @param {object | null} meta the `info` of the user's token, and the user's state as `phx_state`; `null` removes the user
+   */
+  setPresence(topic, user, meta) {
+    if (typeof meta !== "object") throw new TypeError(`expected an object or null as the meta, found ${typeof meta}`);
+    this.#change(topic, (found) => found.track(`user ${user}`, String(user), meta));
+  }
+
+  /**
+   * Loses a topic's history. Its members get a gap, and so do clients that were in it and return.
+   * @param {string} topic
+   */
+  gap(topic) {
+    this.#change(topic, (found) => found.loseHistory());
+  }
+
+  /** Drops all connections. Clients can't connect again until `reconnect`. */
+  disconnect() {
+    this.#network.cut();
+  }
+
+  /** Lets clients connect again. A client does so from a timer, so wait for it with `joined`. */
+  reconnect() {
+    this.#network.restore();
+  }
+
+  /**
+   * Resolves when a client is in the topic and has got all messages so far.
+   * @param {string} topic
+   * @returns {Promise<void>}
+   */
+  async joined(topic) {
+    this.#network.flush();
+    await this.#topic(topic).whenJoined();
+    this.#network.flush();
+  }
+
+  /**
+   * Returns a topic's presence list by user, with the state that the page has set.
+   * @param {string} topic
+   * @returns {Record<string, {metas: Record<string, any>[]}>}
+   */
+  presence(topic) {
+    this.#network.flush();
+    return JSON.parse(JSON.stringify(this.#topic(topic).presences()));
+  }
+
+  /**
+   * The pushes that the server has accepted, the oldest first.
+   * @returns {{topic: string, event: string, payload: any}[]}
+   */
+  get pushes() {
+    this.#network.flush();
+    return [...this.#pushes];
+  }
+
+  /** The topics that a client is in. @returns {string[]} */
+  get topics() {
+    this.#network.flush();
+    return [...this.#topics.values()].filter((topic) => topic.hasMembers()).map((topic) => topic.name);
+  }
+
+  /** @param {string} topic @param {(topic: FakeTopic) => void} change */
+  #change(topic, change) {
+    this.#network.flush();
+    change(this.#topic(topic));
+    this.#network.flush();
+  }
+
+  /** @param {string} name */
+  #topic(name) {
+    if (typeof name !== "string") throw new TypeError(`expected a string as the topic, found ${typeof name}`);
+    const hasHistory = this.#history.some((pattern) => matches(pattern, name));
+    const topic = this.#topics.get(name) ?? new FakeTopic(name, hasHistory);
+    this.#topics.set(name, topic);
+    return topic;
+  }
+}
