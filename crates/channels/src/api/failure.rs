@@ -80,6 +80,10 @@ impl ApiFailure {
         Self::unavailable("this node does not know the other nodes: it starts, or has lost the broker".into())
     }
 
+    pub(super) fn unread_histories() -> Self {
+        Self::unavailable("this node has not yet read the histories from the broker".into())
+    }
+
     /// A disconnect or a kick may not have reached all clients. It still takes effect for those that it has reached,
     /// and a retry does no harm.
     pub(super) fn incomplete(why: impl std::fmt::Display) -> Self {

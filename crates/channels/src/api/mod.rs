@@ -1,4 +1,4 @@
-//! The HTTP API, with which other programs broadcast, remove clients, and ask about topics, presences and users.
+//! The HTTP API, with which other programs broadcast, remove clients, and ask about topics, presences, users and answers.
 //! `docs/openapi.yaml` describes the API, and must change with it.
 //!
 //! The server checks the key, the method and the rate limit of a request before it reads the body. So a caller without
@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use wingbeat_base::LogThrottle;
 use wingbeat_base::bucket::Bucket;
 
+mod answers;
 mod failure;
 mod idempotency;
 mod keys;
@@ -57,7 +58,7 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 /// All HTTP statuses with which the API can answer. The metrics count the API's calls by these statuses.
 const STATUSES: &[u16] = &[200, 400, 401, 404, 405, 408, 413, 415, 422, 429, 503, 504];
 
-const ROUTES: [(&str, ApiRoute); 9] = [
+const ROUTES: [(&str, ApiRoute); 10] = [
     ("broadcast", ApiRoute::Broadcast),
     ("batch", ApiRoute::Batch),
     ("disconnect", ApiRoute::Disconnect),
@@ -67,6 +68,7 @@ const ROUTES: [(&str, ApiRoute); 9] = [
     ("online", ApiRoute::Online),
     ("topic", ApiRoute::Topic),
     ("user", ApiRoute::User),
+    ("answers", ApiRoute::Answers),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -80,6 +82,7 @@ enum ApiRoute {
     Online,
     Topic,
     User,
+    Answers,
 }
 
 /// A request to the API that has been parsed and checked, with its arguments.
@@ -91,6 +94,7 @@ enum ApiCall {
     List(PageRequest),
     Describe(Topic),
     DescribeUser(Topic),
+    ListAnswers(Vec<String>),
 }
 
 /// Answers the requests for one route.
@@ -149,6 +153,7 @@ pub(crate) fn mounts(
             ApiRoute::Online => options.has_online_list,
             ApiRoute::Topic => options.has_topic_info,
             ApiRoute::User => options.has_user_info,
+            ApiRoute::Answers => options.has_answers || options.has_topic_info,
             _ => true,
         };
         if is_enabled {
@@ -230,6 +235,7 @@ impl Api {
             ApiCall::DescribeUser(id) => {
                 Box::pin(user_info::describe(self.handle.pubsub(), &id)).await.map(Bytes::from)
             }
+            ApiCall::ListAnswers(topics) => answers::list(self.handle.pubsub(), &topics).map(Bytes::from),
             ApiCall::Disconnect(id) => {
                 self.handle.disconnect(&id)?;
                 self.confirm_removal(&[id], &[]).await
@@ -357,6 +363,7 @@ impl ApiCall {
             ApiRoute::Disconnect => return request::disconnect(body).map(Self::Disconnect),
             ApiRoute::Revoke => return request::revoke(body).map(Self::Revoke),
             ApiRoute::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
+            ApiRoute::Answers => return request::answers(body).map(Self::ListAnswers),
             ApiRoute::Presence => return PageRequest::parse(query, true).map(Self::List),
             ApiRoute::Online => return PageRequest::parse(query, false).map(Self::List),
             ApiRoute::Topic => return ApiQuery::parse(query)?.topic(request::check_topic).map(Self::Describe),

@@ -19,6 +19,7 @@ pub struct ApiOptions {
     pub(crate) revocations: Option<Duration>,
     pub(super) has_online_list: bool,
     pub(super) has_topic_info: bool,
+    pub(super) has_answers: bool,
     pub(super) has_user_info: bool,
 }
 
@@ -33,6 +34,7 @@ impl ApiOptions {
             revocations: None,
             has_online_list: false,
             has_topic_info: false,
+            has_answers: false,
             has_user_info: false,
         }
     }
@@ -104,6 +106,13 @@ impl ApiOptions {
         Self { has_topic_info: true, ..self }
     }
 
+    /// Adds the route `/answers`, from which backends learn the state of streamed AI answers, such as a Stop. Default:
+    /// no such route, so an application can have its own.
+    #[must_use]
+    pub fn with_answers(self) -> Self {
+        Self { has_answers: true, ..self }
+    }
+
     /// Adds the route `/user`, which lists the connections of one [`Socket::id`](crate::Socket::id) on all nodes, with
     /// their topics. Default: no such route, so an application can have its own.
     #[must_use]
@@ -128,6 +137,7 @@ impl std::fmt::Debug for ApiOptions {
             .field("revocations", &self.revocations)
             .field("has_online_list", &self.has_online_list)
             .field("has_topic_info", &self.has_topic_info)
+            .field("has_answers", &self.has_answers)
             .field("has_user_info", &self.has_user_info)
             .finish()
     }

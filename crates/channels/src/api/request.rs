@@ -189,6 +189,13 @@ pub(crate) fn kick(body: &[u8]) -> Result<(String, String), InvalidField> {
     Ok((id.id()?, topic.name(check_name)?))
 }
 
+/// Reads `{"topics"}`.
+pub(crate) fn answers(body: &[u8]) -> Result<Vec<String>, InvalidField> {
+    let text = text(body)?;
+    let [topics] = fields(&text, "", ["topics"])?;
+    topics.null_as("[]").list(|topic| topic.name(check_topic))
+}
+
 /// Checks the length of a topic, an event or an id.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     // A name has no more characters than bytes, so only a long one needs counting.

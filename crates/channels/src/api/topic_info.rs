@@ -24,7 +24,7 @@ pub(super) async fn describe(pubsub: &PubSub, topic: &Topic) -> Result<String, A
     let is_reading = histories.and_then(|histories| histories.driver()).is_some_and(|driver| !driver.is_ready());
     let history = histories.and_then(|histories| histories.feed().describe(topic, now().instant));
     if is_reading && history.is_some() {
-        return Err(ApiFailure::unavailable("this node has not yet read the histories from the broker".into()));
+        return Err(ApiFailure::unread_histories());
     }
     Ok(serde_json::to_string(&TopicInfo { members, history, unanswered }).expect("strings and numbers"))
 }

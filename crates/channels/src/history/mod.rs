@@ -16,12 +16,13 @@
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
 //! Only a cluster needs the folder [`shared_log`], in which a [`LogNode`] appends, reads and trims the log. The log
-//! also carries the [`revocations`] of tokens.
+//! also carries the [`revocations`] of tokens. A history derives the state of a streamed [`answer`] from its messages.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
 //! to the workers, `cluster/driver` to the broker, and `multiplexer/recovery.rs` to clients.
 
+mod answer;
 mod authors;
 mod clock;
 mod feed;
@@ -44,6 +45,7 @@ mod standings;
 mod state;
 mod summary;
 
+pub(crate) use answer::AnswerReport;
 pub(crate) use clock::now;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 pub(crate) use moment::Moment;

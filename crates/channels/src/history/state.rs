@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
+use super::answer::AnswerReport;
 use super::kept::Kept;
 use super::marks::{Marks, PositionCheck};
 use super::memory::{Eviction, HistoryMemory, KeptRecord, Losses};
@@ -180,6 +181,24 @@ impl LogState {
         }
     }
 
+    /// Call this before the node reads the old entries of the log.
+    pub(super) fn begin_old_entries(&mut self) {
+        for memory in self.memories() {
+            memory.is_reading_old = true;
+        }
+    }
+
+    /// Call this when the node has read the old entries of the log.
+    pub(super) fn end_old_entries(&mut self) {
+        for (index, kept) in self.kept.iter_mut().enumerate() {
+            let Kept::Messages(memory) = kept else { continue };
+            memory.is_reading_old = false;
+            if memory.lacks_start_of_answer() {
+                self.checkpoints.handle_long_answer(index);
+            }
+        }
+    }
+
     /// Schedules new copies of the revocations that need them. Returns whether other entries must wait for these; see
     /// [`CheckpointKeeper::renew`].
     pub(super) fn renew_revocations(&mut self, nodes: usize, batch_bytes: usize, now: Instant) -> bool {
@@ -252,6 +271,7 @@ impl LogState {
                     bytes: memory.bytes() as u64 + self.checkpoints.overhead_bytes(index, runs),
                     expired_bytes: memory.expired_bytes() as u64,
                     oldest: memory.oldest_offset(),
+                    has_answers: memory.has_answers(),
                 }
             }
             Kept::Revocations(revocations) => {
@@ -262,6 +282,7 @@ impl LogState {
                     bytes: revocations.bytes() as u64 + self.checkpoints.overhead_bytes(index, &no_runs),
                     expired_bytes: 0,
                     oldest: revocations.oldest_offset(),
+                    has_answers: false,
                 }
             }
         };
@@ -282,10 +303,11 @@ impl LogState {
         let mut dropped = 0;
         while self.bytes() - revocation_bytes > max_bytes {
             let Some(largest) = self.memories().max_by_key(|memory| memory.bytes()) else { break };
-            if !largest.shorten() {
+            let messages = largest.shorten();
+            if messages == 0 {
                 break;
             }
-            dropped += 1;
+            dropped += messages;
         }
         dropped
     }
@@ -362,6 +384,18 @@ impl LogState {
         let Some(memory) = self.kept[index].messages() else { return Vec::new() };
         memory.expire(now);
         memory.all(topic, self.last).map(|record| self.replayed.broadcast(topic, record)).collect()
+    }
+
+    /// The state of the answer in `topic`; `None` if the topic has no pieces.
+    pub(super) fn answer_report(
+        &mut self,
+        HistoryId(index): HistoryId,
+        topic: &str,
+        now: Instant,
+    ) -> Option<AnswerReport> {
+        let memory = self.kept[index].messages()?;
+        memory.expire(now);
+        memory.answer_report(topic, now)
     }
 
     /// Describes the kept messages of `topic`, without copying them.

@@ -29,6 +29,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use self::evictions::EvictionWarnings;
 pub(super) use self::reading::EntryTiming;
 pub(crate) use self::reading::Unreadable;
+use super::answer::AnswerReport;
 use super::authors::Authors;
 use super::marks::Marks;
 use super::moment::Moment;
@@ -167,6 +168,12 @@ impl Feed {
     pub(crate) fn describe(&self, topic: &str, now: Instant) -> Option<KeptMessages> {
         let history = self.patterns.find(topic)?;
         Some(self.state().describe(history, &self.patterns, topic, now))
+    }
+
+    /// The state of the answer in `topic`; `None` if the topic has no history, or no pieces.
+    pub(crate) fn answer_report(&self, topic: &str, now: Instant) -> Option<AnswerReport> {
+        let history = self.patterns.find(topic)?;
+        self.state().answer_report(history, topic, now)
     }
 
     /// Makes a message for the shared log. `except` will not get the message when this node reads it back from the log.

@@ -59,6 +59,7 @@ impl Feed {
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
         let former = std::mem::replace(&mut *state, empty);
         state.inherit(former);
+        state.begin_old_entries();
         self.note_bytes(&state);
         if let Some(unkept) = &self.unkept {
             unkept.lock().handle_restart();
@@ -69,7 +70,8 @@ impl Feed {
     /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from
     /// there on.
     pub(in crate::history) fn resume(&self) {
-        let state = self.state();
+        let mut state = self.state();
+        state.end_old_entries();
         self.queue_for_workers(&FeedItem::Resume(state.last()));
     }
 
@@ -85,6 +87,7 @@ impl Feed {
         let mut state = self.state();
         let mut position = state.begin_entry(mark);
         if timing == EntryTiming::First {
+            state.end_old_entries();
             self.queue_for_workers(&FeedItem::Resume(position));
         }
 

@@ -4,9 +4,11 @@
 //!
 //! A *place* says where a message is in the log: the offset of its entry, and its index in that entry. A *slot* is the
 //! index of a topic in `HistoryMemory::topics`. A *checkpoint* is a copy of a history in the shared log, from which a
-//! new node loads older messages.
+//! new node loads older messages. Topics with [`answers`] have other limits than *ordinary* topics.
 
+mod answers;
 mod checkpointing;
+mod eviction;
 mod losses;
 mod recent;
 mod record;
@@ -16,12 +18,13 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::num::NonZero;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use hashbrown::HashTable;
 use slab::Slab;
 
+use self::answers::Answers;
+pub(super) use self::eviction::Eviction;
 pub(super) use self::losses::Losses;
 use self::recent::TopicHistory;
 pub(super) use self::record::KeptRecord;
@@ -31,11 +34,15 @@ use crate::delivery::{Broadcast, LogPlace, Position};
 /// Each list of topics that have lost messages ([`Losses`]) may use the history's memory limit divided by this number.
 const LOSSES_SHARE: usize = 8;
 
+/// The time on a history's [clock](HistoryMemory::clock) at its epoch. It leaves space for messages that are older than
+/// the node.
+const CLOCK_AT_EPOCH: Duration = Duration::from_secs(100 * 365 * 86_400);
+
 /// The kept messages by topic.
 #[derive(Debug)]
 pub(crate) struct HistoryMemory {
     limits: History,
-    /// The instant from which the expiry times of the records are measured.
+    /// The instant from which the arrival times of the records are measured.
     epoch: Instant,
     /// The node has read the log itself only after this place. Older messages come from a checkpoint.
     start: LogPlace,
@@ -44,8 +51,14 @@ pub(crate) struct HistoryMemory {
     /// memory.
     slots: HashTable<u32>,
     hasher: RandomState,
-    /// A heap with one item for each topic, which finds the topic with the oldest message.
+    /// A heap with one item for each ordinary topic, which finds the topic with the oldest message.
     oldest: BinaryHeap<Reverse<OldestMessage>>,
+    answers: Answers,
+    /// Whether the node still reads the old entries of the log. Any answer may then have newer pieces, so answers expire
+    /// only by the age of the entries.
+    pub(super) is_reading_old: bool,
+    /// The evictions that are not yet reported.
+    eviction: Option<Eviction>,
     /// The memory of `topics`, in bytes.
     bytes: usize,
     /// The value of `bytes` after the newest message.
@@ -55,14 +68,6 @@ pub(crate) struct HistoryMemory {
     /// The topics with broadcasts that have [bypassed the log](super::shared_log::strays), so that the history lacks
     /// them. These topics keep their other messages.
     pub(super) bypassed: Losses,
-}
-
-/// Messages that a history has dropped before their age limit, because of its memory limit.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Eviction {
-    pub(super) messages: NonZero<u64>,
-    /// When the newest of them was sent.
-    pub(super) sent_at: SystemTime,
 }
 
 /// An item of the heap that finds the oldest message: the topic in `slot` has no message before this offset and index.
@@ -78,6 +83,10 @@ impl OldestMessage {
     fn new(LogPlace { offset, index }: LogPlace, slot: u32) -> Reverse<Self> {
         Reverse(Self { offset, index, slot })
     }
+
+    fn place(self) -> LogPlace {
+        LogPlace { offset: self.offset, index: self.index }
+    }
 }
 
 impl HistoryMemory {
@@ -91,6 +100,9 @@ impl HistoryMemory {
             slots: HashTable::new(),
             hasher: RandomState::new(),
             oldest: BinaryHeap::new(),
+            answers: Answers::default(),
+            is_reading_old: false,
+            eviction: None,
             bytes: 0,
             filled_bytes: 0,
             dropped: Losses::new(start, limits.max_bytes / LOSSES_SHARE),
@@ -100,21 +112,27 @@ impl HistoryMemory {
 
     /// The approximate size of the kept messages, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes + self.dropped.bytes() + self.bypassed.bytes()
+        self.bytes + self.answers.bytes() + self.dropped.bytes() + self.bypassed.bytes()
     }
 
     /// Drops all messages. Every message up to `place` then counts as dropped, even one that was never added.
     pub(crate) fn clear(&mut self, place: LogPlace) {
-        *self = Self::new(self.limits, self.start, self.epoch);
+        *self = Self { is_reading_old: self.is_reading_old, ..Self::new(self.limits, self.start, self.epoch) };
         self.dropped.raise_floor(place);
     }
 
     /// Adds the newest message, which has the age `age` already. Drops old messages that exceed the limits.
     pub(crate) fn add(&mut self, broadcast: &Broadcast, age: Duration, now: Instant) -> Option<Eviction> {
         let stamp = broadcast.stamp()?;
-        self.push(broadcast.topic(), KeptRecord::new(broadcast, stamp, self.expiry(age, now)));
+        let now = self.clock(now);
+        let arrival = now.saturating_sub(age);
+        // An expired answer goes before the push, because a new piece would keep it.
+        if !self.answers.is_empty() {
+            self.expire_answers(arrival.saturating_sub(self.limits.max_age));
+        }
+        self.push(broadcast.topic(), KeptRecord::new(broadcast, stamp, arrival));
         // Expired messages go first, so that they do not count as evicted.
-        self.expire(now);
+        self.expire_ordinary(now.saturating_sub(self.limits.max_age));
         let eviction = self.shrink();
         self.filled_bytes = self.bytes;
         eviction
@@ -127,7 +145,8 @@ impl HistoryMemory {
 
     /// The offset of the oldest message. It is exact after [`expire`](Self::expire), and otherwise may be too low.
     pub(super) fn oldest_offset(&self) -> Option<u64> {
-        self.oldest.peek().map(|Reverse(oldest)| oldest.offset)
+        let ordinary = self.oldest.peek().map(|Reverse(oldest)| oldest.offset);
+        ordinary.into_iter().chain(self.answers.oldest_offset()).min()
     }
 
     /// Limits the lists of topics that have lost messages as if the history had at most `max_bytes`.
@@ -137,42 +156,25 @@ impl HistoryMemory {
         self.bypassed.set_max_bytes(max_bytes);
     }
 
-    /// Drops the oldest message. Returns `false` if there is none.
-    pub(super) fn shorten(&mut self) -> bool {
-        let mut has_message = false;
-        while !has_message && self.step_to_oldest(|_| has_message = true) {}
-        self.filled_bytes = self.bytes;
-        has_message
-    }
-
     /// Drops the messages of `topic` up to `place`. Its messages up to there that were never added count as dropped,
     /// too.
     pub(crate) fn drop_upto(&mut self, topic: &str, place: LogPlace) {
-        let slot = self.slot(topic).unwrap_or_else(|| self.insert(TopicHistory::new(topic, None), place));
+        let slot = self.slot_or_insert(topic, place);
         self.change(slot, |recent| recent.drop_upto(place));
     }
 
     /// Drops messages that are too old.
     pub(crate) fn expire(&mut self, now: Instant) {
-        let now = now.saturating_duration_since(self.epoch);
-        while self.drop_oldest_if(|record| record.expiry() < now) {}
+        let time = self.clock(now).saturating_sub(self.limits.max_age);
+        if !self.is_reading_old {
+            self.expire_answers(time);
+        }
+        self.expire_ordinary(time);
     }
 
-    /// Drops the oldest messages until the history fits its limit of memory.
-    #[inline]
-    pub(crate) fn shrink(&mut self) -> Option<Eviction> {
-        if self.bytes() > self.limits.max_bytes { self.evict() } else { None }
-    }
-
-    fn evict(&mut self) -> Option<Eviction> {
-        let mut messages = 0;
-        let mut sent_at = SystemTime::UNIX_EPOCH;
-        let mut note = |record: &KeptRecord| {
-            messages += 1;
-            sent_at = record.sent_at();
-        };
-        while self.bytes() > self.limits.max_bytes && self.step_to_oldest(&mut note) {}
-        Some(Eviction { messages: NonZero::new(messages)?, sent_at })
+    /// Drops the messages of ordinary topics that arrived before `time`.
+    fn expire_ordinary(&mut self, time: Duration) {
+        while self.drop_oldest_if(|record| record.arrival() < time) {}
     }
 
     /// The messages of `topic` after the place `after` and up to `upto`, oldest first. `None` if some after `after` may
@@ -215,19 +217,29 @@ impl HistoryMemory {
         self.dropped.of(topic).max(recent.map(TopicHistory::dropped).unwrap_or_default())
     }
 
-    fn expiry(&self, age: Duration, now: Instant) -> Duration {
-        now.saturating_duration_since(self.epoch).saturating_add(self.limits.max_age).saturating_sub(age)
+    /// Converts `now` to the time in which records store their arrival.
+    fn clock(&self, now: Instant) -> Duration {
+        CLOCK_AT_EPOCH + now.saturating_duration_since(self.epoch)
     }
 
     fn slot(&self, topic: &str) -> Option<u32> {
         self.slots.find(self.hasher.hash_one(topic), |slot| self.topics[*slot as usize].name() == topic).copied()
     }
 
+    /// The slot of `topic`. If the topic is new, it must get no message before `place`.
+    fn slot_or_insert(&mut self, topic: &str, place: LogPlace) -> u32 {
+        self.slot(topic).unwrap_or_else(|| self.insert(TopicHistory::new(topic, None), place))
+    }
+
     /// Adds the newest message of `topic`, within the limit of messages.
     fn push(&mut self, topic: &str, record: KeptRecord) {
+        if let Some(piece) = record.piece() {
+            return self.push_piece(topic, piece, record);
+        }
         let place = record.place();
         let max_messages = self.limits.max_messages;
         match self.slot(topic) {
+            Some(slot) if self.answers.get(slot).is_some() => self.push_beside_answer(slot, record),
             Some(slot) => self.change(slot, |recent| recent.push(record, max_messages)),
             None if max_messages == 0 => self.dropped.add(Losses::key(topic), place),
             None => {
@@ -246,27 +258,26 @@ impl HistoryMemory {
         slot
     }
 
-    /// Runs `change` on the topic in `slot`, and keeps `bytes` up to date.
+    /// Runs `change` on the topic in `slot`, and keeps `bytes` and the indexes of the answers up to date.
     fn change(&mut self, slot: u32, change: impl FnOnce(&mut TopicHistory)) {
         let recent = &mut self.topics[slot as usize];
         self.bytes -= recent.bytes();
         change(recent);
         self.bytes += recent.bytes();
+        if !self.answers.is_empty() {
+            self.answers.handle_change(slot, recent);
+        }
     }
 
-    /// As [`drop_oldest_if`](Self::drop_oldest_if), for any message. Calls `note` if this step drops one.
-    fn step_to_oldest(&mut self, note: impl FnOnce(&KeptRecord)) -> bool {
-        self.drop_oldest_if(|record| {
-            note(record);
-            true
-        })
-    }
-
-    /// Drops the oldest message if `is_due` accepts it, or first repairs an outdated item at the top of the heap. Call
-    /// this in a loop. Returns `false` if there is no message, or the oldest is not due.
+    /// Drops the oldest message of the ordinary topics if `is_due` accepts it, or first repairs an outdated item at the
+    /// top of the heap. Call this in a loop. Returns `false` if there is no message, or the oldest is not due.
     fn drop_oldest_if(&mut self, is_due: impl FnOnce(&KeptRecord) -> bool) -> bool {
         let Some(&top) = self.oldest.peek() else { return false };
         let Reverse(OldestMessage { slot, .. }) = top;
+        if !self.answers.is_empty() && self.answers.leave_heap(slot) {
+            self.oldest.pop();
+            return true;
+        }
         let recent = &self.topics[slot as usize];
         let Some(first) = recent.get(0) else {
             self.remove_oldest_topic(recent.dropped());

@@ -100,11 +100,36 @@ impl TopicHistory {
             return;
         }
         list.push(record);
-        if list.records.len() > max_messages
-            && let Some(oldest) = list.records.front().map(KeptRecord::place)
+        self.keep_newest(max_messages);
+    }
+
+    /// Drops all but the newest `count` messages.
+    pub(super) fn keep_newest(&mut self, count: usize) {
+        if self.len() > count
+            && let Some(last) = self.get(self.len() - count - 1)
         {
-            self.drop_upto(oldest);
+            self.drop_upto(last.place());
         }
+    }
+
+    /// The place of the last message in the series of oldest messages for which `is_early` returns `true`.
+    pub(super) fn last_while(&self, is_early: impl Fn(&KeptRecord) -> bool) -> Option<LogPlace> {
+        (0..).map_while(|index| self.get(index)).take_while(|record| is_early(record)).last().map(KeptRecord::place)
+    }
+
+    /// Drops the oldest messages for as long as `is_due` accepts them.
+    pub(super) fn drop_while(&mut self, is_due: impl Fn(&KeptRecord) -> bool) {
+        if let Some(place) = self.last_while(is_due) {
+            self.drop_upto(place);
+        }
+    }
+
+    /// Removes the messages that `is_useless` accepts. They do not count as dropped, so no client is told of a gap.
+    pub(super) fn remove_silently(&mut self, is_useless: impl Fn(&KeptRecord) -> bool) {
+        let list = self.make_list();
+        list.records.retain(|record| !is_useless(record));
+        list.records.shrink_to_fit();
+        list.bytes = list.records.iter().map(bytes_in_list).sum();
     }
 
     /// Drops the messages up to `place`. Messages up to there that were never added count as dropped, too.

@@ -1,12 +1,12 @@
 //! One kept message, in a single allocation. The name of its topic is stored only once, beside the topic's records.
 //!
 //! ```text
-//! expiry  offset  index  mark  sent at  flags  event length  [author  sender]  event  payload
+//! arrival offset  index  mark  sent at  flags  event length  [author  sender]  event  payload
 //! u64     u64     u32    u32   u64      u8     u32           [u64     u64   ]
 //! ```
 //!
-//! Numbers are big-endian, and times are in nanoseconds. The expiry counts from a moment of this node, and "sent at"
-//! from 1970. A [checkpoint](crate::history::shared_log::checkpoints) stores all that follows the expiry, so that part
+//! Numbers are big-endian, and times are in nanoseconds. The arrival counts from a moment of this node, and "sent at"
+//! from 1970. A [checkpoint](crate::history::shared_log::checkpoints) stores all that follows the arrival, so that part
 //! must keep its form.
 
 use std::sync::Arc;
@@ -18,9 +18,10 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 
 use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, Stamp, SubscriberId};
 use crate::envelope::object;
+use crate::history::answer::{PIECE_EVENT, Piece};
 
 /// The index of the first byte of each field in a [`KeptRecord`].
-const EXPIRY: usize = 0;
+const ARRIVAL: usize = 0;
 const OFFSET: usize = 8;
 const INDEX: usize = 16;
 const MARK: usize = 20;
@@ -40,14 +41,14 @@ const HAS_AUTHOR: u8 = 2;
 pub(crate) struct KeptRecord(Box<[u8]>);
 
 impl KeptRecord {
-    pub(super) fn new(broadcast: &Broadcast, stamp: Stamp, expiry: Duration) -> Self {
+    pub(super) fn new(broadcast: &Broadcast, stamp: Stamp, arrival: Duration) -> Self {
         let sender = stamp.author.and(broadcast.except()).map(SubscriberId::author_of);
         let mut record = Self::from_parts(broadcast.event(), broadcast.payload().borrow(), sender, stamp);
-        record.set_expiry(expiry);
+        record.set_arrival(arrival);
         record
     }
 
-    /// A record that has no expiry yet.
+    /// A record that has no time of arrival yet.
     pub(crate) fn from_parts(event: &str, payload: PayloadRef<'_>, sender: Option<Author>, stamp: Stamp) -> Self {
         let Stamp { position, author, sent_at } = stamp;
         let (kind, payload) = match payload {
@@ -57,7 +58,7 @@ impl KeptRecord {
         let (head_bytes, flags) = if author.is_some() { (AFTER_SENDER, kind | HAS_AUTHOR) } else { (AUTHOR, kind) };
         let event = event.as_bytes();
         let mut bytes = Vec::with_capacity(head_bytes + event.len() + payload.len());
-        // The expiry, which `set_expiry` fills in.
+        // The arrival, which `set_arrival` fills in.
         bytes.put_u64(0);
         bytes.put_u64(position.place.offset);
         bytes.put_u32(position.place.index);
@@ -74,9 +75,9 @@ impl KeptRecord {
         Self(bytes.into())
     }
 
-    /// Reads the [stored form](Self::stored) of a record, which has no expiry yet. `None` if it is malformed.
+    /// Reads the [stored form](Self::stored) of a record, which has no time of arrival yet. `None` if it is malformed.
     pub(crate) fn decode(stored: &[u8]) -> Option<Self> {
-        // Put zeros for the expiry in front.
+        // Put zeros for the arrival in front.
         let record = Self([&[0; OFFSET], stored].concat().into());
         let head = record.0.get(..AUTHOR)?;
         let has_known_flags = head[FLAGS] <= (IS_BINARY | HAS_AUTHOR);
@@ -97,13 +98,12 @@ impl KeptRecord {
         self.0.len()
     }
 
-    pub(super) fn expiry(&self) -> Duration {
-        Duration::from_nanos(u64::from_be_bytes(self.field(EXPIRY)))
+    pub(super) fn arrival(&self) -> Duration {
+        Duration::from_nanos(u64::from_be_bytes(self.field(ARRIVAL)))
     }
 
-    pub(super) fn set_expiry(&mut self, expiry: Duration) {
-        // This saturates at 584 years, which serves as "never".
-        self.0[..OFFSET].copy_from_slice(&nanos(expiry).to_be_bytes());
+    pub(super) fn set_arrival(&mut self, arrival: Duration) {
+        self.0[..OFFSET].copy_from_slice(&nanos(arrival).to_be_bytes());
     }
 
     pub(crate) fn place(&self) -> LogPlace {
@@ -150,6 +150,16 @@ impl KeptRecord {
         } else {
             object(bytes).ok().map(Payload::Json)
         }
+    }
+
+    /// The message as a piece of an answer, if it is one.
+    #[inline]
+    pub(super) fn piece(&self) -> Option<Piece> {
+        let has_length = u32::from_be_bytes(self.field(EVENT_LENGTH)) as usize == PIECE_EVENT.len();
+        if !has_length || self.has(IS_BINARY) {
+            return None;
+        }
+        Piece::parse(self.0[self.event_start()..].strip_prefix(PIECE_EVENT.as_bytes())?)
     }
 
     fn optional_author(&self, start: usize) -> Option<Author> {

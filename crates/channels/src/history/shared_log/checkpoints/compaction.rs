@@ -12,6 +12,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::needs::HEARTBEAT;
 use super::share::SEGMENTS_IN_LOG;
 use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
 use crate::history::options::HistoryKind;
@@ -57,6 +58,7 @@ pub(in crate::history) struct KeptContent {
     pub(in crate::history) expired_bytes: u64,
     /// The offset of its oldest message. For revocations, this already allows for checkpoints.
     pub(in crate::history) oldest: Option<u64>,
+    pub(in crate::history) has_answers: bool,
     pub(in crate::history) kind: HistoryKind,
 }
 
@@ -260,7 +262,17 @@ impl CheckpointKeeper {
         // `wanted_after` is 0 if no node has asked, which `max(1)` rules out.
         let is_wanted_by_other_node = history.wanted_after >= covered.offset.max(1);
         let needs_repair = history.is_lost && may_retry;
-        is_segment_full || is_wanted_by_other_node || needs_repair
+        is_segment_full || is_wanted_by_other_node || needs_repair || self.outlives_log(history, &contents[index], now)
+    }
+
+    /// Whether the broker will soon drop an entry for its age, although the history needs it. Only a long answer gets
+    /// that old: the log's age limit exceeds that of each history by more than [`HEARTBEAT`].
+    fn outlives_log(&self, history: &CheckpointedHistory, content: &KeptContent, now: Instant) -> bool {
+        if !content.has_answers {
+            return false;
+        }
+        let age = self.needed().max_age.saturating_sub(HEARTBEAT);
+        (self.extent.first()..=self.extent.before_newest(age, u64::MAX, now)).contains(&history.needed_from(content))
     }
 
     /// The broker has reported the offset of its oldest entry. Finds the histories whose messages are now neither in

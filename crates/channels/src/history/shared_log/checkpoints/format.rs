@@ -10,6 +10,7 @@
 //! 4  run       first offset u64, last offset u64, first mark u32, length u32
 //! 5  end       place, place           the places up to which any topic counts as dropped, and as bypassed
 //! 6  bypassed  hash u64, place        a topic with a broadcast that has bypassed the log
+//! 7  state     see `KeptRecord`       a piece that only restores the state of an answer whose pieces were evicted
 //! ```
 //!
 //! A place is an offset (u64) and an index (u32). Numbers are big-endian.
@@ -25,6 +26,7 @@ const DROPPED: u8 = 3;
 const RUN: u8 = 4;
 const END: u8 = 5;
 const BYPASSED: u8 = 6;
+const STATE: u8 = 7;
 
 const HEAD_BYTES: usize = 5;
 
@@ -40,6 +42,7 @@ pub(super) enum CheckpointItem<'a> {
     Run(MarkRun),
     End { dropped: LogPlace, bypassed: LogPlace },
     Bypassed { key: u64, place: LogPlace },
+    State(&'a [u8]),
     Unknown,
 }
 
@@ -75,6 +78,10 @@ impl<'a> CheckpointItem<'a> {
                 put_place(output, bypassed);
                 END
             }
+            Self::State(record) => {
+                output.put_slice(record);
+                STATE
+            }
             Self::Unknown => 0,
         };
         let length = (output.len() - start - HEAD_BYTES) as u32;
@@ -104,6 +111,7 @@ impl<'a> CheckpointItem<'a> {
             }),
             END => Self::End { dropped: take_place(input)?, bypassed: take_place(input)? },
             BYPASSED => Self::Bypassed { key: input.try_get_u64().ok()?, place: take_place(input)? },
+            STATE => Self::State(content),
             _ => Self::Unknown,
         })
     }
@@ -142,6 +150,7 @@ mod tests {
                 CheckpointItem::Bypassed { key: 9, place },
                 b"\x06\0\0\0\x14\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x07\0\0\0\x08",
             ),
+            (CheckpointItem::State(b"s"), b"\x07\0\0\0\x01s"),
             (CheckpointItem::Unknown, b"\0\0\0\0\0"),
         ] {
             let mut bytes = BytesMut::new();

@@ -99,10 +99,13 @@ impl CheckpointLoader {
                     older.drop_upto(name, dropped.min(self.start));
                 }
             }
-            CheckpointItem::Message(stored) => {
+            CheckpointItem::Message(stored) | CheckpointItem::State(stored) => {
                 let record = KeptRecord::decode(stored).ok_or(MalformedCheckpoint)?;
-                if record.place() <= self.start && history.keeps(&self.topic, record.event()) {
-                    let age = now.wall.duration_since(record.sent_at()).unwrap_or_default();
+                let is_kept = history.keeps(&self.topic, record.event());
+                let age = now.wall.duration_since(record.sent_at()).unwrap_or_default();
+                if is_kept && matches!(item, CheckpointItem::State(_)) {
+                    older.add_older_state(&self.topic, record, age, now.instant);
+                } else if is_kept && record.place() <= self.start {
                     older.add_older(&self.topic, record, age, now.instant);
                 }
             }

@@ -283,12 +283,22 @@ impl CheckpointKeeper {
     }
 
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
-    /// waits for no checkpoint of it: all messages that the log has dropped are even older, and have expired.
+    /// waits for no checkpoint of it: all messages that the log has dropped are even older, and have expired. Only
+    /// [answers](Self::handle_long_answer) outlive the age limit.
     pub(in crate::history) fn handle_age(&mut self, age: Duration) {
         for CheckpointedHistory { own, .. } in &mut self.histories {
             if age > own.history.max_age() {
                 own.lacks = 0;
             }
+        }
+    }
+
+    /// Call this after the old entries if the history with this index has an answer whose start the node has not seen.
+    /// However old that start is, other nodes may have it.
+    pub(in crate::history) fn handle_long_answer(&mut self, index: usize) {
+        let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
+        if loaded.is_none() {
+            own.lacks = self.start;
         }
     }
 

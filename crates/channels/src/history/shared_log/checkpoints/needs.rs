@@ -18,7 +18,7 @@ use crate::times::HISTORY_GONE_AFTER;
 
 /// The time between two heartbeats of a client, whose replies give it a new position. The log keeps its entries this
 /// much longer, because a client's position can be that old already when its connection ends.
-const HEARTBEAT: Duration = Duration::from_secs(60);
+pub(super) const HEARTBEAT: Duration = Duration::from_secs(60);
 
 /// The number of different histories that are remembered.
 const MAX_HISTORIES: usize = 1_024;

@@ -122,6 +122,11 @@ impl CheckpointWriter {
         if records.peek().is_some() || recent.dropped() > after {
             CheckpointItem::Topic { name: recent.name(), dropped: recent.dropped() }.encode(&mut self.output);
         }
+        if recent.dropped() > after {
+            for record in memory.state_records(found) {
+                CheckpointItem::State(record.stored()).encode(&mut self.output);
+            }
+        }
         for record in records {
             CheckpointItem::Message(record.stored()).encode(&mut self.output);
             if self.output.len() >= max_bytes {
