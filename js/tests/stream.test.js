@@ -1,78 +1,15 @@
-// `resumableFetch`, with a fake server and clock. `conformance/recipes/answers.test.js` has the real server's histories.
+// `resumableFetch` with a plain topic, a fake server and a fake clock. `conformance/recipes/answers.test.js` has the real
+// server's histories.
 
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { beforeEach, mock, test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import { resumableFetch } from "../stream.js";
-import { connected, fakePage, latest } from "./fake.js";
+import { fakePage, latest } from "./fake.js";
+import { acceptJoin, accepted, joined, lastJoin, pass, quietSocket, read, reconnect, resetClock, say, send, TOPIC, URL } from "./fake_answers.js";
 
-beforeEach(() => {
-  mock.timers.reset();
-  mock.timers.enable({ apis: ["setTimeout", "Date"] });
-});
-
-const TOPIC = "answer:7:a";
-const URL = "http://backend/chat";
-const accepted = async () => Response.json({ topic: TOPIC }, { status: 202 });
-
-/** A socket whose only heartbeats are those of `resumableFetch`. */
-const quietSocket = () => connected({ heartbeatIntervalMs: 1e9, reconnectAfterMs: () => 100 });
-
-/** Requests an answer, and reads it. `outcome` is "open", "whole", or the error's code or name. */
-async function read(socket = quietSocket(), /** @type {RequestInit} */ init = {}, options = {}) {
-  const response = await resumableFetch(socket, { fetch: accepted, ...options })(URL, init);
-  const reader = /** @type {ReadableStream} */ (response.body).getReader();
-  const answer = { socket, reader, text: "", outcome: "open", message: "" };
-  const readAll = async () => {
-    for (let part = await reader.read(); !part.done; part = await reader.read()) answer.text += Buffer.from(part.value);
-  };
-  readAll().then(
-    () => Object.assign(answer, { outcome: "whole" }),
-    ({ code, name, message }) => Object.assign(answer, { outcome: typeof code === "string" ? code : name, message }),
-  );
-  return answer;
-}
-
-const lastJoin = () => latest().sent.filter((message) => message[3] === "phx_join").at(-1);
-
-/** Sends an event of the latest join. @param {string} event @param {object} payload */
-async function say(event, payload) {
-  const [ref] = lastJoin();
-  latest().say(ref, ref, TOPIC, event, payload);
-  await settle();
-}
-
-async function acceptJoin(/** @type {object} */ history = { state: "new", at: "@0" }) {
-  await say("phx_reply", { status: "ok", response: {} });
-  await say("phx_history", history);
-}
-
-/** Like `read`, and accepts the join. @param {Parameters<typeof read>} args */
-async function joined(...args) {
-  const answer = await read(...args);
-  await acceptJoin();
-  return answer;
-}
-
-/** @param {...[n: unknown, text: unknown, end?: string]} pieces */
-async function send(...pieces) {
-  for (const [n, text, end] of pieces) latest().say(null, `@${n}`, TOPIC, "piece", { n, text, end });
-  await settle();
-}
-
-/** Lets time pass on a connection that works. @param {number} ms */
-async function pass(ms) {
-  mock.timers.tick(ms);
-  if (latest().readyState === 1 && latest().events.at(-1) === "heartbeat") latest().reply();
-  await settle();
-}
-
-async function reconnect() {
-  latest().drop();
-  await pass(100);
-  latest().open();
-}
+beforeEach(resetClock);
 
 test("passes the request on, and returns the pieces as an event stream with the backend's headers", async () => {
   const init = { method: "POST", body: "{}" };
@@ -136,8 +73,8 @@ for (const [name, [text, ...pieces]] of Object.entries(HOLES)) {
   });
 }
 
-test("an end other than ok fails the answer, even after a hole", async () => {
-  for (const [n, end] of /** @type {const} */ ([[1, "failed"], [5, "failed"], [1, "unknown"]])) {
+test("the end `failed` fails the answer, even after a hole", async () => {
+  for (const [n, end] of /** @type {const} */ ([[1, "failed"], [5, "failed"]])) {
     const answer = await joined();
     await send([0, "a"], [n, "", end]);
     assert.deepEqual([answer.text, answer.outcome, latest().events.at(-1)], ["a", "failed", "phx_leave"]);
@@ -281,18 +218,13 @@ test("a cancelled body leaves the topic, and keeps no timer and no listener", as
   assert.deepEqual([answer.socket.channels, getEventListeners(signal, "abort")], [[], []]);
 });
 
-test("a second resume gets the start from the history, and neither doubles nor ends the first", async (t) => {
-  const warn = t.mock.method(console, "warn");
+test("a second resume gets the start without another join, and neither doubles nor ends the first", async () => {
   const first = await joined();
   await send([0, "a"]);
-  const [formerJoin] = lastJoin();
   const second = await read(first.socket);
-  assert.equal(lastJoin()[4].phx_history.at, undefined);
-  latest().say(formerJoin, formerJoin, TOPIC, "phx_close", {});
-  await acceptJoin();
-  await send([0, "a"], [1, "b", "ok"]);
+  await send([1, "b", "ok"]);
   for (const answer of [first, second]) assert.deepEqual([answer.text, answer.outcome], ["ab", "whole"]);
-  assert.equal(warn.mock.callCount(), 0);
+  assert.deepEqual(latest().events, ["phx_join", "phx_leave"]);
 });
 
 test("the topic is left only with the last of two resumes", async () => {
@@ -316,10 +248,37 @@ test("a body that nobody reads holds 16 MiB, and one that is read has no limit",
   assert.deepEqual([answer.text.length, answer.outcome], [17 * text.length, "whole"]);
 });
 
-test("time does not count for the first resume while the second one joins", async () => {
-  const first = await joined();
-  await pass(59_999);
-  await read(first.socket);
-  await pass(1);
-  assert.equal(first.outcome, "open");
+test("a topic keeps a limited text for later resumes, which then wait for the end", async () => {
+  const early = await joined();
+  const text = "x".repeat(1024 * 1024);
+  for (let n = 0; n < 18; n++) await send([n, text]);
+  const late = await read(early.socket);
+  await send([18, text]);
+  assert.deepEqual([late.text, late.outcome], ["", "open"]);
+  await send([19, "", "ok"]);
+  assert.deepEqual([early.text.length, early.outcome], [19 * text.length, "whole"]);
+  assert.deepEqual([late.text, late.outcome], ["", "incomplete"]);
+});
+
+test("the response has a body in React Native, whose Response cannot hold a stream", async (t) => {
+  const socket = quietSocket();
+  const ticket = await accepted();
+  class TextResponse {
+    text = async () => "[object ReadableStream]";
+  }
+  t.mock.method(globalThis, "Response", /** @type {any} */ (TextResponse));
+  const fetch = resumableFetch(socket, { fetch: async () => ticket });
+  const [streamed, whole] = [await fetch(URL), await fetch(URL)];
+  await acceptJoin();
+  await send([0, "Grü"], [1, "ße", "ok"]);
+  assert.equal(`${Buffer.from((await streamed.body?.getReader().read())?.value ?? [])}`, "Grü");
+  assert.equal(await whole.text(), "Grüße");
+});
+
+test("an abort is an AbortError in React Native, whose signals have no reason", async () => {
+  const signal = /** @type {any} */ (new EventTarget());
+  const answer = await joined(undefined, { signal });
+  signal.dispatchEvent(new Event("abort"));
+  await settle();
+  assert.equal(answer.outcome, "AbortError");
 });

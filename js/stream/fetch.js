@@ -1,0 +1,81 @@
+// A `fetch` that exchanges the ticket in a backend's response for the answer's text.
+
+import { abortError } from "./error.js";
+import { isId } from "./piece.js";
+import { Reader } from "./reader.js";
+import { Requests } from "./requests.js";
+import { SILENCE_MS } from "./silence.js";
+import { Subscription } from "./subscription.js";
+
+/** @import { Socket } from "../wingbeat.js" */
+
+/**
+ * Returns a `fetch` for an SDK that reads a streamed response. If the backend returns 202 with a ticket, the response has
+ * the status 200, and its body is the text of that answer. The body ends normally only if the answer is complete.
+ * Otherwise it fails with a `StreamError`. Every other response is returned unchanged.
+ *
+ * The body of a GET begins with the answers that this one continues, because an SDK rebuilds a resumed message from it.
+ * @param {Socket} socket
+ * @param {{fetch?: typeof globalThis.fetch, silenceMs?: number}} [options] `fetch` sends the request to the backend.
+ *   `silenceMs` is how long the page waits for the next piece while it is connected; default 60,000.
+ * @returns {(input: RequestInfo | URL, init?: RequestInit) => Promise<Response>}
+ */
+export function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
+  const requests = Requests.of(socket);
+  if (!(silenceMs > 0)) throw new RangeError(`expected a positive number as silenceMs, got ${silenceMs}`);
+
+  return async (input, init) => {
+    const request = /** @type {Partial<Request>} */ (input);
+    const signal = init?.signal === undefined ? request.signal : init.signal;
+    const isResume = (init?.method ?? request.method ?? "GET").toUpperCase() === "GET";
+    requests.begin(isResume);
+    try {
+      const response = await (fetch ?? globalThis.fetch)(input, init);
+      const ticket = await ticketOf(response);
+      if (signal?.aborted) throw abortError(signal);
+      if (!ticket) return response;
+
+      const reader = new Reader(Subscription.of(socket, ticket.topic), { answer: ticket.answer, isResume, silenceMs, signal });
+      return eventStream(reader.body.stream, response.headers);
+    } finally {
+      requests.end();
+    }
+  };
+}
+
+/**
+ * Returns the ticket in a response, and leaves its body unread. A ticket for a plain topic names no answer.
+ * @param {Response} response
+ * @returns {Promise<{topic: string, answer: string | undefined} | undefined>}
+ */
+async function ticketOf(response) {
+  const isStream = response.headers.get("content-type")?.startsWith("text/event-stream");
+  if (response.status !== 202 || isStream) return undefined;
+  const body = await response.clone().json().catch(() => undefined);
+  if (typeof body?.topic !== "string" || !body.topic) return undefined;
+  // A backend that streams to a plain topic may use the field `answer` for something else.
+  return { topic: body.topic, answer: isId(body.answer) ? body.answer : undefined };
+}
+
+/** @param {ReadableStream<Uint8Array>} body @param {Headers} backendHeaders */
+function eventStream(body, backendHeaders) {
+  const headers = new Headers(backendHeaders);
+  headers.set("content-type", "text/event-stream");
+  headers.delete("content-length");
+  headers.delete("content-encoding");
+  const response = new Response(body, { headers });
+  if (response.body) return response;
+  // React Native's `Response` cannot hold a stream.
+  return Object.defineProperties(response, { body: { value: body }, text: { value: () => readText(body) } });
+}
+
+/** @param {ReadableStream<Uint8Array>} body */
+async function readText(body) {
+  const reader = body.getReader();
+  const decoder = new TextDecoder();
+  let text = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    text += decoder.decode(part.value, { stream: true });
+  }
+  return text;
+}

@@ -1,0 +1,141 @@
+// Turns one attempt of one answer into the body of a response.
+
+import { Body, MAX_UNREAD_BYTES } from "./body.js";
+import { abortError, streamError } from "./error.js";
+import { SilenceTimer } from "./silence.js";
+
+/** @import { StreamError } from "./error.js" */
+/** @import { Subscriber, Subscription } from "./subscription.js" */
+/** @import { Answer, Attempt } from "./transcript.js" */
+
+/**
+ * @typedef {object} ReaderOptions
+ * @property {string | undefined} answer the ID in the ticket; without one, the reader takes the topic's current answer
+ * @property {boolean} isResume whether the body begins with the answers that this one continues
+ * @property {number} silenceMs
+ * @property {AbortSignal | null | undefined} signal
+ */
+
+/** @implements {Subscriber} */
+export class Reader {
+  role = /** @type {const} */ ("reader");
+  body = new Body(() => this.#release());
+  /** @type {Attempt | undefined} the attempt whose text the body has; until there is one, a retry does no harm */
+  #attempt;
+  /** How many of the attempt's texts the body has. */
+  #written = 0;
+  #lastLifeAt = Date.now();
+  #subscription;
+  #options;
+  #silence;
+  #abort = () => {
+    this.#release();
+    this.body.abort(abortError(/** @type {AbortSignal} */ (this.#options.signal)));
+  };
+
+  /** @param {Subscription} subscription @param {ReaderOptions} options */
+  constructor(subscription, options) {
+    this.#subscription = subscription;
+    this.#options = options;
+    this.#silence = new SilenceTimer(subscription.socket, options.silenceMs, () => this.#failAsSilent());
+    options.signal?.addEventListener("abort", this.#abort);
+    subscription.add(this);
+  }
+
+  update() {
+    const { transcript, hasCaughtUp } = this.#subscription;
+    const answer = transcript.current;
+    if (!answer || (!hasCaughtUp && !this.#attempt)) return;
+    const wanted = this.#options.answer ?? answer.id;
+    if (answer.id < wanted) return;
+    if (answer.id > wanted) return this.#fail("superseded", "a newer question has replaced it");
+    if (this.#attempt && this.#attempt !== answer.attempt) return this.#fail("superseded", "a newer attempt has replaced it");
+
+    if (!this.#attempt) this.#start(answer);
+    const texts = this.#attempt?.texts.slice(this.#written - this.#attempt.dropped) ?? [];
+    if (texts.length > 0) {
+      if (this.body.isFull) return this.#fail("incomplete", `the page has left ${MAX_UNREAD_BYTES} bytes of the body unread`);
+      this.body.write(texts.join(""));
+      this.#written += texts.length;
+    }
+    if (answer.end) this.#finish(answer);
+    else if (this.#hasExpired()) this.#failAsSilent();
+  }
+
+  handleJoin() {
+    this.#silence.restart();
+  }
+
+  handleInterruption() {
+    this.#silence.stop();
+  }
+
+  /** A gap needs no handling, because the numbers of the pieces show whether one is missing. */
+  handleGap() {}
+
+  handleLife() {
+    this.#lastLifeAt = Date.now();
+    this.#silence.restart();
+  }
+
+  /** @param {StreamError} error */
+  handleFailure(error) {
+    this.#release();
+    this.body.fail(error);
+  }
+
+  /**
+   * Starts only with the very first text. Otherwise the body stays empty, and the page keeps showing its stored message.
+   * @param {Answer} answer
+   */
+  #start(answer) {
+    const { attempt } = answer;
+    if (attempt.dropped > 0 || (attempt.texts.length === 0 && attempt.progress !== "whole")) return;
+    const before = this.#options.isResume ? this.#subscription.transcript.textBefore(answer) : "";
+    if (before === undefined) return;
+    this.#attempt = attempt;
+    if (before) this.body.write(before);
+  }
+
+  /**
+   * An answer with a hole fails only now, when the backend has stored it, so that the page can load it.
+   * @param {Answer} answer
+   */
+  #finish({ end, reason, attempt }) {
+    const suffix = reason ? `: ${reason}` : "";
+    if (end === "stopped") return this.#fail("stopped", `it was stopped${suffix}`, reason);
+    if (end === "failed") return this.#fail("failed", `the worker has reported an error${suffix}`, reason);
+    if (attempt.progress !== "whole") {
+      return this.#fail("incomplete", `piece ${attempt.next} is missing: the history or the worker has dropped it`);
+    }
+    if (!this.#attempt) return this.#fail("incomplete", "its start, or an answer that it continues, was dropped");
+    this.#release();
+    this.body.close();
+  }
+
+  /**
+   * A page that was away for longer than the history lasts has most likely missed the end. It need not wait for more
+   * silence if a watcher loads the stored answer. That watcher also resumes the answer if it is still running.
+   */
+  #hasExpired() {
+    const subscription = this.#subscription;
+    if (!subscription.isForgotten || !subscription.hasCaughtUp) return false;
+    return subscription.has("watcher") && Date.now() - this.#lastLifeAt > this.#options.silenceMs;
+  }
+
+  #failAsSilent() {
+    const causes = "the worker has died or has not started, or the history has expired";
+    this.#fail("silent", `expected a piece within ${this.#options.silenceMs} ms, got none: ${causes}`, "lost");
+  }
+
+  /** @param {StreamError["code"]} code @param {string} why @param {string | null} [reason] */
+  #fail(code, why, reason) {
+    this.handleFailure(streamError(this.#subscription.topic, code, why, reason));
+  }
+
+  #release() {
+    this.#silence.stop();
+    this.#options.signal?.removeEventListener("abort", this.#abort);
+    this.#subscription.remove(this);
+  }
+}

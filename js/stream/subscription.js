@@ -1,0 +1,175 @@
+// The channel of one topic, which all readers and watchers of a socket share. It stays joined while it has any.
+
+import { streamError } from "./error.js";
+import { parsePiece } from "./piece.js";
+import { Transcript } from "./transcript.js";
+
+/** @import { Channel, Socket } from "../wingbeat.js" */
+/** @import { StreamError } from "./error.js" */
+
+/**
+ * A reader or a watcher.
+ * @typedef {object} Subscriber
+ * @property {"reader" | "watcher"} role
+ * @property {() => void} update something has changed
+ * @property {() => void} handleJoin the channel has joined, so the time until the next piece counts
+ * @property {() => void} handleInterruption the channel has to rejoin, so that time does not count
+ * @property {() => void} handleGap
+ * @property {() => void} handleLife a piece has shown that the current answer is alive
+ * @property {(error: StreamError) => void} handleFailure
+ */
+
+/** More messages than any history keeps for one topic. */
+const WHOLE_HISTORY = 2 ** 31 - 1;
+/** The reasons of rejected joins that describe the node or the connection, and not the client's permissions. */
+const TEMPORARY_REASONS = ["not ready", "unavailable", "join timeout", "closed", "token_expired"];
+
+/** @type {WeakMap<Socket, Map<string, Subscription>>} by topic; a page may call `resumableFetch` in each render */
+const subscriptions = new WeakMap();
+
+export class Subscription {
+  transcript = new Transcript();
+  /** Whether the server has lost the current answer: since a gap, no piece of it has arrived. */
+  isForgotten = false;
+  /** @type {Set<Subscriber>} */
+  #subscribers = new Set();
+  /** @type {Channel | undefined} */
+  #channel;
+  /** How many messages the server has yet to replay. Unknown, and so infinite, from a join until its `phx_history`. */
+  #missed = Infinity;
+  #hasHistory = true;
+
+  /** @param {Socket} socket @param {string} topic */
+  static of(socket, topic) {
+    const topics = subscriptions.get(socket) ?? new Map();
+    subscriptions.set(socket, topics);
+    if (!topics.has(topic)) topics.set(topic, new Subscription(socket, topic));
+    return /** @type {Subscription} */ (topics.get(topic));
+  }
+
+  /** @param {Socket} socket @param {string} topic */
+  constructor(socket, topic) {
+    this.socket = socket;
+    this.topic = topic;
+  }
+
+  /** Until then, the transcript may show an answer or an attempt that the rest of the history replaces. */
+  get hasCaughtUp() {
+    return this.#missed === 0;
+  }
+
+  /** @param {Subscriber["role"]} role */
+  has(role) {
+    return [...this.#subscribers].some((subscriber) => subscriber.role === role);
+  }
+
+  /** @param {Subscriber} subscriber */
+  add(subscriber) {
+    this.#subscribers.add(subscriber);
+    if (!this.#channel) return this.#join();
+    if (!this.#channel.isJoined()) return;
+    subscriber.handleJoin();
+    if (this.#hasHistory) subscriber.update();
+    else this.#reportNoHistory(subscriber);
+  }
+
+  /** @param {Subscriber} subscriber */
+  remove(subscriber) {
+    if (!this.#subscribers.delete(subscriber)) return;
+    if (this.#subscribers.size > 0) {
+      for (const other of this.#subscribers) if (other.role === "watcher") other.update();
+      return;
+    }
+    subscriptions.get(this.socket)?.delete(this.topic);
+    this.#leave();
+  }
+
+  #join() {
+    const channel = this.socket.channel(this.topic, {}, { history: { last: WHOLE_HISTORY } });
+    this.#channel = channel;
+    /** @param {(payload: any) => void} handle */
+    const whileOpen = (handle) => (/** @type {unknown} */ payload) => {
+      if (this.#channel === channel) handle(payload ?? {});
+    };
+    // The replay includes the topic's other events, so this hook has to see every message.
+    channel.onMessage = (event, payload, position) => {
+      if (this.#channel === channel && !event.startsWith("phx_")) this.#handleBroadcast(event, payload, position);
+      return payload;
+    };
+    channel.on("phx_history", whileOpen((history) => this.#handleHistory(history)));
+    channel.onError(whileOpen(() => this.#handleInterruption()));
+    channel.onClose(whileOpen(() => this.#fail("the channel was closed, for example by a kick")));
+    channel
+      .join()
+      .receive("ok", whileOpen(() => this.#handleJoin()))
+      .receive("error", whileOpen((rejection) => this.#handleRejection(rejection)));
+  }
+
+  #leave() {
+    const channel = this.#channel;
+    this.#channel = undefined;
+    this.#handleInterruption();
+    channel?.leave();
+  }
+
+  #handleJoin() {
+    this.#hasHistory = true;
+    for (const subscriber of this.#subscribers) subscriber.handleJoin();
+  }
+
+  #handleInterruption() {
+    this.#missed = Infinity;
+    for (const subscriber of this.#subscribers) subscriber.handleInterruption();
+  }
+
+  /** @param {{state?: string, missed?: number, kept?: false}} history */
+  #handleHistory({ state, missed = 0, kept }) {
+    // An event without `state` has the position of a binary broadcast.
+    if (state) this.#missed = missed;
+    else this.#countReplayed();
+    if (state === "gap" || state === "new") {
+      this.isForgotten = this.transcript.current !== undefined;
+      for (const subscriber of this.#subscribers) subscriber.handleGap();
+    }
+    this.#hasHistory &&= kept !== false;
+    for (const subscriber of this.#subscribers) {
+      if (kept === false) this.#reportNoHistory(subscriber);
+      else subscriber.update();
+    }
+  }
+
+  /** @param {string} event @param {unknown} payload @param {string | null} position */
+  #handleBroadcast(event, payload, position) {
+    const piece = event === "piece" ? parsePiece(payload) : undefined;
+    const isAlive = piece !== undefined && this.transcript.add(piece);
+    if (piece && piece.answer === this.transcript.current?.id) this.isForgotten = false;
+    if (position) this.#countReplayed();
+    for (const subscriber of this.#subscribers) {
+      if (isAlive) subscriber.handleLife();
+      subscriber.update();
+    }
+  }
+
+  #countReplayed() {
+    if (this.#missed > 0) this.#missed -= 1;
+  }
+
+  /** After a temporary rejection, the channel rejoins automatically. @param {any} rejection */
+  #handleRejection({ reason, retry_after_ms }) {
+    if (retry_after_ms >= 0 || TEMPORARY_REASONS.includes(reason)) return;
+    this.#fail(`the server has rejected the join: ${reason}`);
+  }
+
+  /** @param {Subscriber} subscriber */
+  #reportNoHistory(subscriber) {
+    const why = "the topic has no history: start the server with --history for it";
+    subscriber.handleFailure(streamError(this.topic, "no_history", why));
+  }
+
+  /** Watchers stay, and the next subscriber joins again. @param {string} why */
+  #fail(why) {
+    this.#leave();
+    this.transcript = new Transcript();
+    for (const subscriber of this.#subscribers) subscriber.handleFailure(streamError(this.topic, "refused", why));
+  }
+}

@@ -1,0 +1,172 @@
+// Tells a page when to load a chat from its backend, and whether to resume an answer.
+
+import { Requests } from "./requests.js";
+import { SILENCE_MS, SilenceTimer } from "./silence.js";
+import { Subscription } from "./subscription.js";
+
+/** @import { Socket } from "../wingbeat.js" */
+/** @import { StreamError } from "./error.js" */
+/** @import { Subscriber } from "./subscription.js" */
+
+/**
+ * @typedef {object} AnswerState
+ * @property {string} answer the ID of the topic's latest answer
+ * @property {string} attempt the ID of its latest attempt; "" until a worker has started
+ * @property {"ok" | "stopped" | "failed" | null} end `null` while the answer is running
+ * @property {string | null} reason why the answer has stopped or failed; "lost" if its worker is silent
+ */
+
+/** @typedef {(answer: AnswerState | null, signal: AbortSignal) => unknown} Callback */
+
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 30_000;
+
+/**
+ * Calls `callback` with the state of the topic's latest answer, or with `null` if the history has none: after joining,
+ * after a gap, and whenever the state changes. The callback loads the stored chat, and resumes a running answer.
+ *
+ * While this tab asks or reads with `resumableFetch`, the call waits. After a Stop, it waits until the worker has stored
+ * its text. `signal` aborts when a call is outdated, and the error that follows is ignored. After any other error, the
+ * call is repeated with a growing delay.
+ * @param {Socket} socket
+ * @param {string} topic
+ * @param {Callback} callback
+ * @returns {() => void} stops watching
+ */
+export function watchAnswers(socket, topic, callback) {
+  const requests = Requests.of(socket);
+  if (typeof topic !== "string" || !topic) throw new TypeError(`expected a topic name, got ${JSON.stringify(topic)}`);
+  if (typeof callback !== "function") throw new TypeError(`expected a function as callback, got ${typeof callback}`);
+  const watcher = new Watcher(Subscription.of(socket, topic), requests, callback);
+  return () => watcher.stop();
+}
+
+/** @implements {Subscriber} */
+class Watcher {
+  role = /** @type {const} */ ("watcher");
+  /** @type {string | undefined} identifies the state that the page has; `undefined` if a report is due in any state */
+  #reported;
+  /** @type {AbortController | undefined} that of the call that is running */
+  #call;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #retry;
+  #failures = 0;
+  #isSilent = false;
+  #subscription;
+  #requests;
+  #callback;
+  #silence;
+
+  /** @param {Subscription} subscription @param {Requests} requests @param {Callback} callback */
+  constructor(subscription, requests, callback) {
+    this.#subscription = subscription;
+    this.#requests = requests;
+    this.#callback = callback;
+    this.#silence = new SilenceTimer(subscription.socket, SILENCE_MS, () => {
+      this.#isSilent = true;
+      this.update();
+    });
+    requests.watchers.add(this);
+    subscription.add(this);
+  }
+
+  stop() {
+    this.#requests.watchers.delete(this);
+    this.#subscription.remove(this);
+    this.#silence.stop();
+    this.#cancelCall();
+  }
+
+  /** The callback runs later, so that it cannot change the subscription while that handles a message. */
+  update() {
+    Promise.resolve().then(() => this.#reportIfDue());
+  }
+
+  handleJoin() {
+    this.#awaitPiece();
+  }
+
+  handleInterruption() {
+    this.#silence.stop();
+  }
+
+  handleGap() {
+    this.#reported = undefined;
+  }
+
+  handleLife() {
+    this.#isSilent = false;
+    this.#awaitPiece();
+  }
+
+  /** @param {StreamError} error */
+  handleFailure(error) {
+    console.error("wingbeat:", error);
+    this.update();
+  }
+
+  /** A chat that was loaded before the page asked would remove the new question from the page. */
+  handleAsk() {
+    if (!this.#call) return;
+    this.#cancelCall();
+    this.#reported = undefined;
+  }
+
+  #awaitPiece() {
+    const answer = this.#subscription.transcript.current;
+    if (answer && !answer.attempt.hasEnded) this.#silence.restart();
+    else this.#silence.stop();
+  }
+
+  #reportIfDue() {
+    const subscription = this.#subscription;
+    if (!this.#requests.watchers.has(this) || !subscription.hasCaughtUp) return;
+    if (this.#requests.isPending || subscription.has("reader")) return;
+
+    const answer = subscription.isForgotten ? undefined : subscription.transcript.current;
+    const isStopping = answer?.end === "stopped" && answer.attempt.progress === "writing" && !this.#isSilent;
+    if (isStopping && this.#reported !== undefined) return;
+
+    /** @type {AnswerState | null} */
+    let state = null;
+    if (answer) state = { answer: answer.id, attempt: answer.attempt.id, end: answer.end, reason: answer.reason };
+    if (state && !state.end && this.#isSilent) state = { ...state, end: "failed", reason: "lost" };
+    // A worker stores its text before its last piece, so that piece calls for a report even if the state stays the same.
+    const key = JSON.stringify([state, answer?.attempt.hasEnded]);
+    if (key === this.#reported) return;
+    this.#reported = key;
+    this.#report(state);
+  }
+
+  /** @param {AnswerState | null} state */
+  async #report(state) {
+    this.#cancelCall();
+    const call = new AbortController();
+    this.#call = call;
+    try {
+      await this.#callback(state, call.signal);
+      if (!call.signal.aborted) this.#failures = 0;
+    } catch (error) {
+      if (!call.signal.aborted) this.#retryLater(error);
+    }
+    if (this.#call === call) this.#call = undefined;
+  }
+
+  /** @param {unknown} error */
+  #retryLater(error) {
+    console.error("wingbeat:", `the callback that watches "${this.#subscription.topic}" has failed, and will run again`, error);
+    // Jitter keeps the pages of a backend that was down from all returning at the same moment.
+    const delay = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, MAX_RETRY_MS) * (1 - Math.random() / 2);
+    this.#failures += 1;
+    this.#retry = setTimeout(() => {
+      this.#reported = undefined;
+      this.update();
+    }, delay);
+  }
+
+  #cancelCall() {
+    clearTimeout(this.#retry);
+    this.#call?.abort();
+    this.#call = undefined;
+  }
+}
