@@ -266,7 +266,9 @@ test("the response has a body in React Native, whose Response cannot hold a stre
   class TextResponse {
     text = async () => "[object ReadableStream]";
   }
-  t.mock.method(globalThis, "Response", /** @type {any} */ (TextResponse));
+  const real = { Response };
+  Object.assign(globalThis, { Response: TextResponse });
+  t.after(() => Object.assign(globalThis, real));
   const fetch = resumableFetch(socket, { fetch: async () => ticket });
   const [streamed, whole] = [await fetch(URL), await fetch(URL)];
   await acceptJoin();
