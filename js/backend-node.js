@@ -8,7 +8,7 @@ import { BaseApi } from "./backend/api.js";
 import { NodeTransport } from "./backend/node_transport.js";
 import { TOKEN_HEADER, tokenClaims, tokenSecret } from "./backend/token.js";
 
-export { WingbeatError } from "./backend/error.js";
+export { AnswerFailed, WingbeatError } from "./backend/error.js";
 
 export class Api extends BaseApi {
   /** @param {string | URL} url @param {string} key @param {import("./backend/api.js").ApiOptions} [options] */

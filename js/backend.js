@@ -14,7 +14,10 @@ import { FetchTransport } from "./backend/fetch_transport.js";
 import { TOKEN_HEADER, tokenClaims, tokenSecret } from "./backend/token.js";
 import { encodeBase64 } from "./wingbeat/base64.js";
 
-export { WingbeatError } from "./backend/error.js";
+export { AnswerFailed, WingbeatError } from "./backend/error.js";
+
+/** @typedef {import("./backend/lifecycle.js").Ticket} Ticket */
+/** @typedef {import("./backend/lifecycle.js").Ending} Ending */
 
 /**
  * A client of the HTTP API. Create one, and share it.

@@ -74,7 +74,7 @@ export class Call {
   async send(request) {
     const startedAt = performance.now();
     if (startedAt >= this.deadline) throw timeoutFailure();
-    const isWrite = request.body !== undefined;
+    const isWrite = request.body !== undefined && !request.isRead;
     const attempts = new Attempts(this.#link.transport, request);
     try {
       const json = await this.#repeat(attempts, isWrite, startedAt);

@@ -1,4 +1,6 @@
-// The error that a failed call of the HTTP API throws.
+// The error that a failed call of the HTTP API throws, and the one that gives a failed answer its reason.
+
+import { text } from "./arguments.js";
 
 /** Ends the message of an error if no attempt was written to a connection. */
 export const NEVER_SENT = "the request was never sent";
@@ -24,5 +26,16 @@ export class WingbeatError extends Error {
     this.retryAfterMs = retryAfterMs;
     /** Whether the call may have taken effect, in whole or in part, even though it failed. */
     this.maybeDone = maybeDone;
+  }
+}
+
+/** Throw this in the iterator of `stream` to tell pages why the answer failed. They see no other error's text. */
+export class AnswerFailed extends Error {
+  /** @param {string} reason @param {{ cause?: unknown }} [options] */
+  constructor(reason, options) {
+    super(text("a reason", reason), options);
+    this.name = "AnswerFailed";
+    /** A short code that the page can turn into a message, such as `quota`. Pages get its first 256 bytes. */
+    this.reason = this.message;
   }
 }

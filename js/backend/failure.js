@@ -4,6 +4,8 @@ import { NEVER_SENT, WingbeatError } from "./error.js";
 
 const REPEATED_STATUSES = [408, 429, 502, 503, 504];
 
+const MAX_BACKGROUND_DELAY_MS = 10_000;
+
 // `fetch` has no standard way to say why it failed. Node.js and Bun set a code, and Deno has only a message.
 const CERTIFICATE_CODE = /CERT|UNABLE_TO_VERIFY|INVALID_CA|INVALID_PURPOSE|HOSTNAME_MISMATCH/;
 const CERTIFICATE_MESSAGE = /invalid peer certificate/;
@@ -88,6 +90,14 @@ export function publicError(error, { maybeDone, wasSent }) {
   const { code, status, retryAfterMs, cause } = error;
   const message = wasSent ? error.message : `${error.message}; ${NEVER_SENT}`;
   return new WingbeatError(message, { code, status, retryAfterMs, maybeDone, cause });
+}
+
+/**
+ * A proxy's maintenance page may ask for an hour, which would hold up every answer of the process.
+ * @param {unknown} error
+ */
+export function backgroundDelayMs(error) {
+  return error instanceof Failure ? Math.min(error.retryAfterMs ?? 0, MAX_BACKGROUND_DELAY_MS) : 0;
 }
 
 /** Reads seconds or a date (RFC 9110 §10.2.3). @param {string | null} field */

@@ -13,6 +13,7 @@ import { apiUrl, authorization, isSignal, MAX_RESPONSE_BYTES, responseOutcome } 
 /** @typedef {(outcome: import("./transport.js").Outcome) => void} Report */
 
 export class NodeTransport {
+  isShareable = true;
   #client;
   #pool;
   #address;
@@ -36,8 +37,8 @@ export class NodeTransport {
    * that needs no network. Writes must be cheap, and do so only where Next.js has marked `fetch`.
    * @param {ApiRequest} request
    */
-  announce({ body }) {
-    if (body !== undefined && !(/** @type {any} */ (globalThis.fetch)?.__nextPatched)) return undefined;
+  announce({ body, isRead }) {
+    if (body !== undefined && !isRead && !(/** @type {any} */ (globalThis.fetch)?.__nextPatched)) return undefined;
     return fetchNothing();
   }
 

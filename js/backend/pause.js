@@ -1,4 +1,4 @@
-// A timer as a promise.
+// Timers as promises.
 
 /**
  * Resolves after `ms` milliseconds, or as soon as `signal` is aborted.
@@ -16,5 +16,19 @@ export function pause(ms, signal) {
     };
     const timer = setTimeout(end, ms);
     signal?.addEventListener("abort", end);
+  });
+}
+
+/**
+ * Waits for a promise, but resolves to `undefined` after `ms` milliseconds.
+ * @template T
+ * @param {number} ms
+ * @param {Promise<T>} promise
+ * @returns {Promise<T | undefined>}
+ */
+export function within(ms, promise) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(undefined), ms);
+    promise.finally(() => clearTimeout(timer)).then(resolve, reject);
   });
 }

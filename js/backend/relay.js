@@ -1,120 +1,202 @@
-// Relays an iterator to a topic. It reads and sends independently, so an outage of Wingbeat never stops the iterator,
-// and an iterator that blocks never stops the keep-alive pieces.
+// Takes one attempt through the life of an answer: the first check, its chunks, `onEnd` and the last piece. It reads
+// and sends independently, so an outage never stops the iterator, and an iterator that blocks never stops the
+// keep-alive pieces.
 
-import { text } from "./arguments.js";
-import { Failure } from "./failure.js";
-import { pause } from "./pause.js";
-import { MAX_BUFFER_BYTES, Pieces } from "./pieces.js";
-import * as requests from "./requests.js";
+import { WingbeatError } from "./error.js";
+import { publicError } from "./failure.js";
+import { failureReason, newId } from "./lifecycle.js";
+import { within } from "./pause.js";
+import { Pieces } from "./pieces.js";
+import { openSource } from "./source.js";
 
-/** Text gathers for this long. */
-const INTERVAL_MS = 100;
+/** A worker goes on without the state after this long, so a slow or unreachable server never holds up the model. */
+const MAX_CHECK_MS = 250;
 
-/** An empty piece after this long tells the page that the worker is alive. */
-const KEEP_ALIVE_MS = 10_000;
+/** How long an interrupted iterator may take to end. An SDK reports its partial message in this time. */
+const GRACE_MS = 1000;
 
-/** The pause before a piece gets another call, to which `Retry-After` adds. */
-const RETRY_MS = 500;
-
-/** A longer `Retry-After` is shortened, because `setTimeout` fires at once if its delay is huge. */
-const MAX_RETRY_AFTER_MS = 120_000;
-
-/** A piece itself can cause these statuses; 403 is a firewall's. */
-const REFUSALS = [400, 403, 413];
-
+/** @typedef {import("./lifecycle.js").Ending} Ending */
+/** @typedef {import("./lifecycle.js").State} State */
+/** @typedef {(ending: Ending) => unknown} OnEnd */
 /**
- * Any other failure counts as an outage, because a lost piece ruins its answer, and some proxies return 404 or 500
- * while the server restarts.
- * @param {Failure} failure
+ * @typedef {object} Carriers
+ * @property {import("./piece_sender.js").PieceSender} sender
+ * @property {import("./poller.js").Poller} poller
+ * @property {() => string} random returns hex digits
  */
-const isOutage = ({ status }) => status === undefined || !REFUSALS.includes(status);
-
-/** @typedef {import("./pieces.js").Piece} Piece */
 
 export class Relay {
-  /** Whether the page may have got a piece. */
-  maybeDone = false;
-  /** Whether any attempt may have been written to a connection. */
-  wasSent = false;
+  #target;
+  #carriers;
   #pieces = new Pieces();
-  /** Aborted when the iterator has ended. */
-  #reading = new AbortController();
-  /** @type {Failure | undefined} why the server first refused a piece */
-  #refusal;
-  #topic;
-  #sender;
+  #answer = "";
+  #attempt = "";
+  /** @type {Ending | undefined} the iterator has to quit once this is set */
+  #ending;
+  /** Aborted when something other than the iterator sets the ending. */
+  #interruption = new AbortController();
+  /** @type {import("./source.js").Source | undefined} */
+  #source;
+  #isSourceClosed = false;
+  #isReplaced = false;
+  #hadState = false;
+  #wasClosed = false;
 
-  /** @param {unknown} topic @param {import("./sender.js").Sender} sender */
-  constructor(topic, sender) {
-    this.#topic = text("a topic", topic);
-    this.#sender = sender;
+  /** @param {import("./requests.js").Target} target @param {Carriers} carriers */
+  constructor(target, carriers) {
+    this.topic = target.topic;
+    this.#target = target;
+    this.#carriers = carriers;
   }
 
   /**
-   * Returns when the iterator has ended and its text is sent. Throws the iterator's error, or else a `Failure`.
-   * @param {AsyncIterable<unknown> | Iterable<unknown>} chunks
+   * Returns when the last piece is sent. Throws the error of `onEnd` or of the iterator, or else a `WingbeatError`.
+   * @param {unknown} chunks
+   * @param {OnEnd} [onEnd]
+   * @returns {Promise<Ending>}
    */
-  async run(chunks) {
-    const [sent, read] = await Promise.allSettled([this.#sendAll(), this.#read(chunks)]);
-    if (read.status === "rejected") throw read.reason;
-    if (sent.status === "rejected") throw sent.reason;
-    if (this.#refusal) throw this.#refusal;
-    if (this.#pieces.hasHole) {
-      const why = `expected at most ${MAX_BUFFER_BYTES} bytes waiting to be sent, found more, and dropped the rest`;
-      throw new Failure(why, { code: "too_large" });
+  async run(chunks, onEnd) {
+    const { sender, poller } = this.#carriers;
+    const needless = this.#start(await this.#readState());
+    if (needless) {
+      if (typeof chunks !== "function") await within(GRACE_MS, openSource(chunks).close());
+      return needless;
+    }
+    const stream = sender.open(this.topic, this.#pieces);
+    poller.watch(this);
+    let thrown = await this.#catch(this.#readUntilInterrupted(chunks, stream));
+    // A worker that was frozen must not store its text over that of its retry.
+    if (onEnd) this.handleState(await this.#readState());
+    poller.unwatch(this);
+    if (onEnd && !this.#isReplaced) thrown = (await this.#catch(this.#reportEnding(onEnd))) ?? thrown;
+
+    const ending = /** @type {Ending} */ (this.#ending);
+    const unsent = await sender.finish(stream, ending);
+    if (thrown) throw thrown.error;
+    if (this.#wasClosed) {
+      const details = { code: "connection", maybeDone: stream.maybeDone };
+      throw new WingbeatError("the Api was closed before the answer ended", details);
+    }
+    if (unsent) throw publicError(unsent, stream);
+    return ending;
+  }
+
+  /**
+   * Only proof ends an attempt. A missing or lower state may come from a node that has restarted or lags.
+   * @param {State | null | undefined} state
+   */
+  handleState(state) {
+    // A Stop needs the answer's ID, which the next piece restores.
+    if (this.#hadState && !state) this.#pieces.hurryKeepAlive();
+    this.#hadState = Boolean(state);
+    if (!state || state.answer < this.#answer) return;
+    if (state.answer > this.#answer) {
+      if (!this.#ending) this.#interrupt({ end: "stopped", reason: "superseded" });
+    } else if (state.attempt > this.#attempt) {
+      this.#isReplaced = true;
+      // `stopped` would count as a Stop of the whole answer on a node that has not seen the retry.
+      this.#interrupt({ end: "failed", reason: "superseded" });
+    } else if (state.end === "stopped") {
+      this.#interrupt({ end: "stopped", reason: state.reason });
     }
   }
 
-  /** @param {AsyncIterable<unknown> | Iterable<unknown>} chunks */
-  async #read(chunks) {
+  handleClose() {
+    if (this.#ending) return;
+    this.#wasClosed = true;
+    this.#interrupt({ end: "failed", reason: "cancelled" });
+  }
+
+  /**
+   * Picks the IDs. Returns an ending instead if the state shows that nobody needs this attempt.
+   * @param {State | null | undefined} state
+   * @returns {Ending | undefined}
+   */
+  #start(state) {
+    const { random } = this.#carriers;
+    this.#answer = this.#target.answer ?? newId(state?.answer ?? "", random());
+    if (state && state.answer > this.#answer) return { end: "stopped", reason: "superseded" };
+    const own = state?.answer === this.#answer ? state : undefined;
+    // A queue may deliver a job again after it has succeeded.
+    if (own?.end === "ok" || own?.end === "stopped") return { end: own.end, reason: own.reason };
+    this.#attempt = newId(own?.attempt ?? "", random());
+    this.#pieces.start(this.#answer, this.#attempt, this.#target.continues);
+    return undefined;
+  }
+
+  /** @param {Ending} ending */
+  #interrupt(ending) {
+    const wasReading = !this.#ending;
+    this.#ending = ending;
+    if (wasReading) this.#interruption.abort();
+  }
+
+  /** @param {unknown} chunks @param {import("./piece_sender.js").Stream} stream */
+  async #readUntilInterrupted(chunks, stream) {
+    const { signal } = this.#interruption;
+    const takesSignal = typeof chunks === "function";
+    if (signal.aborted) return takesSignal ? undefined : within(GRACE_MS, openSource(chunks).close());
+    const interrupted = new Promise((resolve) => signal.addEventListener("abort", resolve));
+    const reading = this.#read(chunks, stream);
+    await Promise.race([reading, interrupted]);
+    if (!signal.aborted) return undefined;
+    // A source that has got the signal ends by itself.
+    await within(GRACE_MS, Promise.all([reading, takesSignal ? undefined : this.#closeSource()]));
+    this.#closeSource();
+    return undefined;
+  }
+
+  /** @param {unknown} chunks @param {import("./piece_sender.js").Stream} stream */
+  async #read(chunks, stream) {
+    const { signal } = this.#interruption;
     try {
-      for await (const chunk of chunks) this.#pieces.add(chunk);
-      this.#pieces.finish("ok");
+      const source = openSource(typeof chunks === "function" ? await chunks(signal) : chunks);
+      this.#source = source;
+      if (this.#isSourceClosed) await source.close();
+      while (!this.#isSourceClosed) {
+        const { done, value } = await source.next();
+        if (done) break;
+        const room = this.#carriers.sender.write(stream, value);
+        if (room) await room;
+      }
+      this.#ending ??= { end: "ok", reason: null };
     } catch (error) {
-      const isStop = /** @type {Error | undefined} */ (error)?.name === "AbortError";
-      this.#pieces.finish(isStop ? "ok" : "failed");
-      if (!isStop) throw error;
-    } finally {
-      this.#reading.abort();
+      // Each SDK has an error of its own for an abort.
+      if (signal.aborted) return;
+      this.#handleError(error);
+      await within(GRACE_MS, this.#closeSource());
+      throw error;
     }
   }
 
-  async #sendAll() {
-    let sentAt = Number.NEGATIVE_INFINITY;
-    for (;;) {
-      const now = performance.now();
-      if (this.#pieces.hasNews || now - sentAt >= KEEP_ALIVE_MS) {
-        sentAt = now;
-        const piece = this.#pieces.take();
-        await this.#deliver(piece);
-        if (piece.end) return;
-      }
-      if (!this.#pieces.hasFullPiece) await pause(now + INTERVAL_MS - performance.now(), this.#reading.signal);
+  async #closeSource() {
+    if (this.#isSourceClosed) return;
+    this.#isSourceClosed = true;
+    await this.#source?.close();
+  }
+
+  /** @param {OnEnd} onEnd */
+  async #reportEnding(onEnd) {
+    await onEnd({ .../** @type {Ending} */ (this.#ending) });
+  }
+
+  /** Returns the error in an object, because `undefined` can be thrown, too. @param {Promise<unknown>} step */
+  async #catch(step) {
+    try {
+      await step;
+      return undefined;
+    } catch (error) {
+      this.#handleError(error);
+      return { error };
     }
   }
 
-  /**
-   * Repeats a piece while the iterator runs, and for one whole call afterwards. The page drops repeated numbers, so a
-   * piece needs no idempotency key.
-   * @param {Piece} piece
-   */
-  async #deliver(piece) {
-    const request = requests.piece(this.#topic, piece);
-    for (;;) {
-      const isLastCall = this.#reading.signal.aborted;
-      try {
-        await this.#sender.sendPiece(request, isOutage, this);
-        return;
-      } catch (failure) {
-        if (!(failure instanceof Failure) || (isOutage(failure) && isLastCall)) throw failure;
-        if (!isOutage(failure)) {
-          this.#refusal ??= failure;
-          this.#pieces.leaveHole();
-          return;
-        }
-        const pauseMs = RETRY_MS + Math.min(failure.retryAfterMs ?? 0, MAX_RETRY_AFTER_MS);
-        await pause(pauseMs, this.#reading.signal);
-      }
-    }
+  /** The iterator or `onEnd` has thrown. An answer that could not be stored is not complete. @param {unknown} error */
+  #handleError(error) {
+    if (!this.#ending || this.#ending.end === "ok") this.#ending = { end: "failed", reason: failureReason(error) };
+  }
+
+  #readState() {
+    return within(MAX_CHECK_MS, this.#carriers.poller.read(this.topic));
   }
 }

@@ -4,9 +4,12 @@
 import { checkObject, oneOrMany, quote, text, userId, wrongType } from "./arguments.js";
 import { NEVER_SENT, WingbeatError } from "./error.js";
 import { checkJsonObject } from "./json_value.js";
+import { isId, MAX_REASON_BYTES } from "./lifecycle.js";
+import { utf8Length, wellFormed } from "./utf8.js";
+import { classOf } from "../wingbeat/json.js";
 
 /** The most messages, topics, users, or pairs of user and topic in a call. */
-const MAX_ITEMS = 1000;
+export const MAX_ITEMS = 1000;
 
 const MAX_NAME_CHARACTERS = 1024;
 
@@ -18,6 +21,7 @@ const RESERVED_EVENT =
 const PATTERN = /\*(:|$)|\{[0-9a-f-]*[^0-9a-f{}-][^{}]*\}/i;
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
+/** @typedef {{ topic: string, answer?: string, continues?: string }} Target a checked ticket, or only a topic */
 
 /** @param {unknown} topics @param {unknown} event @param {unknown} payload */
 export function broadcast(topics, event, payload) {
@@ -36,9 +40,28 @@ export function batch(messages) {
   return post("batch", { messages: Array.from(messages, numberedMessage) });
 }
 
-/** @param {string} topic @param {import("./pieces.js").Piece} payload */
-export function piece(topic, payload) {
-  return post("broadcast", { topic: ownTopic(topic), event: "piece", payload });
+/** @param {string} topic @param {object} payload */
+export const piece = (topic, payload) => post("broadcast", { topic, event: "piece", payload });
+
+/** @param {string[]} topics @returns {ApiRequest} */
+export const answerStates = (topics) => ({ ...post("answers", { topics }), isRead: true });
+
+/** @param {any} ticket @returns {Target} */
+export function target(ticket) {
+  if (classOf(ticket) === "String") return { topic: ownTopic(ticket) };
+  if (classOf(ticket) !== "Object") throw wrongType("a ticket from beginAnswer, or a topic as a string", ticket);
+  const topic = ownTopic(ticket.topic);
+  const answer = answerId("answer", ticket.answer);
+  if (ticket.continues === undefined || ticket.continues === null) return { topic, answer };
+  return { topic, answer, continues: answerId("continues", ticket.continues) };
+}
+
+/** @param {unknown} value */
+export function stopReason(value) {
+  const reason = wellFormed(text("a reason", value));
+  const bytes = utf8Length(reason);
+  if (bytes > MAX_REASON_BYTES) throw invalid(`reason: expected at most ${MAX_REASON_BYTES} bytes, found ${bytes}`);
+  return reason;
 }
 
 /** @param {unknown} users */
@@ -114,10 +137,17 @@ const id = (user) => name("id", userId(user));
 const anyTopic = (topic) => name("topic", text("a topic", topic));
 
 /** @param {unknown} topic */
-const ownTopic = (topic) => unreserved("topic", anyTopic(topic), RESERVED_TOPIC);
+export const ownTopic = (topic) => unreserved("topic", anyTopic(topic), RESERVED_TOPIC);
 
 /** @param {unknown} event */
 const ownEvent = (event) => unreserved("event", name("event", text("an event", event)), RESERVED_EVENT);
+
+/** @param {string} field @param {unknown} value */
+function answerId(field, value) {
+  const id = text(`the ticket's ${field}`, value);
+  if (!isId(id)) throw invalid(`ticket.${field}: expected an ID from beginAnswer, found other text`);
+  return id;
+}
 
 /** @param {unknown} value */
 function revokedTopic(value) {

@@ -21,6 +21,7 @@ export class Sender {
   #ordinary;
   #removals;
   #pieces;
+  #polls;
 
   /** @param {import("./transport.js").Transport} transport @param {number} timeoutMs */
   constructor(transport, timeoutMs) {
@@ -30,13 +31,24 @@ export class Sender {
     const queue = new Queue(MAX_REMOVALS, timeoutMs);
     this.#removals = { queue, repeats: isTransient, isPatient: true, isRemoval: true };
     this.#pieces = new Queue(MAX_CALLS, timeoutMs);
+    this.#polls = new Queue(MAX_CALLS, timeoutMs);
   }
 
   /** Sends messages, with one idempotency key for all attempts. @param {ApiRequest | undefined} request */
   publish(request) {
     if (!request) return undefined;
-    return this.#run(this.#ordinary, request, (call) => {
-      return call.send({ route: request.route, body: request.body, idempotencyKey: this.#link.transport.newKey() });
+    return this.#run(this.#ordinary, request, (call) => this.#sendWithKey(call, request));
+  }
+
+  /**
+   * Reads, and lets `reply` publish within the same call.
+   * @template T
+   * @param {ApiRequest} request
+   * @param {(response: any, publish: (request: ApiRequest) => Promise<unknown>) => Promise<T>} reply
+   */
+  converse(request, reply) {
+    return this.#run(this.#ordinary, request, async (call) => {
+      return reply(await call.send(request), (next) => this.#sendWithKey(call, next));
     });
   }
 
@@ -64,23 +76,39 @@ export class Sender {
   }
 
   /**
-   * Sends a piece of a stream, or throws a `Failure`. A stream holds up no request of the application, so it gets the
-   * full timeout even during an outage.
+   * Sends a batch of pieces, and returns what became of it.
    * @param {ApiRequest} request
-   * @param {(failure: Failure) => boolean} repeats
-   * @param {{ maybeDone: boolean, wasSent: boolean }} stream learns what became of the attempts
+   * @returns {Promise<{ error: unknown, maybeDone: boolean, wasSent: boolean }>}
    */
-  async sendPiece(request, repeats, stream) {
-    const call = new Call(this.#link, { queue: this.#pieces, repeats, isPatient: true });
-    try {
-      await this.#pieces.enter(call);
+  async sendPieces(request) {
+    const { call, response } = this.#sendInBackground(this.#pieces, request);
+    const error = await response.then(() => undefined, (error) => error);
+    return { error, maybeDone: call.maybeDone, wasSent: call.wasSent };
+  }
+
+  /** Returns the states of answers, or throws a `Failure`. @param {ApiRequest} request */
+  poll(request) {
+    return this.#sendInBackground(this.#polls, request).response;
+  }
+
+  /** @param {Call} call @param {ApiRequest} request */
+  #sendWithKey(call, { route, body }) {
+    return call.send({ route, body, idempotencyKey: this.#link.transport.newKey() });
+  }
+
+  /**
+   * The caller does its own retries. It holds up no request of the application, so no outage shortens its timeout.
+   * @param {Queue} queue
+   * @param {ApiRequest} request
+   */
+  #sendInBackground(queue, request) {
+    const call = new Call(this.#link, { queue, repeats: () => false, isPatient: true });
+    const send = async () => {
+      await queue.enter(call);
       call.begin();
-      await call.send(request);
-    } finally {
-      this.#pieces.leave(call);
-      stream.maybeDone ||= call.maybeDone;
-      stream.wasSent ||= call.wasSent;
-    }
+      return call.send(request);
+    };
+    return { call, response: send().finally(() => queue.leave(call)) };
   }
 
   /**

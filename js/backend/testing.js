@@ -8,6 +8,7 @@
 import { BaseApi } from "./api.js";
 import { wrongType } from "./arguments.js";
 import { WingbeatError } from "./error.js";
+import { isPiece, stateAfter } from "./fake_state.js";
 
 /** @typedef {import("./transport.js").ApiRequest} ApiRequest */
 
@@ -35,6 +36,8 @@ export class FakeApi extends BaseApi {
   onlineUsers = new Set();
   /** @type {{ error: unknown, times: number } | undefined} */
   #failure;
+  /** @type {Set<import("./poller.js").Watcher>} */
+  #watchers = new Set();
 
   /**
    * Needs no arguments, but takes those of `Api`, so that it can replace that class in a mocked module.
@@ -49,22 +52,36 @@ export class FakeApi extends BaseApi {
       Promise.resolve(outcome).then(report);
       return { isSent: true, abort() {} };
     };
-    super({ start, newKey: () => "" }, options);
+    /** @type {import("./poller.js").Poller} */
+    const poller = {
+      read: async (topic) => this.#state(topic),
+      watch: (watcher) => void this.#watchers.add(watcher),
+      unwatch: (watcher) => void this.#watchers.delete(watcher),
+    };
+    let keys = 0;
+    super({ start, poller, newKey: () => (keys++).toString(16).padStart(8, "0") }, options);
   }
 
   /**
-   * Returns the text of a topic's latest answer from `stream`, or an empty string if it has none.
+   * Returns the text so far of the topic's latest answer and attempt, or an empty string.
    * @param {string} topic
    * @returns {string}
    */
   streamed(topic) {
-    let text = "";
-    for (const { topic: other, event, payload } of this.messages) {
-      if (other !== topic || event !== "piece") continue;
-      if (payload.n === 0) text = "";
-      text += payload.text;
-    }
-    return text;
+    const pieces = this.#pieces(topic);
+    const state = stateAfter(pieces);
+    const latest = pieces.filter((it) => (it.answer ?? "") === state?.answer && (it.attempt ?? "") === state?.attempt);
+    return latest.map(({ text }) => text).join("");
+  }
+
+  /**
+   * Returns how the topic's latest answer ended, or `null` if it is still running or there is none.
+   * @param {string} topic
+   * @returns {import("./api.js").Ending | null}
+   */
+  ending(topic) {
+    const state = this.#state(topic);
+    return state?.end ? { end: state.end, reason: state.reason } : null;
   }
 
   /**
@@ -99,6 +116,7 @@ export class FakeApi extends BaseApi {
       return { error: this.#failure.error };
     }
     if (body === undefined) return { json: JSON.parse(JSON.stringify(this.#read(route))) };
+    if (route === "answers") return { json: { answers: JSON.parse(body).topics.map(this.#state, this) } };
     this.#write(route, JSON.parse(body));
     return { json: {} };
   }
@@ -110,8 +128,29 @@ export class FakeApi extends BaseApi {
       return;
     }
     for (const { topic, topics = [topic], event, payload = {} } of body.messages ?? [body]) {
-      for (const topic of topics) this.messages.push({ topic, event, payload });
+      for (const topic of topics) this.#record({ topic, event, payload });
     }
+  }
+
+  /** @param {{ topic: string, event: string, payload: any }} message */
+  #record(message) {
+    this.messages.push(message);
+    // Only an ask, a Stop or a first piece can end another attempt.
+    if (message.event !== "piece" || message.payload.n) return;
+    for (const watcher of this.#watchers) {
+      if (watcher.topic === message.topic) watcher.handleState(this.#state(message.topic));
+    }
+  }
+
+  /** @param {string} topic */
+  #pieces(topic) {
+    const messages = this.messages.filter((message) => message.topic === topic && message.event === "piece");
+    return messages.map(({ payload }) => payload).filter(isPiece);
+  }
+
+  /** @param {string} topic */
+  #state(topic) {
+    return stateAfter(this.#pieces(topic));
   }
 
   /** @param {string} route */

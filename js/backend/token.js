@@ -22,7 +22,7 @@ const MAX_EXPIRY_SECONDS = 100_000_000_000;
 const MAX_AHEAD_MS = 60_000;
 
 const OPTIONS = ["lifetimeSeconds", "topics", "patterns", "info", "claims", "issuedAt"];
-const PERMISSIONS = ["join", "presence", "send"];
+const PERMISSIONS = ["join", "watch", "presence", "send"];
 
 /** Such a name is no pattern, and needs no escapes in JSON. */
 const PLAIN_NAME = /^[\w:./@-]+$/;
@@ -30,7 +30,7 @@ const PLAIN_NAME = /^[\w:./@-]+$/;
 /** The claims that arguments of their own set. */
 const OWN_CLAIMS = ["sub", "iat", "exp", "topics", "info"];
 
-/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants `join`, `presence` or `send` */
+/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants lists of permissions */
 /**
  * @typedef {object} TokenOptions
  * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600
@@ -175,7 +175,7 @@ function checkPattern(pattern) {
 function permission(value) {
   const name = text("a permission", value);
   if (PERMISSIONS.includes(name)) return name;
-  throw new RangeError(`expected the permission join, presence or send, found ${quote(name)}`);
+  throw new RangeError(`expected the permission join, watch, presence or send, found ${quote(name)}`);
 }
 
 /** @param {string} what @param {string} name */

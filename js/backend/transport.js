@@ -12,6 +12,7 @@ export const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
  * @property {string} route such as `batch`, or `topic?topic=a`
  * @property {string} [body] JSON; a request without a body is a GET
  * @property {string} [idempotencyKey]
+ * @property {boolean} [isRead] whether it changes nothing, although it has a body
  */
 /**
  * How an attempt ended: with the JSON object of a successful response, or with an error. An error that is not a
@@ -28,7 +29,10 @@ export const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
  * @typedef {object} Transport
  * @property {(request: ApiRequest, report: (outcome: Outcome) => void) => Attempt} start makes one attempt, and calls
  *   `report` after it has returned
- * @property {() => string} newKey returns an idempotency key
+ * @property {() => string} newKey returns an idempotency key, which begins with eight random hex digits
+ * @property {boolean} [isShareable] whether answers may share requests and timers. An edge runtime ties both to the
+ *   incoming request that has started them.
+ * @property {import("./poller.js").Poller} [poller] replaces the polling and all pauses of answers, in the fake
  * @property {() => void} [closeIdle] closes the connections that are not in use
  * @property {(request: ApiRequest) => Promise<void> | undefined} [announce] tells a web framework about a call
  */

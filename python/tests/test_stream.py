@@ -5,7 +5,7 @@ import threading
 import pytest
 from api_proxy import PATIENCE, response
 
-from wingbeat import Api, AsyncApi, WingbeatError, _sender
+from wingbeat import Api, AsyncApi, WingbeatError
 
 
 @pytest.fixture(params=["Api", "AsyncApi"])
@@ -23,13 +23,22 @@ async def words(*chunks, after=None):
         yield chunk
 
 
+def batches(api_proxy):
+    return [request for request in api_proxy.requests if request.path == "/api/batch"]
+
+
+def next_batch(api_proxy):
+    while api_proxy.next_request().path != "/api/batch":
+        pass
+
+
 def test_text_is_sent_while_the_iterator_blocks(stream, read):
     reader = read("t:1")
 
     def chunks():
-        assert reader.next("piece") == {"n": 0, "text": ""}
+        assert reader.next("piece")["text"] == ""
         yield "a€".encode()[:2]
-        assert reader.next("piece") == {"n": 1, "text": "a"}
+        assert reader.next("piece")["text"] == "a"
         yield "a€".encode()[2:]
 
     stream("t:1", chunks())
@@ -58,8 +67,7 @@ def test_an_async_iterator_needs_the_async_client(api):
         api.stream("t:1", words())
 
 
-def test_a_chunk_of_two_mebibytes_arrives_whole(api, read, monkeypatch):
-    monkeypatch.setattr(_sender, "INTERVAL_SECONDS", 0.001)
+def test_a_chunk_of_two_mebibytes_arrives_whole(api, read):
     text = "😀a€" * 2**18
     api.stream("t:1", [text])
     assert read("t:1").answer() == (text, "ok")
@@ -85,7 +93,7 @@ def test_cancelling_ends_the_iterator_and_then_the_answer(server, read):
         assert steps == ["stored"]
 
     asyncio.run(main())
-    assert read("t:1").answer() == ("a", "ok")
+    assert read("t:1").answer() == ("a", "failed")
 
 
 @pytest.mark.parametrize("ending", ["return", "exception"])
@@ -127,7 +135,7 @@ def test_cancelling_twice_still_ends_the_answer_and_closes_a_blocked_iterator(se
 
     chunks = blocking()
     asyncio.run(main())
-    assert read("t:1").answer() == ("a", "ok")
+    assert read("t:1").answer() == ("a", "failed")
     may_go_on.set()
     assert is_closed.wait(PATIENCE)
 
@@ -143,7 +151,7 @@ def test_closing_fails_a_running_answer(api, read):
         api.stream("t:1", chunks())
 
 
-def test_many_answers_share_one_thread_and_few_calls(server, api_proxy, read):
+def test_many_answers_share_threads_and_few_calls(server, api_proxy, read):
     count = 1_500
 
     async def main():
@@ -154,11 +162,12 @@ def test_many_answers_share_one_thread_and_few_calls(server, api_proxy, read):
         running = asyncio.gather(*streams)
         await all_started.wait()
         names = {thread.name for thread in set(threading.enumerate()) - threads_before}
-        assert {name for name in names if name.startswith("wingbeat")} <= {"wingbeat-streams", "wingbeat-request"}
+        expected = {"wingbeat-streams", "wingbeat-states", "wingbeat-request"}
+        assert {name for name in names if name.startswith("wingbeat")} <= expected
         await running
 
     asyncio.run(main())
-    sizes = [len(request.json["messages"]) for request in api_proxy.requests]
+    sizes = [len(request.json["messages"]) for request in batches(api_proxy)]
     assert 100 < max(sizes) <= 1_000
     assert not any("Idempotency-Key" in request.headers for request in api_proxy.requests)
     for n in [0, 999, count - 1]:
@@ -168,26 +177,32 @@ def test_many_answers_share_one_thread_and_few_calls(server, api_proxy, read):
 def stream_together(api_proxy, key, texts):
     """Streams one text to each topic, so that their pieces share batches. Returns the errors."""
 
+    async def chunks(text, written):
+        yield text
+        await written.wait()
+
     async def main():
         api = AsyncApi(api_proxy.url, key, timeout=60)
         first = asyncio.create_task(api.stream("t:first", words()))
-        await asyncio.to_thread(api_proxy.next_request)
-        streams = [asyncio.create_task(api.stream(topic, words(text))) for topic, text in texts.items()]
-        await asyncio.sleep(0)
+        await asyncio.to_thread(next_batch, api_proxy)
+        written = asyncio.Barrier(len(texts) + 1)
+        streams = [asyncio.create_task(api.stream(topic, chunks(text, written))) for topic, text in texts.items()]
+        await written.wait()
         all_written.set()
         await first
-        return dict(zip(texts, await asyncio.gather(*streams, return_exceptions=True), strict=True))
+        results = zip(texts, await asyncio.gather(*streams, return_exceptions=True), strict=True)
+        return {topic: result for topic, result in results if isinstance(result, Exception)}
 
     all_written = threading.Event()
     intercept = api_proxy.intercept
-    api_proxy.intercept = lambda request: all_written.wait() and intercept(request)
+    api_proxy.intercept = lambda request: (request.path == "/api/answers" or all_written.wait()) and intercept(request)
     return asyncio.run(main())
 
 
 def test_batches_are_limited_by_their_escaped_size(server, api_proxy, read):
     text = "\0" * 2**15
     errors = stream_together(api_proxy, server.key, {f"t:{n}": text for n in range(4)})
-    assert not any(errors.values())
+    assert errors == {}
     assert 6 * 2**15 < max(len(request.body) for request in api_proxy.requests) <= 256 * 2**10
     assert read("t:3").answer() == (text, "ok")
 
@@ -197,19 +212,21 @@ def test_a_refused_answer_harms_no_other(server, api_proxy, read, status):
     api_proxy.intercept = lambda request: response(status) if len(request.body) > 10_000 else None
     texts = {"t:1": "one", "t:3": "three", "t:large": "x" * 40_000, "t:5": "five"}
     errors = stream_together(api_proxy, server.key, texts)
-    statuses = {topic: error.status for topic, error in errors.items() if error}
+    statuses = {topic: error.status for topic, error in errors.items()}
     assert statuses == {"t:large": status}
     for topic in ["t:1", "t:3", "t:5"]:
         assert read(topic).answer() == (texts[topic], "ok")
-    assert read("t:large").pieces() == [{"n": 1, "text": "", "end": "ok"}]
+    [last] = read("t:large").pieces()
+    assert (last["text"], last["end"]) == ("", "ok")
+    assert last["n"] > 0
 
 
 def test_an_answer_outlasts_an_outage_that_is_longer_than_the_timeout(server, api_proxy, read):
     def chunks():
-        api_proxy.next_request()
+        next_batch(api_proxy)
         yield "a"
         for _ in range(3):  # The three pauses take at least 0.35 s.
-            api_proxy.next_request()
+            next_batch(api_proxy)
         yield "b"
         api_proxy.intercept = lambda _: None
         read("t:1").until("ab")
@@ -232,4 +249,4 @@ def test_a_long_retry_after_does_not_hold_up_the_error(server, api_proxy):
     api_proxy.intercept = lambda _: response(503, headers="Retry-After: 3600\r\n")
     with pytest.raises(WingbeatError):
         Api(api_proxy.url, server.key, timeout=0.5).stream("t:1", ["a"])
-    assert len(api_proxy.requests) <= 1
+    assert len(batches(api_proxy)) <= 1

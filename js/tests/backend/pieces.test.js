@@ -10,10 +10,10 @@ const MAX_PIECE_BYTES = 32 * 1024;
 const CHARACTERS = ["a", "\n", "\u0000", "ë", "€", "\ufeff", "🐦", "\u{10ffff}"];
 
 function takeRest(pieces) {
-  pieces.finish("ok");
+  pieces.finish({ end: "ok", reason: null });
   const rest = [pieces.take()];
   while (!rest.at(-1).end) rest.push(pieces.take());
-  return rest;
+  return rest.map(({ answer, attempt, ...piece }) => piece);
 }
 
 function cut(chunks) {
@@ -70,13 +70,28 @@ test("what is not Unicode becomes U+FFFD, in its place", () => {
   assert.equal(cut([half, "", Uint8Array.of(0xac)]), "€");
 });
 
-test("the buffer holds 16 MiB, and one more byte leaves a hole", () => {
+test("during an outage, the buffer holds 16 MiB, and one more byte leaves a hole", () => {
   const pieces = new Pieces();
   pieces.add("ë".repeat(MAX_BUFFER_BYTES / 2));
   assert.equal(pieces.take().n, 0);
   pieces.add("a".repeat(MAX_PIECE_BYTES));
-  assert.equal(pieces.hasHole, false);
+  pieces.limitBuffer();
+  assert.equal(pieces.failure, undefined);
   pieces.add("a");
+  pieces.limitBuffer();
   pieces.add("later");
   assert.deepEqual(takeRest(pieces), [{ n: 2, text: "", end: "ok" }]);
+});
+
+test("text after a pause is urgent for three pieces, and steady text only if it fills a piece", () => {
+  const pieces = new Pieces();
+  const isUrgentAt = (now, text = "a") => {
+    pieces.add(text, now);
+    const { isUrgent } = pieces;
+    pieces.take(now);
+    return isUrgent;
+  };
+  const times = [0, 10, 20, 30, 129, 229, 230, 231, 232];
+  assert.deepEqual(times.filter((now) => isUrgentAt(now)), [0, 10, 20, 229, 230, 231]);
+  assert.equal(isUrgentAt(233, "a".repeat(MAX_PIECE_BYTES)), true);
 });

@@ -6,10 +6,11 @@ Bots and workers connect with `wingbeat.client`. Tests replace the API with a fa
 from typing import TYPE_CHECKING
 
 from wingbeat._api import Api
-from wingbeat._error import WingbeatError
+from wingbeat._error import AnswerFailed, WingbeatError
+from wingbeat._lifecycle import Ending, Ticket
 from wingbeat._token import sign_token
 
-__all__ = ["Api", "AsyncApi", "WingbeatError", "sign_token"]
+__all__ = ["AnswerFailed", "Api", "AsyncApi", "Ending", "Ticket", "WingbeatError", "sign_token"]
 
 if TYPE_CHECKING:
     from wingbeat._async_api import AsyncApi

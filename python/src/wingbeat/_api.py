@@ -1,18 +1,20 @@
 """The client of the HTTP API."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Self
 
-from wingbeat import _names as names
 from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
 from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._lifecycle import Ending, Ticket
 from wingbeat._process import PerProcess
+from wingbeat._relay import Relay
 from wingbeat._secret import hides_arguments
 from wingbeat._session import Backend, Session
 from wingbeat._settings import Settings
+from wingbeat._stream import Stream
 
 
 class Api:
@@ -100,35 +102,59 @@ class Api:
         """Return a user's `connections`, each with its node and its topics. Each call asks all nodes."""
         return self._backend.get().run(operations.user_info(user))
 
-    def stream(self, topic: str, chunks: Iterable[Chunk]) -> None:
-        """Send an answer to a topic while it is produced, for pages that read it with `resumableFetch`.
-
-        The call returns when the iterator has ended, and all its text is sent. Store the answer in the iterator, before
-        it ends. If the iterator raises an exception, pages learn only that the answer failed, and the call raises it.
+    def begin_answer(self, topic: str, *, continues: bool = False) -> Ticket:
+        """Begin an answer in a chat's topic, which ends any running one. Return its ticket, for `stream` and pages.
 
         Args:
-            topic: A topic with a history, which no other answer uses.
+            topic: A topic with a history. Use the same one for all answers of a chat.
+            continues: Whether the answer adds to the message of the previous one, such as after a tool's approval.
+        """
+        return self._backend.get().run(operations.begin_answer(topic, continues))
+
+    def find_answer(self, topic: str) -> Ticket | None:
+        """Return a ticket with which a page can read the topic's running answer, or None if no answer is running."""
+        return self._backend.get().run(operations.find_answer(topic))
+
+    def stop_answer(self, ticket: Ticket | str, reason: str = "user") -> None:
+        """Stop a topic's latest answer, or the answer of a ticket, in whichever process it runs.
+
+        Stop is final: a job that starts later, or is retried, does nothing. It has no effect on a complete answer.
+        Pages and `on_end` get the reason, which may have up to 256 bytes.
+        """
+        self._backend.get().run(operations.stop_answer(ticket, reason))
+
+    def stream(
+        self, ticket: Ticket | str, chunks: Iterable[Chunk], *, on_end: Callable[[Ending], object] | None = None
+    ) -> Ending:
+        """Send an answer while it is produced, for pages that read it with `resumableFetch`. Return how it ended.
+
+        The answer is `ok` only if the iterator ends normally. If it raises an exception, the answer fails and the call
+        raises that exception. Pages learn only the reason `error` or `cancelled`, or that of an `AnswerFailed`.
+
+        After a Stop, a newer answer or a retry of the same ticket, the iterator is closed at its next chunk. It never
+        starts if the ticket's answer is already stopped, complete or superseded.
+
+        Args:
+            ticket: The result of `begin_answer`. A topic with a history instead begins a new answer in that topic.
             chunks: Strings, or bytes in UTF-8. A character may be split between chunks. Invalid text becomes U+FFFD.
+            on_end: Gets the ending before pages do, so store the answer here. It is skipped if the iterator never
+                started, or a retry has replaced this attempt. If it raises an exception, the answer is not `ok`.
 
         Raises:
-            WingbeatError: The server rejected a piece, more than 16 MiB of text had to wait, or the server was still
-                unreachable `timeout` seconds after the iterator's end. The iterator always runs to its end first.
+            WingbeatError: The `Api` was closed. Or text was not delivered, in which case the iterator and `on_end`
+                have run first: the server rejected a piece, more than 16 MiB had to wait during an outage, or the
+                server was still unreachable `timeout` seconds after the end.
         """
         if not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes (an async one needs AsyncApi)", chunks)
-        sender = self._backend.get().sender
-        stream = sender.open(names.topic("topic", topic))
-        try:
-            for chunk in chunks:
-                sender.write(stream, chunk)
-        except BaseException:
-            sender.finish(stream, "failed").result()
-            raise
-        if error := sender.finish(stream, "ok").result():
-            raise error
+        backend = self._backend.get()
+        return Relay(backend.sender, backend.poller, Stream(ticket, on_end)).run(chunks, on_end)
 
     def close(self) -> None:
-        """Close the connections, and end the answers that are still streaming as failed. A later call reconnects."""
+        """Fail the answers that are still streaming, and close the connections. A later call reconnects.
+
+        It waits up to `timeout` for the answers' `on_end`, and as long again for their last pieces.
+        """
         self._backend.get().close()
 
     def __enter__(self) -> Self:

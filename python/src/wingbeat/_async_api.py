@@ -1,21 +1,20 @@
 """The client of the HTTP API for asyncio."""
 
-import asyncio
-import contextvars
 import json
-from collections.abc import AsyncIterable, AsyncIterator, Generator, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Self
 
-from wingbeat import _names as names
 from wingbeat import _operations as operations
 from wingbeat._answer import Chunk
 from wingbeat._arguments import Topics, User, Users, is_list, wrong_type
+from wingbeat._async_relay import AsyncRelay
 from wingbeat._async_session import AsyncBackend, AsyncSession
+from wingbeat._lifecycle import Ending, Ticket
 from wingbeat._process import PerProcess
 from wingbeat._secret import hides_arguments
 from wingbeat._settings import Settings
+from wingbeat._stream import Stream
 
 
 class AsyncApi:
@@ -79,37 +78,38 @@ class AsyncApi:
         """Return a user's connections, each with its node and its topics. See `Api.user_info`."""
         return await self._backend.get().run(operations.user_info(user))
 
-    async def stream(self, topic: str, chunks: AsyncIterable[Chunk] | Iterable[Chunk]) -> None:
-        """Send an answer to a topic while it is produced. See `Api.stream`.
+    async def begin_answer(self, topic: str, *, continues: bool = False) -> Ticket:
+        """Begin an answer in a chat's topic, and return its ticket. See `Api.begin_answer`."""
+        return await self._backend.get().run(operations.begin_answer(topic, continues))
 
-        To stop an answer, cancel its task: pages then get the text so far as a complete answer. `asyncio.timeout`
-        around the call also cancels, so put a time limit into the iterator. If the end of the event loop cancels the
-        task, pages see the answer fail instead.
+    async def find_answer(self, topic: str) -> Ticket | None:
+        """Return a ticket for the topic's running answer, if there is one. See `Api.find_answer`."""
+        return await self._backend.get().run(operations.find_answer(topic))
 
-        An async iterator or a list needs no thread. Any other iterator gets one of its own, because it may block.
+    async def stop_answer(self, ticket: Ticket | str, reason: str = "user") -> None:
+        """Stop a topic's latest answer, or the answer of a ticket. See `Api.stop_answer`."""
+        await self._backend.get().run(operations.stop_answer(ticket, reason))
+
+    async def stream(
+        self,
+        ticket: Ticket | str,
+        chunks: AsyncIterable[Chunk] | Iterable[Chunk],
+        *,
+        on_end: Callable[[Ending], object] | None = None,
+    ) -> Ending:
+        """Send an answer while it is produced, and return how it ended. See `Api.stream`.
+
+        A Stop, a newer answer, a retry and `close` cancel the iterator at once. If this call is canceled, such as by
+        `asyncio.timeout`, the answer fails with the reason `cancelled`. `on_end` still runs, for up to `timeout`.
+
+        `on_end` may be async. An async iterator or a list needs no thread. Any other iterator gets one of its own,
+        because it may block.
         """
         if not isinstance(chunks, AsyncIterable) and not is_list(chunks):
             raise wrong_type("chunks", "an iterator of strings or bytes", chunks)
-        sender = self._backend.get().sender
-        stream = sender.open(names.topic("topic", topic))
-        # A loop that ends cancels all tasks together, and so also this one, which no application knows.
-        bystander = asyncio.create_task(asyncio.Event().wait())
-        try:
-            async for chunk in chunks if isinstance(chunks, AsyncIterable) else _in_thread(chunks):
-                sender.write(stream, chunk)
-        except asyncio.CancelledError:
-            await asyncio.wrap_future(sender.finish(stream, "failed" if bystander.cancelling() else "ok"))
-            raise
-        except Exception:
-            await asyncio.wrap_future(sender.finish(stream, "failed"))
-            raise
-        except BaseException:  # After GeneratorExit, a coroutine must not wait.
-            sender.finish(stream, "failed")
-            raise
-        finally:
-            bystander.cancel()
-        if error := await asyncio.wrap_future(sender.finish(stream, "ok")):
-            raise error
+        backend = self._backend.get()
+        relay = AsyncRelay(backend.sender, backend.poller, Stream(ticket, on_end))
+        return await relay.run(chunks, on_end, self._settings.timeout)
 
     async def close(self) -> None:
         """Wait for this event loop's running calls, and close as `Api.close` does."""
@@ -128,25 +128,3 @@ class AsyncApi:
 async def _listed(values: object) -> object:
     """Reads an async iterable. Django does not allow the ordinary iteration of a queryset on an event loop."""
     return [value async for value in values] if hasattr(values, "__aiter__") else values
-
-
-async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:
-    """Takes all chunks in one thread, because an iterator may use what belongs to a thread, such as a database."""
-    if isinstance(chunks, (list, tuple)):
-        for chunk in chunks:
-            yield chunk
-        return
-
-    def read() -> Generator[Chunk, None, None]:
-        yield from chunks
-
-    reader = read()
-    end: Any = object()
-    context = contextvars.copy_context()
-    thread = ThreadPoolExecutor(1, "wingbeat-iterator")
-    try:
-        while (chunk := await asyncio.wrap_future(thread.submit(context.run, lambda: next(reader, end)))) is not end:
-            yield chunk
-    finally:
-        thread.submit(context.run, reader.close)
-        thread.shutdown(wait=False)

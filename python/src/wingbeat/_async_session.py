@@ -10,7 +10,8 @@ from wingbeat._call import MAX_CALLS, MAX_REMOVALS, Call
 from wingbeat._clock import now
 from wingbeat._health import Attempt
 from wingbeat._operations import Operation, Result
-from wingbeat._session import Session, StreamSender
+from wingbeat._relay import StatePoller, StreamSender
+from wingbeat._session import Session
 from wingbeat._settings import Settings
 from wingbeat._threads import alarms
 
@@ -20,6 +21,8 @@ class AsyncBackend(Protocol):
 
     @property
     def sender(self) -> StreamSender: ...
+    @property
+    def poller(self) -> StatePoller: ...
     async def run(self, operation: Operation[Result]) -> Result: ...
     async def close(self) -> None: ...
 
@@ -30,6 +33,7 @@ class AsyncSession:
     def __init__(self, settings: Settings) -> None:
         self._session = Session(settings)
         self.sender = self._session.sender
+        self.poller = self._session.poller
         # Has the `_LoopSession` of each thread's latest loop. A table of loops would keep abandoned ones alive.
         self._local = threading.local()
 

@@ -108,7 +108,7 @@ class Call(Generic[Result]):
             attempt.is_abandoned = True
             if attempt.is_sent:
                 self._was_sent = True
-                self._maybe_done |= attempt.request.body is not None
+                self._maybe_done |= attempt.request.is_command
         self._running.clear()
 
     def _allowed_seconds(self, now: float) -> float:
@@ -192,8 +192,8 @@ class Call(Generic[Result]):
         return failure.error(maybe_done=self._maybe_done, was_sent=self._was_sent)
 
 
-class PieceCall(Call[None]):
-    """A call of the `Sender`, which does its own retries. It holds up no web worker, so no outage shortens it."""
+class BackgroundCall(Call[Result]):
+    """A call of the `Sender` or `Poller`, which do their own retries. No outage shortens it, because nobody waits."""
 
     @property
     def failure(self) -> Failure:

@@ -1,6 +1,8 @@
-"""The one exception of the API."""
+"""The exception that calls raise, and the one that gives a failed answer its reason."""
 
 from typing import Any
+
+from wingbeat._arguments import text
 
 
 class WingbeatError(Exception):
@@ -37,3 +39,15 @@ class WingbeatError(Exception):
     @args.setter
     def args(self, value: tuple[Any, ...]) -> None:
         super().__init__(*value[:1])
+
+
+class AnswerFailed(Exception):
+    """Raise this in the iterator of `stream` to tell pages why the answer failed. They see no other error's text.
+
+    Attributes:
+        reason: A short code that the page can turn into a message, such as `quota`. Pages get its first 256 bytes.
+    """
+
+    def __init__(self, reason: str) -> None:
+        self.reason = text("reason", reason)
+        super().__init__(self.reason)

@@ -14,6 +14,7 @@ from wingbeat import _names as names
 from wingbeat._arguments import SURROGATE, is_list, texts, user_id, user_ids, wrong_type
 from wingbeat._error import WingbeatError
 from wingbeat._json import TOO_DEEP, Encoder, to_json, why_unreadable
+from wingbeat._lifecycle import UNKNOWN_ID, State, Ticket, new_id, parse_states, parse_target, stop_reason
 
 _MESSAGE_FIELDS = {"topic", "event", "payload"}
 
@@ -30,6 +31,11 @@ class Request:
     @property
     def method(self) -> str:
         return "GET" if self.body is None else "POST"
+
+    @property
+    def is_command(self) -> bool:
+        """Whether it can change anything."""
+        return self.body is not None and self.route != "answers"
 
     @property
     def is_removal(self) -> bool:
@@ -103,6 +109,43 @@ def topic_info(topic: object) -> Operation[Body]:
 
 def user_info(user: object) -> Operation[Body]:
     return (yield _get("user", {"id": _id(user)}))
+
+
+def begin_answer(topic: object, continues: object) -> Operation[Ticket]:
+    name = names.topic("topic", topic)
+    if not isinstance(continues, bool):
+        raise wrong_type("continues", "True or False", continues)
+    [state] = yield from answer_states([name])
+    current = state.answer if state else ""
+    ticket = Ticket(topic=name, answer=new_id(above=current))
+    if continues:
+        ticket["continues"] = current or UNKNOWN_ID
+    yield from broadcast(name, "piece", {field: value for field, value in ticket.items() if field != "topic"}, None)
+    return ticket
+
+
+def find_answer(topic: object) -> Operation[Ticket | None]:
+    name = names.topic("topic", topic)
+    [state] = yield from answer_states([name])
+    return Ticket(topic=name, answer=state.answer) if state and state.answer and not state.end else None
+
+
+def stop_answer(ticket: object, reason: object) -> Operation[None]:
+    target = parse_target(ticket)
+    checked_reason = stop_reason(reason)
+    answer = target.answer
+    if answer is None:
+        [state] = yield from answer_states([target.topic])
+        # A failed answer is stopped too, because its job may still run or be retried.
+        if state and state.end not in ("ok", "stopped"):
+            answer = state.answer
+    if answer:
+        stop = {"answer": answer, "end": "stopped", "reason": checked_reason}
+        yield from broadcast(target.topic, "piece", stop, None)
+
+
+def answer_states(topics: list[str]) -> Operation[list[State | None]]:
+    return parse_states((yield Request("answers", body=to_json({"topics": topics}))), len(topics))
 
 
 def pieces(body: bytes) -> Operation[None]:

@@ -17,6 +17,7 @@ _RETRIED_STATUSES = {408, 429, 502, 503, 504}
 _MAX_MESSAGE_CHARACTERS = 1_000
 _FIRST_PAUSE_SECONDS = 0.1
 _MAX_PAUSE_SECONDS = 1.0
+_MAX_BACKGROUND_DELAY_SECONDS = 10
 
 
 @dataclass(slots=True)
@@ -76,7 +77,7 @@ class Failure:
 
 def judge(url: str, request: Request, outcome: Response | NoResponse, *, was_sent: bool) -> Body | Failure:
     """Returns the body of a successful response, or else the failure."""
-    is_command = request.body is not None
+    is_command = request.is_command
     if isinstance(outcome, NoResponse):
         code = "timeout" if outcome.is_timeout else "connection"
         message = f"{url}/api/{request.route}: no response: {outcome.reason}"
@@ -106,6 +107,11 @@ def pauses() -> Iterator[float]:
     while True:
         yield random.uniform(longest / 2, longest)
         longest = min(2 * longest, _MAX_PAUSE_SECONDS)
+
+
+def background_delay(retry_after: float | None) -> float:
+    """A proxy's maintenance page may ask for an hour, which would hold up every answer of the process."""
+    return min(retry_after or 0, _MAX_BACKGROUND_DELAY_SECONDS)
 
 
 def _wrapped(error: BaseException) -> BaseException | None:

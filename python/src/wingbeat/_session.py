@@ -4,29 +4,22 @@ import contextlib
 import queue
 import threading
 from collections import deque
-from concurrent.futures import Future
 from functools import partial
 from typing import Any, Protocol
 
 from wingbeat import _operations as operations
-from wingbeat._answer import Chunk, End
-from wingbeat._call import MAX_CALLS, MAX_REMOVALS, Call, PieceCall
+from wingbeat._call import MAX_CALLS, MAX_REMOVALS, BackgroundCall, Call
 from wingbeat._clock import now
 from wingbeat._error import WingbeatError
 from wingbeat._health import Health
+from wingbeat._lifecycle import State
 from wingbeat._operations import Operation, Result
 from wingbeat._outcome import Failure
-from wingbeat._sender import Sender, Stream
+from wingbeat._poller import Poller
+from wingbeat._relay import StatePoller, StreamSender
+from wingbeat._sender import Sender
 from wingbeat._settings import Settings
 from wingbeat._transport import Transport
-
-
-class StreamSender(Protocol):
-    """What `stream` needs of a `Sender`."""
-
-    def open(self, topic: str) -> Stream: ...
-    def write(self, stream: Stream, chunk: Chunk) -> None: ...
-    def finish(self, stream: Stream, end: End) -> Future[WingbeatError | None]: ...
 
 
 class Backend(Protocol):
@@ -34,6 +27,8 @@ class Backend(Protocol):
 
     @property
     def sender(self) -> StreamSender: ...
+    @property
+    def poller(self) -> StatePoller: ...
     def run(self, operation: Operation[Result]) -> Result: ...
     def close(self) -> None: ...
 
@@ -45,6 +40,7 @@ class Session:
         self.health = Health(settings)
         self.transport = Transport(settings)
         self.sender = Sender(partial(_send_pieces, self.health, self.transport), settings.timeout)
+        self.poller = Poller(partial(_read_states, self.health, self.transport))
         self._calls = _Places(MAX_CALLS)
         self._removals = _Places(MAX_REMOVALS)
 
@@ -117,10 +113,17 @@ def _drive(call: Call[Any], transport: Transport) -> None:
 
 
 def _send_pieces(health: Health, transport: Transport, body: bytes) -> Failure | None:
-    call = PieceCall(health, operations.pieces(body), now())
+    call = BackgroundCall(health, operations.pieces(body), now())
     call.begin(now(), has_waited=False)
     try:
         _drive(call, transport)
     except WingbeatError:
         return call.failure
     return None
+
+
+def _read_states(health: Health, transport: Transport, topics: list[str]) -> list[State | None]:
+    call = BackgroundCall(health, operations.answer_states(topics), now())
+    call.begin(now(), has_waited=False)
+    _drive(call, transport)
+    return call.result

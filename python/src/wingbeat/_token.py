@@ -21,7 +21,7 @@ _MAX_INFO_BYTES = 4_096
 _MAX_TOPICS = 100
 # In base64, this fills the 16 KiB that the server allows for a request's URL and headers.
 _MAX_CLAIMS_BYTES = 12_288
-_PERMISSIONS = {"join", "presence", "send"}
+_PERMISSIONS = {"join", "watch", "presence", "send"}
 _ARGUMENT_OF_CLAIM = {"sub": "user", "iat": "issued_at", "exp": "lifetime", "topics": "topics", "info": "info"}
 _URL_SAFE = bytes.maketrans(b"+/", b"-_")
 
@@ -47,7 +47,7 @@ def sign_token(
             the line ending of its file.
         user: The ID of the user: a string, an integer or a UUID.
         lifetime: The seconds from `issued_at` until the token expires.
-        topics: Maps exact topic names to permissions: `join`, `presence` or `send`.
+        topics: Maps exact topic names to permissions: `join`, `watch`, `presence` or `send`.
         patterns: Maps patterns, such as `doc:*` or `inbox:{sub}`, to permissions. Never build one from user input.
         info: What other users see in presence lists.
         claims: Further claims, such as `aud`, or those that the patterns of `--allow` name.
@@ -142,7 +142,7 @@ def _add_rules(rules: dict[str, list[str]], name: str, granted: object, check: C
         permissions = texts("permissions", value)
         for permission in permissions:
             if permission not in _PERMISSIONS:
-                raise ValueError(f"{name}: expected the permission join, presence or send, found {permission!r}")
+                raise ValueError(f"{name}: expected the permission join, watch, presence or send, found {permission!r}")
         rules[topic] = list(dict.fromkeys(rules[topic] + permissions)) if topic in rules else permissions
 
 

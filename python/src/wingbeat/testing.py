@@ -7,22 +7,26 @@ def test_shipping(monkeypatch):
     assert fake.messages == [{"topic": "inbox:7", "event": "shipped", "payload": {"order": 12}}]
 """
 
+import asyncio
 import copy
+import dataclasses
 import json
 import threading
 from concurrent.futures import Future
 from typing import Any
 from urllib.parse import parse_qsl
 
-from wingbeat._answer import Chunk, End
+from wingbeat._answer import Chunk
 from wingbeat._api import Api
 from wingbeat._arguments import text, user_id, wrong_type
 from wingbeat._async_api import AsyncApi
 from wingbeat._error import WingbeatError
+from wingbeat._fake_state import pieces_among, state_after
+from wingbeat._lifecycle import Ending, State
 from wingbeat._operations import Body, Operation, Request, Result
 from wingbeat._process import PerProcess
 from wingbeat._secret import hides_arguments
-from wingbeat._sender import Stream
+from wingbeat._stream import Stream, running_future
 
 __all__ = ["FakeApi", "FakeAsyncApi"]
 
@@ -45,18 +49,20 @@ class _Fake:
         self._failure = WingbeatError("the fake was told to fail")
         # None stands for all calls.
         self._failures_left: int | None = 0
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        self._answers = _Answers(self)
 
     def streamed(self, topic: str) -> str:
-        """Return the text so far of the topic's latest answer, or an empty string."""
-        name = text("topic", topic)
-        texts: list[str] = []
-        for message in self.messages:
-            if message["topic"] == name and message["event"] == "piece":
-                if message["payload"].get("n") == 0:
-                    texts.clear()
-                texts.append(message["payload"].get("text", ""))
-        return "".join(texts)
+        """Return the text so far of the topic's latest answer and attempt, or an empty string."""
+        pieces = self._pieces(topic)
+        state = state_after(pieces) or State("")
+        latest = (state.answer, state.attempt)
+        return "".join(it.get("text", "") for it in pieces if (it.get("answer", ""), it.get("attempt", "")) == latest)
+
+    def ending(self, topic: str) -> Ending | None:
+        """Return how the topic's latest answer ended, or None if it is still running or there is none."""
+        state = self._state(topic)
+        return Ending(end=state.end, reason=state.reason) if state and state.end else None
 
     def fail(self, error: WingbeatError | None = None, times: int | None = None) -> None:
         """Make the next `times` calls fail at once, or all calls until `reset`. The default code is `connection`."""
@@ -76,6 +82,13 @@ class _Fake:
         self.presences = {}
         self.online_users = set()
         self._failures_left = 0
+
+    def _pieces(self, topic: str) -> list[dict[str, Any]]:
+        name = text("topic", topic)
+        return pieces_among(it["payload"] for it in self.messages if it["topic"] == name and it["event"] == "piece")
+
+    def _state(self, topic: str) -> State | None:
+        return state_after(self._pieces(topic))
 
     def _take_failure(self) -> WingbeatError | None:
         with self._lock:
@@ -107,6 +120,8 @@ class _Fake:
             case "batch":
                 for message in body["messages"]:
                     self._record(message["topic"], message["event"], message.get("payload"))
+            case "answers":
+                return {"answers": [state and dataclasses.asdict(state) for state in map(self._state, body["topics"])]}
             case "presence":
                 listed = self.presences.get(topic, {})
                 return {"presences": {user_id(user): copy.deepcopy(entry) for user, entry in listed.items()}}
@@ -120,55 +135,71 @@ class _Fake:
                 self.calls.append({"route": route, "body": body})
         return {}
 
-    def _record(self, topic: str, event: str, payload: object) -> None:
+    def _record(self, topic: str, event: str, payload: Any) -> None:
         self.messages.append({"topic": topic, "event": event, "payload": payload or {}})
+        # Only an ask, a Stop or a first piece can end another attempt.
+        if event == "piece" and payload and not payload.get("n"):
+            self._answers.handle_change(topic)
 
 
-class _Sender:
-    """Records each piece as soon as its text is written."""
+class _Answers:
+    """Replaces the `Sender` and the `Poller`. It records each piece, and passes on each state, at once."""
 
     def __init__(self, fake: _Fake) -> None:
         self._fake = fake
-        self._streams: set[Stream] = set()
+        self.streams: list[Stream] = []
 
-    def open(self, topic: str) -> Stream:
-        stream = Stream(topic)
-        stream.done.set_running_or_notify_cancel()
+    def read(self, topic: str) -> Future[State | None]:
+        state: Future[State | None] = running_future()
+        state.set_result(self._fake._state(topic))
+        return state
+
+    def watch(self, stream: Stream) -> None:
+        stream.handle_state(self._fake._state(stream.topic))
+
+    def handle_change(self, topic: str) -> None:
+        for stream in self.streams.copy():
+            if stream.topic == topic and stream.answer.has_started:
+                self.watch(stream)
+
+    def open(self, stream: Stream) -> None:
         if failure := self._fake._take_failure():
-            stream.answer.finish("failed")
             stream.done.set_result(failure)
         else:
-            self._streams.add(stream)
-            self._send(stream)
-        return stream
+            self.streams.append(stream)
+
+    def start(self, stream: Stream) -> None:
+        self._send(stream)
 
     def write(self, stream: Stream, chunk: Chunk) -> None:
-        stream.answer.write(chunk)
+        stream.answer.write(chunk, 0)
         self._send(stream)
 
-    def finish(self, stream: Stream, end: End) -> Future[WingbeatError | None]:
-        stream.answer.finish(end)
-        self._send(stream)
+    def finish(self, stream: Stream) -> Future[WingbeatError | None]:
+        with self._fake._lock:
+            stream.answer.finish(stream.result())
+            self._send(stream)
+            if stream in self.streams:
+                self.streams.remove(stream)
+                stream.done.set_result(stream.closed_error)
         return stream.done
 
     def close(self) -> None:
-        for stream in list(self._streams):
-            stream.answer.handle_close()
-            self._send(stream)
+        for stream in self.streams.copy():
+            stream.handle_close()
+            if not stream.has_on_end and stream.answer.has_started:
+                self.finish(stream)
 
     def _send(self, stream: Stream) -> None:
-        while not stream.done.done() and (piece := stream.answer.poll_piece(0)):
-            stream.answer.handle_sent()
-            self._fake._record(stream.topic, "piece", piece)
-            if "end" in piece:
-                self._streams.remove(stream)
-                stream.done.set_result(stream.answer.error)
+        with self._fake._lock:
+            while not stream.done.done() and (piece := stream.answer.take_piece(0)):
+                self._fake._record(stream.topic, "piece", piece)
 
 
 class _Backend:
     def __init__(self, fake: _Fake) -> None:
         self._fake = fake
-        self.sender = _Sender(fake)
+        self.sender = self.poller = fake._answers
 
     def run(self, operation: Operation[Result]) -> Result:
         return self._fake._run(operation)
@@ -178,15 +209,18 @@ class _Backend:
 
 
 class _AsyncBackend:
-    def __init__(self, fake: _Fake) -> None:
+    def __init__(self, fake: _Fake, timeout: float) -> None:
         self._fake = fake
-        self.sender = _Sender(fake)
+        self._timeout = timeout
+        self.sender = self.poller = fake._answers
 
     async def run(self, operation: Operation[Result]) -> Result:
         return self._fake._run(operation)
 
     async def close(self) -> None:
         self.sender.close()
+        if running := [asyncio.wrap_future(stream.done) for stream in self.sender.streams]:
+            await asyncio.wait(running, timeout=self._timeout)
 
 
 class FakeApi(_Fake, Api):
@@ -210,4 +244,4 @@ class FakeAsyncApi(_Fake, AsyncApi):
     ) -> None:
         _Fake.__init__(self)
         AsyncApi.__init__(self, url, key, timeout=timeout, encoder=encoder)
-        self._backend = PerProcess(lambda: _AsyncBackend(self))
+        self._backend = PerProcess(lambda: _AsyncBackend(self, timeout))

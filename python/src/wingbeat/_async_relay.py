@@ -1,0 +1,166 @@
+"""Takes an iterator through the life of an answer on an event loop, as `Relay` does in a thread."""
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeAlias
+
+from wingbeat._answer import Chunk
+from wingbeat._lifecycle import Ending, State
+from wingbeat._relay import MAX_CHECK_SECONDS, StatePoller, StreamSender, close_iterator
+from wingbeat._stream import Stream
+
+Chunks: TypeAlias = AsyncIterable[Chunk] | Iterable[Chunk]
+
+
+class AsyncRelay:
+    """The work has a task of its own, so Stop cancels only the iterator, and the caller's timeout spares `on_end`."""
+
+    def __init__(self, sender: StreamSender, poller: StatePoller, stream: Stream) -> None:
+        self._sender = sender
+        self._poller = poller
+        self._stream = stream
+        self._loop = asyncio.get_running_loop()
+        self._caller = asyncio.current_task()
+        self._earlier_cancellations = self._cancellations()
+        # The work's task, while it reads the iterator.
+        self._reader: asyncio.Task[Any] | None = None
+
+    async def run(self, chunks: Chunks, on_end: Callable[[Ending], object] | None, timeout: float) -> Ending:
+        stream = self._stream
+        stream.on_interrupt = self._handle_interrupt
+        self._sender.open(stream)
+        work = self._loop.create_task(self._work(chunks, on_end))
+        work.add_done_callback(lambda _: self._sender.finish(stream))
+        try:
+            await asyncio.wait([work])
+        except asyncio.CancelledError:
+            stream.handle_cancel()
+            await asyncio.wait([work], timeout=timeout)
+            work.cancel()
+            await asyncio.wrap_future(self._sender.finish(stream))
+            if work.done():
+                work.result()
+            raise
+        unsent = await asyncio.wrap_future(stream.done)
+        work.result()
+        if unsent:
+            raise unsent
+        return stream.result()
+
+    async def _work(self, chunks: Chunks, on_end: Callable[[Ending], object] | None) -> None:
+        stream = self._stream
+        try:
+            if stream.start(await self._read_state()):
+                await self._attempt(chunks, on_end)
+            else:
+                await _close(chunks)
+        except BaseException as error:
+            stream.handle_error(error)
+            raise
+
+    async def _attempt(self, chunks: Chunks, on_end: Callable[[Ending], object] | None) -> None:
+        stream = self._stream
+        self._sender.start(stream)
+        self._poller.watch(stream)
+        try:
+            await self._read(chunks)
+        except GeneratorExit:  # The loop is gone, so this coroutine must not wait.
+            on_end = None
+            raise
+        except BaseException as error:
+            stream.handle_error(error)
+            raise
+        finally:
+            if on_end and not stream.is_inherited:
+                await self._report_ending(on_end)
+
+    async def _read(self, chunks: Chunks) -> None:
+        stream = self._stream
+        if stream.ending:
+            await _close(chunks)
+            return
+        iterator = aiter(chunks) if isinstance(chunks, AsyncIterable) else _in_thread(chunks)
+        task = self._reader = asyncio.current_task()
+        try:
+            async for chunk in iterator:
+                if room := self._sender.write(stream, chunk):
+                    await asyncio.wrap_future(room)
+                if stream.ending:
+                    break
+            else:
+                # A loop that ends cancels all tasks, and the iterator may have caught that before the caller has run.
+                if self._cancellations() > self._earlier_cancellations:
+                    stream.handle_cancel()
+                stream.handle_exhausted()
+                return
+        except asyncio.CancelledError:
+            if stream.ending is None:
+                raise
+        finally:
+            self._reader = None
+            if task and task.cancelling():
+                task.uncancel()
+        await _close(iterator)
+
+    async def _report_ending(self, on_end: Callable[[Ending], object]) -> None:
+        # A worker that was frozen must not store its text over that of its retry.
+        self._stream.handle_state(await self._read_state())
+        ending = self._stream.conclude()
+        if ending and inspect.isawaitable(result := on_end(ending)):
+            await result
+
+    async def _read_state(self) -> State | None:
+        state = self._poller.read(self._stream.topic)
+        arrival = asyncio.wrap_future(state)
+        try:
+            await asyncio.wait([arrival], timeout=MAX_CHECK_SECONDS)
+        except asyncio.CancelledError:
+            # The event loop is ending. Pages must still learn that.
+            self._stream.handle_cancel()
+        arrival.cancel()
+        return state.result() if state.done() else None
+
+    def _cancellations(self) -> int:
+        return self._caller.cancelling() if self._caller else 0
+
+    def _handle_interrupt(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            self._loop.call_soon_threadsafe(self._cancel_reader)
+
+    def _cancel_reader(self) -> None:
+        # A loop that ends has already canceled all tasks. A second time would cut the iterator's cleanup short.
+        if self._reader and not self._reader.cancelling():
+            self._reader.cancel()
+
+
+async def _close(iterator: object) -> None:
+    if aclose := getattr(iterator, "aclose", None):
+        await aclose()
+    elif not isinstance(iterator, AsyncIterable):
+        close_iterator(iterator)
+
+
+async def _in_thread(chunks: Iterable[Chunk]) -> AsyncIterator[Chunk]:
+    """Takes all chunks in one thread, because an iterator may use what belongs to a thread, such as a database."""
+    if isinstance(chunks, (list, tuple)):
+        for chunk in chunks:
+            yield chunk
+        return
+
+    def read() -> Generator[Chunk, None, None]:
+        yield from chunks
+
+    reader = read()
+    end: Any = object()
+    context = contextvars.copy_context()
+    thread = ThreadPoolExecutor(1, "wingbeat-iterator")
+    try:
+        while (chunk := await asyncio.wrap_future(thread.submit(context.run, lambda: next(reader, end)))) is not end:
+            yield chunk
+    finally:
+        thread.submit(context.run, reader.close)
+        thread.shutdown(wait=False)

@@ -1,0 +1,107 @@
+"""The tickets, IDs, states and endings of answers. This file does no IO."""
+
+import os
+import re
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
+
+from wingbeat import _names as names
+from wingbeat._arguments import SURROGATE, text, wrong_type
+from wingbeat._error import AnswerFailed, WingbeatError
+
+MAX_REASON_BYTES = 256
+ID = re.compile("[0-9a-f]{20}")
+# Stands for an earlier answer that the server has forgotten.
+UNKNOWN_ID = "0" * 20
+
+End: TypeAlias = Literal["ok", "stopped", "failed"]
+
+
+class Ticket(TypedDict):
+    """Names one answer. It is plain JSON, so you can return it to the page and pass it through a job queue."""
+
+    topic: str
+    answer: str
+    continues: NotRequired[str]
+
+
+class Ending(TypedDict):
+    """How an answer ended. Only `ok` means that its text is complete."""
+
+    end: End
+    reason: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The highest answer of a topic, and its highest attempt. A missing ID is empty."""
+
+    answer: str
+    attempt: str = ""
+    end: End | None = None
+    reason: str | None = None
+
+
+@dataclass(frozen=True)
+class Target:
+    """A checked ticket, or a topic without an answer."""
+
+    topic: str
+    answer: str | None = None
+    continues: str | None = None
+
+
+def parse_target(value: object) -> Target:
+    if isinstance(value, str):
+        return Target(names.topic("topic", value))
+    if not isinstance(value, Mapping):
+        raise wrong_type("ticket", "a ticket from begin_answer, or a topic as a string", value)
+    topic = names.topic("ticket.topic", value.get("topic"))
+    answer = _id("ticket.answer", value.get("answer"))
+    if value.get("continues") is None:
+        return Target(topic, answer)
+    return Target(topic, answer, _id("ticket.continues", value["continues"]))
+
+
+def parse_states(response: Mapping[str, Any], count: int) -> list[State | None]:
+    answers = response.get("answers")
+    if not isinstance(answers, list) or len(answers) != count or not all(map(_is_state, answers)):
+        raise WingbeatError("/api/answers: expected a state for each topic, found other JSON", status=200)
+    return [it and State(it["answer"], it["attempt"], it.get("end"), it.get("reason")) for it in answers]
+
+
+def new_id(above: str) -> str:
+    """Returns the time in milliseconds and a random number. The ID exceeds `above` even if this clock is behind."""
+    milliseconds = max(time.time_ns() // 1_000_000, int(above[:12] or "0", 16) + 1)
+    return f"{milliseconds:012x}{os.urandom(4).hex()}"
+
+
+def stop_reason(value: object) -> str:
+    reason = SURROGATE.sub("\ufffd", text("reason", value))
+    if (size := len(reason.encode())) > MAX_REASON_BYTES:
+        raise names.invalid("reason", f"expected at most {MAX_REASON_BYTES} bytes, found {size}")
+    return reason
+
+
+def failure_reason(error: BaseException) -> str:
+    """Pages learn nothing about an error that was not meant for them, because its text may be confidential."""
+    if isinstance(error, AnswerFailed):
+        # The server would not take a longer reason for the end of an answer.
+        return SURROGATE.sub("\ufffd", error.reason).encode()[:MAX_REASON_BYTES].decode(errors="ignore")
+    return "error" if isinstance(error, Exception) else "cancelled"
+
+
+def _id(field: str, value: object) -> str:
+    characters = text(field, value)
+    if not ID.fullmatch(characters):
+        raise names.invalid(field, "expected an ID from begin_answer, found other text")
+    return characters
+
+
+def _is_state(value: object) -> bool:
+    match value:
+        case {"answer": str(answer), "attempt": str(attempt)}:
+            return all(it == "" or ID.fullmatch(it) for it in (answer, attempt))
+    return value is None
