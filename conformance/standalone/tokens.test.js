@@ -42,7 +42,7 @@ test("a bad token gets 403, also beside public topics, and the log says why", li
     [token({ info: info(4_097) }), /at most 4096 bytes, found 4097/],
     [token({ topics: ["doc:1"] }), /topics is invalid: expected an object/],
     [token({ topics: { "doc:1": "join" } }), /expected a list/],
-    [token({ topics: { "doc:1": ["publish"] } }), /join, presence or send, found \\"publish/],
+    [token({ topics: { "doc:1": ["publish"] } }), /join, watch, presence or send, found \\"publish/],
     [token({ topics: { "*:1": ["join"] } }), /star at its end/],
     [token({ topics: { "inbox:{sub}*": ["join"] } }), /whole segment/],
     [token({ topics: patterns(101) }), /at most 100 patterns, found 101/],

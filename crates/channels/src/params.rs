@@ -15,6 +15,10 @@ const MAX_DEPTH: usize = 16;
 /// fills a whole request head would take milliseconds to parse.
 const MAX_PAIRS: usize = 256;
 
+/// The query parameter with which a client follows the history of every topic that has one. The application does not
+/// get it.
+pub(crate) const CATCH_UP: &str = "phx_history";
+
 /// The parameters of a connection. All values are strings; brackets nest them: `o[x][0]=1`, `list[]=a`.
 ///
 /// ```
@@ -88,6 +92,7 @@ impl Params {
     /// the path of the original request.
     pub(crate) fn with_path(query: &str, path_params: &[(String, String)]) -> Result<Self, ParamsError> {
         let mut params = Self::parse(query)?;
+        params.0.retain(|(name, _)| name != CATCH_UP);
         for (name, value) in path_params {
             // In a path, a plus is not a space.
             params.set(name, decode(&value.replace('+', "%2B"))?);
@@ -127,8 +132,8 @@ impl Params {
         self.0.iter().map(|(key, param)| (key.as_str(), param))
     }
 
-    /// Sets the parameter `name` to a variable of the path, which replaces any query parameter with that name.
-    fn set(&mut self, name: &str, value: String) {
+    /// Sets the parameter `name`, and replaces any query parameter with that name.
+    pub(crate) fn set(&mut self, name: &str, value: String) {
         *self.entry(name) = Param::Text(value);
     }
 

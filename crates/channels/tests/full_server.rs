@@ -80,6 +80,8 @@ fn expect_broadcast(api: SocketAddr, member: &mut Peer) {
 
 fn expect_refusals(address: SocketAddr) {
     let poll = Peer::connect(address).ask("GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: h\r\n\r\n");
+    assert_eq!(poll.all("access-control-allow-origin"), ["*"]);
+    assert_eq!(poll.all("access-control-expose-headers"), ["retry-after"]);
     let Err(upgrade) = Peer::try_open(address, PATH) else { panic!("the WebSocket has opened") };
     for refusal in [upgrade, poll] {
         assert_eq!((refusal.status, refusal.all("retry-after")), (503, vec!["5"]));
@@ -186,6 +188,14 @@ fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
             running.stats().turned_away == 2 * running.local_addrs().len() as u64
         });
     }
+}
+
+#[test]
+fn a_full_server_that_reads_the_request_accepts_the_preflight_of_a_poll() {
+    let (running, _) = start(|config| config.max_connections = 1);
+    let _member = Peer::open(running.local_addr(), PATH);
+    let preflight = Peer::connect(running.local_addr()).ask("OPTIONS /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n");
+    assert_eq!((preflight.status, preflight.all("access-control-allow-origin")), (200, vec!["*"]));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod behind;
 mod busy_workers;
+mod by_default;
 mod crowds;
 mod deploys;
 mod given_up;

@@ -44,6 +44,11 @@ pub mod events {
     pub const ASK: &str = "phx_ask";
     /// From the client: the answer to an [`ASK`]. An extension of Wingbeat.
     pub const ANSWER: &str = "phx_answer";
+    /// From the server, just before the reply to a second join of a topic: the client has missed no broadcast between
+    /// its two joins. An extension of Wingbeat, sent only to clients that catch up by default.
+    pub const HANDOVER: &str = "phx_handover";
+    /// From the client: sets its own presence state. An extension of Wingbeat's standalone server.
+    pub const PRESENCE: &str = "phx_presence";
     /// The topic of heartbeats.
     pub const PHOENIX: &str = "phoenix";
 

@@ -13,8 +13,8 @@ use crate::rules::{ClaimValues, Placeholders, Rights, SUB, TopicRule};
 const MAX_PATTERNS: usize = 100;
 
 /// The limits of the user's id and of `info`, in bytes. They become the key and the meta of the user's presence.
-const MAX_SUB_BYTES: usize = 255;
-const MAX_INFO_BYTES: usize = 4 << 10;
+pub(crate) const MAX_SUB_BYTES: usize = 255;
+pub(crate) const MAX_INFO_BYTES: usize = 4 << 10;
 
 /// How far a token's `iat` may be in the future, because the signer's clock may be ahead. It needs a limit, because a
 /// revocation applies only to the tokens that were issued before it.

@@ -9,12 +9,14 @@ use tracing::Level;
 use wingbeat::LongPollOptions;
 use wingbeat::channels::hooks::memory;
 use wingbeat::client::Bytes;
+use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 use wingbeat::transport::hooks::ClientCharge;
 
 use crate::claims::UserClaims;
 use crate::gate::AccessRules;
 use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
+use crate::presence::STATE_CHANGES;
 
 /// How often a connection may push to one topic: enough for a cursor that moves in each frame at 60 Hz.
 const PUSHES: Rate = Rate::per_second(60).with_burst(100);
@@ -36,6 +38,7 @@ impl Client {
             .with_sse()
             .with_public_reasons()
             .with_channel_renewals()
+            .with_presence_states()
             // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
             // reply and does not end the connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)
@@ -49,6 +52,7 @@ impl Socket for Client {
 
     fn channels(routes: &mut Routes<Self>) {
         let route = routes.channel::<Member>("*").with_rate_limit(PUSHES);
+        route.with_event_rate_limit(events::PRESENCE, STATE_CHANGES);
         // A slow member loses the oldest pushes of other clients. Otherwise one sender could make the server close the
         // connections of all members with a slow network.
         route.with_when_slow(WhenSlow::DropOldest).with_only_dropped([CLIENT_EVENT]);

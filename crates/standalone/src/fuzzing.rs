@@ -4,11 +4,16 @@
 use std::time::UNIX_EPOCH;
 
 use crate::claims::{ClaimNames, UserClaims};
+use crate::presence::{ClientState, MAX_META_BYTES, MemberMeta};
 use crate::rules::{Rights, TopicRule};
 
-/// The input: a topic, a line break, and the claims of a token. The topic also serves as a pattern of the server.
+/// The input: a topic, a line break, and the claims of a token. The topic also serves as a pattern of the server,
+/// and the claims as the payload of `phx_presence`.
 pub fn rights(data: &[u8]) {
     let Some((topic, json)) = str::from_utf8(data).ok().and_then(|text| text.split_once('\n')) else { return };
+    if let Ok(state) = ClientState::read(Some(json)) {
+        assert!(MemberMeta { info: "{}".into(), state }.to_json().get().len() <= MAX_META_BYTES);
+    }
     let allowed = ["org:{o.id}:*", topic].map(|pattern| TopicRule::of_server(pattern, Rights::JOIN));
     let allowed = Vec::from_iter(allowed.into_iter().flatten());
     let claims = match UserClaims::read(json, &ClaimNames::new("sub", &allowed), UNIX_EPOCH) {

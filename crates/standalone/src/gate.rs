@@ -1,7 +1,8 @@
 //! Decides who may connect, and which rights a client has in a topic.
 //!
-//! The code says "right" where messages and the manual say "permission": `join`, `presence` or `send`. A client has up
-//! to two tokens, one of its socket and one of its join. Its rights are the sum of what the rules give to each token.
+//! The code says "right" where messages and the manual say "permission": `join`, `watch`, `presence` or `send`. A
+//! client has up to two tokens, one of its socket and one of its join. Its rights are the sum of what the rules give to
+//! each token.
 
 use std::collections::HashSet;
 use std::iter::repeat;
@@ -214,8 +215,8 @@ mod tests {
             token(&rules, json!({ "org": "b", "role": "admin", "topics": { "doc:*": ["presence", "join"] } }));
         let rights = |topic| rules.rights(topic, [Some(&of_socket), Some(&of_join)]);
         assert_eq!(["org:a:guest", "org:b:admin", "org:a:admin"].map(|topic| rights(topic).join), [true, true, false]);
-        assert_eq!(rights("doc:1"), Rights { join: true, presence: true, send: true });
-        assert_eq!(rights("doc:2"), Rights { join: true, presence: true, send: false });
+        assert_eq!(rights("doc:1"), Rights { join: true, watch: true, presence: true, send: true });
+        assert_eq!(rights("doc:2"), Rights { join: true, watch: true, presence: true, send: false });
         assert_eq!(rights("doc:1") | rights("doc:1"), rights("doc:1"));
     }
 

@@ -15,6 +15,7 @@ mod gate;
 mod member;
 mod options;
 mod outgoing;
+mod presence;
 mod rules;
 mod webhook;
 

@@ -19,6 +19,7 @@ use wingbeat_base::warn_throttled;
 
 use crate::claims::UserClaims;
 use crate::client::Client;
+use crate::presence::{ClientState, MemberMeta};
 use crate::rules::Rights;
 
 /// The one event that carries the pushes of clients, so that no client can forge an event of the backend.
@@ -38,9 +39,9 @@ pub(crate) struct Member {
     claims: Option<Box<UserClaims>>,
     /// The rights under the current tokens. A later revocation need not update them, because it removes the member.
     rights: Rights,
-    /// The meta with which the user is listed; `None` without the right `presence`. The outer box makes the pointer
-    /// thin, so that a member without presence takes less memory.
-    meta: Option<Box<Box<RawValue>>>,
+    /// The meta with which the user is listed; `None` without the right `presence`. It is boxed, so that a member
+    /// without presence takes less memory.
+    meta: Option<Box<MemberMeta>>,
     /// The token that the server keeps asking for, because the member has joined with a stale one.
     awaited: Option<AwaitedToken>,
 }
@@ -62,6 +63,13 @@ enum Renewal {
 #[derive(Deserialize)]
 struct JoinCredentials {
     token: Option<String>,
+}
+
+/// The part of a join's payload with which a returning client keeps its presence state.
+#[derive(Deserialize)]
+struct JoinState<'a> {
+    #[serde(borrow)]
+    phx_presence: Option<&'a RawValue>,
 }
 
 /// A client's push as it arrives.
@@ -122,11 +130,17 @@ impl Channel for Member {
             warn_throttled!(topic = topic.as_str(), "a join takes no patterns: the client gets only this exact topic");
         }
         member.watch_tokens(cx);
-        member.meta = member.current_meta(cx).map(Box::new);
-        let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
-        // The conversion of the error logs a reached limit.
-        let tracked = cx.join_presence(sub(cx).to_owned(), meta).await;
-        tracked.map_err(|error| name_in_log(cx).exit().in_scope(|| Refusal::from(error)))?;
+        if !member.rights.watch {
+            return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE));
+        }
+        member.meta = member.current_meta(state_in(&payload), cx).map(Box::new);
+        match &member.meta {
+            Some(meta) => {
+                let tracked = cx.join_presence(sub(cx).to_owned(), meta.to_json()).await;
+                tracked.map_err(|error| refuse_presence(error, cx))?;
+            }
+            None => Box::pin(cx.push_presences()).await,
+        }
         Ok(Joined::from(member).deaf_to(HIDDEN))
     }
 
@@ -138,9 +152,10 @@ impl Channel for Member {
             return reply_with(renewed.inspect_err(|refusal| log_refused_renewal(cx, refusal, &push.payload)));
         }
         if !self.rights.send {
-            let topic = cx.topic().as_str();
-            let reason = format!("missing the permission send in {topic}");
-            return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
+            return Outcome::from(missing("send", cx));
+        }
+        if push.event == events::PRESENCE {
+            return reply_with(self.set_state(&push.payload, cx));
         }
         reply_with(relay(&push, cx))
     }
@@ -210,40 +225,70 @@ impl Member {
     }
 
     /// Returns the meta of the user's presence under the current tokens, or `None` without the right `presence`. The
-    /// `info` of the join's token takes precedence over that of the socket's token.
-    fn current_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
+    /// `info` of the join's token takes precedence over that of the socket's token. `state` needs the right `send`.
+    fn current_meta(&self, state: Option<ClientState>, cx: &Context<Self>) -> Option<MemberMeta> {
         if !self.rights.presence {
             return None;
         }
         let of_socket = cx.socket().claims.lock();
         let join_info = self.claims.as_deref().and_then(UserClaims::info);
         let socket_info = of_socket.as_ref().and_then(UserClaims::info);
-        Some(match join_info.or(socket_info) {
-            Some(info) => info.to_owned(),
-            None => RawValue::from_string("{}".into()).expect("an empty object"),
-        })
+        let info = join_info.or(socket_info).map_or("{}", RawValue::get).into();
+        Some(MemberMeta { info, state: if self.rights.send { state } else { None } })
+    }
+
+    /// Handles `phx_presence`.
+    fn set_state(&mut self, payload: &Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
+        let Some(meta) = &self.meta else { return Err(missing("presence", cx)) };
+        let state = ClientState::read(payload.as_json()).map_err(Refusal::reason)?;
+        let meta = MemberMeta { info: meta.info.clone(), state };
+        self.update_meta(meta, cx).map_err(|error| refuse_presence(error, cx))
+    }
+
+    /// Lists the user with `meta`. The other members get a diff only if it has changed.
+    fn update_meta(&mut self, meta: MemberMeta, cx: &mut Context<Self>) -> Result<(), TrackError> {
+        if self.meta.as_deref() != Some(&meta) {
+            cx.update(sub(cx).to_owned(), meta.to_json())?;
+            self.meta = Some(Box::new(meta));
+        }
+        Ok(())
     }
 
     /// Applies a new token to the member's rights and presence.
     fn follow_claims(&mut self, cx: &mut Context<Self>) -> Renewal {
+        let before = self.rights;
         self.rights = self.current_rights(cx);
-        match (&self.meta, self.current_meta(cx)) {
-            (None, None) if self.rights.join => Renewal::Stays,
-            (None, None) => Renewal::MustRejoin,
-            // The member has gained or lost the right `presence`. Only a join can choose the broadcasts that it gets.
-            (None, Some(_)) | (Some(_), None) => Renewal::MustRejoin,
-            (Some(old), Some(new)) if old.get() == new.get() => Renewal::Stays,
-            (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
-                Ok(_) => {
-                    self.meta = Some(Box::new(new));
-                    Renewal::Stays
-                }
-                // A full server would refuse a new join, too. So the member keeps its old meta until the next token.
-                Err(TrackError::NoMemory) => Renewal::Stays,
-                Err(_) => Renewal::MustRejoin,
-            },
+        // Only a join can choose the broadcasts that a member gets, and whether it is listed.
+        if !self.rights.join || self.rights.watch != before.watch || self.rights.presence != before.presence {
+            return Renewal::MustRejoin;
+        }
+        let state = self.meta.as_ref().and_then(|meta| meta.state.clone());
+        let loses_state = state.is_some() && !self.rights.send;
+        let Some(meta) = self.current_meta(state, cx) else { return Renewal::Stays };
+        match self.update_meta(meta, cx) {
+            Ok(()) => Renewal::Stays,
+            // A full server would refuse a new join, too. So the member keeps its old meta until the next token.
+            Err(TrackError::NoMemory) if !loses_state => Renewal::Stays,
+            Err(_) => Renewal::MustRejoin,
         }
     }
+}
+
+fn missing(right: &str, cx: &Context<Member>) -> Refusal {
+    let topic = cx.topic().as_str();
+    let reason = format!("missing the permission {right} in {topic}");
+    Refusal::with(json!({ "reason": reason, "topic": topic, "right": right }))
+}
+
+/// The conversion of the error logs a reached limit.
+fn refuse_presence(error: TrackError, cx: &Context<Member>) -> Refusal {
+    name_in_log(cx).exit().in_scope(|| Refusal::from(error))
+}
+
+/// The presence state in the payload of a join. An invalid one is ignored, because it must not cost the client its join.
+fn state_in(join: &Payload) -> Option<ClientState> {
+    let JoinState { phx_presence } = join.parse().ok()?;
+    ClientState::read(Some(phx_presence?.get())).ok()?
 }
 
 fn reply_with(result: Result<(), Refusal>) -> Outcome {

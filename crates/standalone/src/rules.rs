@@ -15,19 +15,21 @@ pub(crate) const SUB: &str = "sub";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
     pub(crate) join: bool,
+    pub(crate) watch: bool,
     pub(crate) presence: bool,
     pub(crate) send: bool,
 }
 
 impl Rights {
-    pub(crate) const JOIN: Self = Self { join: true, presence: false, send: false };
+    pub(crate) const JOIN: Self = Self { join: true, watch: false, presence: false, send: false };
 
     pub(crate) fn parse(names: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self, String> {
         names.into_iter().try_fold(Self::default(), |rights, name| match name.as_ref() {
             "join" => Ok(rights | Self::JOIN),
-            "presence" => Ok(rights | Self { presence: true, ..Self::JOIN }),
+            "watch" => Ok(rights | Self { watch: true, ..Self::JOIN }),
+            "presence" => Ok(rights | Self { watch: true, presence: true, ..Self::JOIN }),
             "send" => Ok(rights | Self { send: true, ..Self::JOIN }),
-            name => Err(format!("expected the permission join, presence or send, found {:?}", shorten(name))),
+            name => Err(format!("expected the permission join, watch, presence or send, found {:?}", shorten(name))),
         })
     }
 }
@@ -36,7 +38,12 @@ impl BitOr for Rights {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {
-        Self { join: self.join | other.join, presence: self.presence | other.presence, send: self.send | other.send }
+        Self {
+            join: self.join | other.join,
+            watch: self.watch | other.watch,
+            presence: self.presence | other.presence,
+            send: self.send | other.send,
+        }
     }
 }
 

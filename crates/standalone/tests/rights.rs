@@ -1,5 +1,8 @@
 //! Tests how the rights of a connected client follow its tokens and their revocations.
 
+#[path = "rights/presence.rs"]
+mod presence;
+
 use std::time::UNIX_EPOCH;
 
 use base64::Engine as _;

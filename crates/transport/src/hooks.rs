@@ -46,6 +46,12 @@ impl Context<'_> {
         connection.output.len() + connection.stream.long_poll().map_or(0, crate::MemoryStream::waiting_bytes)
     }
 
+    /// For `wingbeat-channels`: sets whether the server sends Pings to a silent client, whose Pongs then keep the
+    /// connection open. This has an effect only with the default idle timeout.
+    pub fn replace_heartbeats_by_pings(&mut self, needs_pings: bool) {
+        self.connection().change_life(|life| life.replace_heartbeats_by_pings(needs_pings));
+    }
+
     /// Whether [`pause`](Self::pause) has an effect.
     #[must_use]
     pub fn can_pause(&self) -> bool {

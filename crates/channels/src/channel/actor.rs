@@ -89,6 +89,10 @@ pub(crate) trait Actor: Send {
     /// has not fired yet.
     fn has_expired(&self) -> bool;
 
+    /// Whether all broadcasts reach the client without a callback: the channel intercepts none, and has not subscribed
+    /// to other topics.
+    fn has_only_direct_broadcasts(&self) -> bool;
+
     /// Begins `handle_info`.
     fn handle_info(self: Box<Self>, info: Info) -> Activation;
 

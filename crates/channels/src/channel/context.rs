@@ -269,6 +269,10 @@ impl<C: Channel> Context<C> {
         }
     }
 
+    pub(super) fn has_subscribed(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.subscriptions.is_some())
+    }
+
     pub(crate) fn expires(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.alarms.expiry.is_some())
     }

@@ -255,6 +255,10 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         self.cx.has_expired()
     }
 
+    fn has_only_direct_broadcasts(&self) -> bool {
+        C::INTERCEPT.is_empty() && !self.cx.has_subscribed()
+    }
+
     fn handle_timeout(mut self: Box<Self>) -> Activation {
         self.cx.cancel_timeout();
         Box::pin(async move {

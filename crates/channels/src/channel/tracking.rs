@@ -3,6 +3,7 @@
 
 use std::fmt::Display;
 use std::pin::pin;
+use std::time::Duration;
 
 use wingbeat_phoenix::{IntoPayload, Outgoing, Payload, Topic};
 
@@ -18,6 +19,10 @@ use crate::presence::{
 use crate::reason::Reason;
 use crate::socket::Client;
 use crate::worker::post;
+
+/// How long the presences of a channel wait for the join that replaces it. Wingbeat's clients repeat a join when one
+/// more part of a page wants the topic, and the other members must not see the user leave.
+const REPEATED_JOIN_LINGER: Duration = Duration::from_secs(2);
 
 /// Presence: which users are in this topic.
 impl<C: Channel> Context<C> {
@@ -325,10 +330,12 @@ impl<C: Channel> Context<C> {
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
         let may_come_back = self.client.may_come_back(&self.topic, reason);
+        let is_repeated = *reason == Reason::Duplicate && self.client.catches_up;
+        let min_linger = if is_repeated { REPEATED_JOIN_LINGER } else { Duration::ZERO };
         // Dropping a `Tracked` ends its presence at once.
         for tracked in std::mem::take(&mut rare.tracked) {
             if may_come_back {
-                tracked.linger();
+                tracked.linger(min_linger);
             }
         }
     }

@@ -111,8 +111,13 @@ impl HistoryRequest {
         Self { heard, ..*self }
     }
 
+    /// Whether the client was not in the topic before.
+    pub(crate) fn is_new(&self) -> bool {
+        self.heard == ClientPosition::Nothing
+    }
+
     fn state_without_recovery(&self) -> RecoveryState {
-        if self.heard == ClientPosition::Nothing { RecoveryState::New } else { RecoveryState::Gap }
+        if self.is_new() { RecoveryState::New } else { RecoveryState::Gap }
     }
 }
 

@@ -24,12 +24,12 @@ mod sessions;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, Uri};
+use http::{HeaderMap, Method, StatusCode};
 use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 use wingbeat_transport::hooks::note_limit;
-use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, refuse};
+use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
 
 use self::answer::{PollResponse, PollStatus};
 use self::batch::FrameError;
@@ -39,6 +39,7 @@ use self::posts::{Post, PostId};
 pub(crate) use self::raw::RawOpener;
 use self::session::{PollSession, PostPermit};
 use self::sessions::{PollSessionId, PollSessions};
+use crate::mount::query::remove_pairs;
 use crate::over_http::cors::{Response, preflight};
 use crate::over_http::credentials::{CREDENTIALS, Credentials};
 use crate::over_http::{Opener, accept, not_opened};
@@ -95,7 +96,14 @@ impl HttpMount for LongPollMount {
     }
 
     fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> Response {
-        Credentials::of(request, self.0.opener.check_origin()).add_to(refusal.map(ResponseBody::new))
+        // A browser hides the refusal from the page if the preflight before it fails.
+        let is_preflight = request.head.method == Method::OPTIONS;
+        let response = if is_preflight && self.0.opener.allows(self.0.options.check_origin.as_ref(), request) {
+            preflight(&request.head.headers)
+        } else {
+            answer::refused(refusal)
+        };
+        Credentials::of(request, self.0.opener.check_origin()).add_to(response)
     }
 }
 
@@ -275,14 +283,8 @@ fn is_ours(pair: &str) -> bool {
 }
 
 /// Removes from the request's query each `name=value` pair for which `is_forgotten` returns `true`, and returns the
-/// remaining parameters. The rest of the URI stays, including a scheme and host.
+/// remaining parameters.
 fn forget(request: &mut Request, is_forgotten: impl Fn(&str) -> bool) -> Result<Params, ParamsError> {
-    let mut parts = request.head.uri.clone().into_parts();
-    let query = request.head.uri.query().unwrap_or_default();
-    let query: Vec<_> = query.split('&').filter(|pair| !is_forgotten(pair)).collect();
-    parts.path_and_query = format!("{}?{}", request.head.uri.path(), query.join("&")).parse().ok();
-    if let Ok(uri) = Uri::from_parts(parts) {
-        request.head.uri = uri;
-    }
+    remove_pairs(&mut request.head.uri, is_forgotten);
     Params::of(request)
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod handshake;
 mod openers;
+pub(crate) mod query;
 pub(crate) mod refused;
 pub(crate) mod subprotocols;
 
@@ -34,6 +35,7 @@ use crate::socket::{
 };
 use crate::sse;
 use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request, story};
+use query::{CatchesUp, take_catch_up};
 use refused::RefusalHandler;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
@@ -188,10 +190,10 @@ impl MountState {
             let mounted = self.clone();
             let peer = PeerIp::new(info.peer_addr);
             let login_time = info.login_time;
-            Ok(Multiplexer::new(
-                AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, login_time },
-                socket,
-            ))
+            let catches_up = info.extensions().get::<CatchesUp>().is_some();
+            let accepted =
+                AcceptedClient { mounted, id, peer, serializer, transport, catches_up, counted, expiry, login_time };
+            Ok(Multiplexer::new(accepted, socket))
         })));
         let connected: Option<Result<_, Refusal>> = catch(connected).await;
         if let Some(Err(refusal)) = &connected {
@@ -282,6 +284,7 @@ impl MountState {
         // that check must count as later than the login.
         let login_time = request.head.extensions.get().copied().unwrap_or_else(LoginTime::now);
         forget_tokens(&mut request.head.headers);
+        take_catch_up(&mut request.head);
         let headers = &request.head.headers;
         let find = |hook: &SessionHook| hook.find(headers, params.get("_csrf_token"), self.options.check_csrf);
         let session = self.options.session.as_ref().and_then(find);

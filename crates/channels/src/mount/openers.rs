@@ -104,11 +104,18 @@ impl<S: Socket> Opener for SseOpener<S> {
         self.mount.check_origin()
     }
 
-    fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a> {
+    fn open<'a>(&'a self, request: &'a Request, mut params: Params) -> OpenFuture<'a> {
         Box::pin(async move {
             let mut request = request.clone();
             request.head.extensions.insert(IsSse);
-            let token = if self.mount.0.options.auth_token { bearer_token(&request.head.headers) } else { None };
+            let bearer = bearer_token(&request.head.headers);
+            // The header keeps a token out of access logs, even if `connect` reads only the parameter.
+            if let Some(bearer) = &bearer
+                && params.param("token").is_none()
+            {
+                params.set("token", bearer.clone());
+            }
+            let token = if self.mount.0.options.auth_token { bearer } else { None };
             match self.mount.accept(request, &params, self.serializer, token).await {
                 Ok(handler) => {
                     Ok(AcceptedHandler { handler, options: self.options.clone(), hooks: None, serializer: None })

@@ -199,7 +199,7 @@ impl OpenSocket<'_> {
         &self,
         topic: &Topic,
         join: &MessageBuf,
-        replaces: Option<JoinRef>,
+        replaces: Option<ActiveJoin>,
         reason: &Reason,
         cx: &mut transport::Context<'_>,
     ) {
@@ -281,7 +281,7 @@ impl OpenSocket<'_> {
             }
             TaskActivity::Replacing { old, join, .. } => {
                 let topic = self.slots.remove(index).topic;
-                self.join(&join.to_message(self.socket.unscope(&topic)), Some(old), cx);
+                self.replace_join(&topic, &join.to_message(self.socket.unscope(&topic)), old, cx);
             }
             _ => {
                 self.slots.remove(index);

@@ -15,10 +15,11 @@ use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
 use wingbeat_transport as transport;
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 
+use super::join_payload::without_request;
 use super::membership::waiting_join_bytes;
 use super::open_socket::OpenSocket;
 use super::recovery::RecoveryRequest;
-use super::slots::{JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
+use super::slots::{ActiveJoin, JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, CallbackEnd, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
@@ -54,7 +55,9 @@ struct JoinAttempt<'a> {
     message: &'a Message<'a>,
     /// The earlier join of the same topic, which this join replaces. The client must get the earlier join's `phx_close`
     /// after the reply to this join. So if this join has to wait, the value moves into the state of the waiting join.
-    replaces: Option<JoinRef>,
+    replaces: Option<ActiveJoin>,
+    /// The topic of `replaces`. `Socket::scope` may give this join another one.
+    replaced_topic: Option<&'a Topic>,
     /// The broker's confirmed subscription to the topic, if the join has already waited for it.
     confirmed: Option<BrokerSubscription>,
 }
@@ -77,12 +80,24 @@ enum JoinHalt {
 type AcceptedChannel = (Box<dyn Actor>, &'static [&'static str]);
 
 impl OpenSocket<'_> {
-    /// Joins a topic in which the client has no channel. `replaces` is an earlier join of the topic, whose channel was
-    /// ended to make way for this join. The client gets its `phx_close` after the reply, whether the new join is
-    /// accepted or refused.
-    pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
+    /// Joins a topic in which the client has no channel.
+    pub(super) fn join(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         self.note_join_request();
-        self.join_or_refuse(JoinAttempt { message, replaces, confirmed: None }, cx);
+        self.join_or_refuse(JoinAttempt { message, replaces: None, replaced_topic: None, confirmed: None }, cx);
+    }
+
+    /// Joins in place of the `old` join of `topic`, whose channel has terminated. The client gets the `phx_close` of the
+    /// old join after the reply, whether the new join is accepted or refused.
+    pub(super) fn replace_join(
+        &mut self,
+        topic: &Topic,
+        message: &Message<'_>,
+        old: ActiveJoin,
+        cx: &mut transport::Context<'_>,
+    ) {
+        self.note_join_request();
+        let attempt = JoinAttempt { message, replaces: Some(old), replaced_topic: Some(topic), confirmed: None };
+        self.join_or_refuse(attempt, cx);
     }
 
     /// Runs the steps of a join up to and including the application's `join` callback. If the callback does not wait,
@@ -101,6 +116,12 @@ impl OpenSocket<'_> {
         }
 
         let topic = self.scope(name, entry, message);
+        if let Some(old) = &mut attempt.replaces
+            && let Some(old_topic) = attempt.replaced_topic
+            && *old_topic != topic
+        {
+            self.end_membership(old_topic, old, cx);
+        }
         if let Some(reason) = self.lost_right(Some(&topic)) {
             return Err(JoinHalt::LostRight(reason));
         }
@@ -139,6 +160,7 @@ impl OpenSocket<'_> {
             if actor.has_expired() {
                 return self.revoke_join(&topic, joining, done, &Reason::Expired, cx);
             }
+            self.hand_over(&topic, &mut joining, cx);
         }
 
         self.note_join_progress();
@@ -219,7 +241,7 @@ impl OpenSocket<'_> {
             Err(JoinHalt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
         }
         // `replaces` is still set only if no step has taken over the duty to close the earlier join.
-        if let Some(topic) = message.topic.as_str() {
+        if let Some(topic) = attempt.replaced_topic {
             self.close_replaced(topic, attempt.replaces, cx);
         }
     }
@@ -302,7 +324,9 @@ impl OpenSocket<'_> {
         let message = &join.to_message(self.socket.unscope(topic));
         let reason = match done {
             CallbackEnd::Subscribed { is_confirmed: true } => {
-                return self.join_or_refuse(JoinAttempt { message, replaces, confirmed: Some(at_broker) }, cx);
+                let attempt =
+                    JoinAttempt { message, replaces, replaced_topic: Some(topic), confirmed: Some(at_broker) };
+                return self.join_or_refuse(attempt, cx);
             }
             CallbackEnd::JoinTimedOut => self.note_join_timeout(topic),
             _ => UNAVAILABLE,
@@ -311,16 +335,21 @@ impl OpenSocket<'_> {
         self.close_replaced(topic, replaces, cx);
     }
 
-    /// Reads the client's request for the topic's history from the payload of the join; `None` if there is no such
-    /// request.
+    /// Reads the client's request for the topic's history from the payload of the join. A client that
+    /// catches up by default needs none there. Returns `None` if the client does not follow the history.
     fn read_history_request(
         &self,
         topic: &Topic,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) -> Result<Option<Box<RecoveryRequest>>, JoinHalt> {
-        let Some(request) = HistoryRequest::read(message.payload).transpose() else { return Ok(None) };
-        let history = self.pubsub().histories().and_then(|histories| histories.feed().patterns().find(topic));
+        let find_history = || self.pubsub().histories().and_then(|histories| histories.feed().patterns().find(topic));
+        let Some(request) = HistoryRequest::read(message.payload).transpose() else {
+            // This client has no position to check, so it need not wait for a node that still reads the shared log.
+            let history = if self.client.catches_up { find_history() } else { None };
+            return Ok(history.map(|_| Box::new(RecoveryRequest { history, request: HistoryRequest::default() })));
+        };
+        let history = find_history();
         let request = match (history, request) {
             // A malformed request is ignored in a topic without a history, because the application may use the same
             // payload field for something else.
@@ -361,12 +390,15 @@ impl OpenSocket<'_> {
         joining: Joining,
         message: &Message<'_>,
     ) -> Result<(Joining, CallbackEnd), JoinHalt> {
+        // The application does not expect the position that such a client adds to its rejoins.
+        let hides_request = self.client.catches_up && joining.history.is_some();
+        let payload = if hides_request { without_request(message.payload) } else { message.payload.to_payload() };
         let mut activation = callback(JoinRequest {
             client: self.socket,
             topic: topic.clone(),
             join_ref: joining.join_ref.stamp().clone(),
             instance: joining.instance,
-            payload: message.payload.to_payload(),
+            payload,
             author: joining.history.as_ref().and_then(|asked| asked.request.author),
             is_repeatable: self.may_replace_socket(),
         });
@@ -432,13 +464,6 @@ impl OpenSocket<'_> {
             self.terminate(topic, joining.instance, actor, &Reason::Crashed);
         }
         None
-    }
-
-    /// Sends `phx_close` for the earlier join that a new join has replaced, if there is one.
-    pub(super) fn close_replaced(&self, topic: &str, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
-        if let Some(old) = replaces {
-            self.send(&Outgoing::Close { join_ref: old.given(), topic }, cx);
-        }
     }
 
     /// Continues `waiting` as a task, within the time limit of joins. `bytes` is the size of the client's message that

@@ -73,9 +73,14 @@ impl OpenSocket<'_> {
         reason: &Reason,
         cx: &mut transport::Context<'_>,
     ) {
+        self.note_channel_end(index, join, reason);
+        self.leave_topic(&self.slots[index].topic, join, cx);
+    }
+
+    /// As [`unsubscribe`](Self::unsubscribe), but the client still gets broadcasts.
+    pub(super) fn note_channel_end(&mut self, index: usize, join: &ActiveJoin, reason: &Reason) {
         story::left(self.client, &self.slots[index].topic, reason, self.removal_cause);
         self.end_questions(join.instance);
-        self.leave_topic(&self.slots[index].topic, join, cx);
     }
 
     /// Removes the channel from the members of its topic.

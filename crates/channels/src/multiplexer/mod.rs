@@ -38,6 +38,8 @@ mod ending;
 mod expiry;
 mod first_joins;
 mod forwarding;
+mod heartbeats;
+mod join_payload;
 mod joining;
 mod late_kicks;
 pub(crate) mod listing;
@@ -82,6 +84,7 @@ pub(crate) struct AcceptedClient {
     pub(crate) peer: PeerIp,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
+    pub(crate) catches_up: bool,
     pub(crate) counted: Option<CountedConnection>,
     pub(crate) expiry: Option<Box<(SystemTime, KeptRequest)>>,
     pub(crate) login_time: LoginTime,

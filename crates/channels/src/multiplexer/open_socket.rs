@@ -39,6 +39,9 @@ use crate::socket::{Client, Transport, story};
 use crate::telemetry::client_span;
 use crate::worker::Deliveries;
 
+const NO_PRESENCE_STATES: &str =
+    "this server does not let clients set a presence state; push an event whose handler calls Context::update";
+
 /// The state of a client's open connection.
 pub(super) struct SocketState {
     pub(super) slots: TopicSlots,
@@ -127,7 +130,7 @@ pub(super) enum QueuedWorkPolicy {
 
 impl SocketState {
     pub(super) fn new(accepted: AcceptedClient, cx: &mut transport::Context<'_>) -> (Client, Self) {
-        let AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, .. } = accepted;
+        let AcceptedClient { mounted, id, peer, serializer, transport, catches_up, counted, expiry, .. } = accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
@@ -149,6 +152,7 @@ impl SocketState {
             peer,
             serializer,
             transport,
+            catches_up,
             logged_out: false.into(),
             checked: mounted.removals.up_to_now(),
             heartbeat_ms: 0.into(),
@@ -226,11 +230,7 @@ impl OpenSocket<'_> {
         let event = message.event.as_str();
         if topic == Some(events::PHOENIX) {
             match event {
-                Some(events::HEARTBEAT) => {
-                    self.client.note_heartbeat();
-                    self.end_first_joins();
-                    return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
-                }
+                Some(events::HEARTBEAT) => return self.handle_heartbeat(message, cx),
                 Some(events::REAUTH) if self.expiry().is_some() && self.lost_right(None).is_none() => {
                     return self.reauth(message, cx);
                 }
@@ -244,7 +244,7 @@ impl OpenSocket<'_> {
         }
         let Some(index) = index else {
             return match event {
-                Some(events::JOIN) => self.join(message, None, cx),
+                Some(events::JOIN) => self.join(message, cx),
                 Some(events::LEAVE) => self.reply(&message.join_ref, message, "ok", None, cx),
                 _ => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
             };
@@ -256,6 +256,10 @@ impl OpenSocket<'_> {
         let is_raw = matches!(self.slots[index].stage, SlotStage::Raw(..));
         if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
             return self.refuse(&message.join_ref, message, TOO_LONG, cx);
+        }
+        // A channel that does not know this event would crash, or relay it.
+        if event == Some(events::PRESENCE) && !is_raw && !self.client.mounted.options.takes_presence_states {
+            return self.refuse(&message.join_ref, message, NO_PRESENCE_STATES, cx);
         }
 
         match self.slots.take(index) {
@@ -427,7 +431,7 @@ impl OpenSocket<'_> {
                     self.terminate(&slot.topic, join.instance, actor, reason);
                 }
                 SlotStage::Busy(mut busy) => {
-                    if let TaskActivity::Handling(join, _) = &busy.activity {
+                    if let Some(join) = busy.activity.member() {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.end_presences_if_dismissed(&slot.topic, busy.instance, reason);

@@ -61,8 +61,9 @@ impl OpenSocket<'_> {
     ) -> MemberIndex {
         let Some(history) = history else {
             // Clients of server-sent events request the history of every topic, so their request is no mistake and gets
-            // no warning.
-            if !self.client.is_sse() {
+            // no warning. Neither does a position, which a client that catches up may have got from another node.
+            let is_mistake = !self.client.is_sse() && (!self.client.catches_up || request.is_new());
+            if is_mistake {
                 let _client = self.client.name_in_log();
                 warn_throttled!(
                     topic = topic.as_str(),

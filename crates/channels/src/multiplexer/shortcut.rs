@@ -24,8 +24,8 @@ impl OpenSocket<'_> {
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
         let Some(topic) = message.topic.as_str() else { return false };
         let Some(event) = message.event.as_str() else { return false };
-        let is_protocol_message =
-            topic == events::PHOENIX || matches!(event, events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER);
+        let is_protocol_message = topic == events::PHOENIX
+            || matches!(event, events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER | events::PRESENCE);
         if is_protocol_message || !self.admits_every_push() {
             return false;
         }

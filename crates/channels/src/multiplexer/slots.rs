@@ -172,7 +172,7 @@ pub(super) enum TaskActivity {
     Ending(EndingChannel),
     /// The task finishes the old channel's last callback, and then runs its `terminate`. Afterwards the new join is
     /// handled. `reply_to` is the ref of the callback's push, if the client gets its reply.
-    Replacing { old: JoinRef, join: MessageBuf, reply_to: Option<RefBuf> },
+    Replacing { old: ActiveJoin, join: MessageBuf, reply_to: Option<RefBuf> },
 }
 
 impl TaskActivity {
@@ -181,6 +181,17 @@ impl TaskActivity {
         match self {
             Self::Joining(Joining { join_ref, .. }) | Self::Handling(ActiveJoin { join_ref, .. }, _) => Some(join_ref),
             Self::Subscribing(_) | Self::Ending(_) | Self::Replacing { .. } => None,
+        }
+    }
+
+    /// The join through which the client may be a member of the topic: the channel's own, or one that is being replaced.
+    pub(super) fn member(&self) -> Option<&ActiveJoin> {
+        match self {
+            Self::Handling(join, _) | Self::Replacing { old: join, .. } => Some(join),
+            Self::Subscribing(Subscribing { replaces, .. }) | Self::Joining(Joining { replaces, .. }) => {
+                replaces.as_ref()
+            }
+            Self::Ending(_) => None,
         }
     }
 
@@ -204,7 +215,7 @@ pub(super) struct EndingChannel {
 /// A join that waits for the broker to confirm the subscription to its topic. Its callback has not been called yet.
 pub(super) struct Subscribing {
     pub(super) join: MessageBuf,
-    pub(super) replaces: Option<JoinRef>,
+    pub(super) replaces: Option<ActiveJoin>,
     pub(super) at_broker: BrokerSubscription,
 }
 
@@ -212,7 +223,7 @@ pub(super) struct Subscribing {
 pub(super) struct Joining {
     pub(super) join_ref: JoinRef,
     pub(super) message_ref: RefBuf,
-    pub(super) replaces: Option<JoinRef>,
+    pub(super) replaces: Option<ActiveJoin>,
     pub(super) instance: u32,
     /// The client's request for the history of the topic.
     pub(super) history: Option<Box<RecoveryRequest>>,

@@ -37,8 +37,8 @@ impl Lingering {
         self.by_key.get(key).map_or(0, Vec::len)
     }
 
-    /// Lets the presence that `owner` tracks as `key` linger up to the time `until`. All presences of a topic linger
-    /// equally long, so the newest ends last.
+    /// Lets the presence that `owner` tracks as `key` linger up to the time `until`. It never ends before one
+    /// that was added earlier, which keeps the end times sorted.
     pub(super) fn add(&mut self, key: &PresenceKey, owner: u64, until: Instant) {
         let until = self.ends.back().map_or(until, |(last, ..)| until.max(*last));
         self.by_key.entry(key.clone()).or_default().push((until, owner));

@@ -10,7 +10,7 @@ use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
@@ -268,10 +268,10 @@ impl PresenceService {
         topic: &Topic,
         key: &PresenceKey,
         owner: u64,
-        lingers: bool,
+        min_linger: Option<Duration>,
         when: PublishWhen,
     ) {
-        self.change(topic, when, |shard, moment| shard.untrack(topic, owner, key, lingers, moment));
+        self.change(topic, when, |shard, moment| shard.untrack(topic, owner, key, min_linger, moment));
     }
 
     /// Ends the presences of a channel early, while a running callback of the channel still holds their `Tracked`

@@ -215,17 +215,18 @@ impl PresenceShard {
         Some(after.phx_ref())
     }
 
-    /// Untracks a presence. If `lingers` is set, it stays in the list for a while.
+    /// Untracks a presence. With `min_linger`, it stays in the list for that time or for the topic's, whichever is
+    /// longer.
     pub(super) fn untrack(
         &mut self,
         topic: &Topic,
         owner: u64,
         key: &PresenceKey,
-        lingers: bool,
+        min_linger: Option<Duration>,
         moment: ShardContext<'_>,
     ) {
-        let linger = moment.rules.of(topic).options.linger;
-        let may_linger = lingers && !linger.is_zero() && moment.can_wait;
+        let linger = min_linger.map_or(Duration::ZERO, |min| min.max(moment.rules.of(topic).options.linger));
+        let may_linger = !linger.is_zero() && moment.can_wait;
         if may_linger && self.state.meta(topic, owner, key).is_some() {
             self.active_topic(topic, moment).lingering.add(key, owner, moment.now + linger);
             return self.update_agenda(topic, moment.now);
@@ -238,7 +239,7 @@ impl PresenceShard {
     /// Untracks all presences of `owner` in `topic`.
     pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: ShardContext<'_>) {
         for key in self.keys_of(topic, owner) {
-            self.untrack(topic, owner, &key, false, moment);
+            self.untrack(topic, owner, &key, None, moment);
         }
     }
 
@@ -247,7 +248,7 @@ impl PresenceShard {
     pub(super) fn linger_all(&mut self, topic: &Topic, owner: u64, new_owner: u64, moment: ShardContext<'_>) {
         for key in self.keys_of(topic, owner) {
             self.state.hand_over(topic, &key, owner, new_owner);
-            self.untrack(topic, new_owner, &key, true, moment);
+            self.untrack(topic, new_owner, &key, Some(Duration::ZERO), moment);
         }
     }
 
@@ -308,7 +309,7 @@ impl PresenceShard {
     fn end_lingering(&mut self, topic: &Topic, key: &PresenceKey, moment: ShardContext<'_>) {
         let Some(active) = self.active_topics.get_mut(topic) else { return };
         for owner in active.lingering.take_all(key) {
-            self.untrack(topic, owner, key, false, moment);
+            self.untrack(topic, owner, key, None, moment);
         }
     }
 
@@ -321,7 +322,7 @@ impl PresenceShard {
             let active = self.active_topic(topic, moment);
             active.quiet_until = moment.now;
             for (key, owner) in std::mem::take(&mut active.lingering).into_all() {
-                self.untrack(topic, owner, &key, false, moment);
+                self.untrack(topic, owner, &key, None, moment);
             }
             for (key, number) in std::mem::take(&mut self.active_topic(topic, moment).inherited).into_all() {
                 self.remove_inherited(topic, &key, number, moment);
@@ -511,7 +512,7 @@ impl PresenceShard {
         while let Some(active) = self.active_topics.get_mut(topic)
             && let Some((key, owner)) = active.lingering.take_due(moment.now)
         {
-            self.untrack(topic, owner, &key, false, moment);
+            self.untrack(topic, owner, &key, None, moment);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use wingbeat_phoenix::{IntoPayload, Topic};
 
@@ -76,27 +77,28 @@ impl Tracked {
     /// Ends the presence, like dropping it.
     pub fn untrack(self) {}
 
-    /// Keeps the presence for the linger time of its topic, because its connection was lost and may come back.
-    pub(crate) fn linger(mut self) {
-        self.end(true, PublishWhen::Now);
+    /// Keeps the presence for the linger time of its topic, because its connection was lost and may come back. The
+    /// presence stays for `at_least`, even if that time is shorter.
+    pub(crate) fn linger(mut self, at_least: Duration) {
+        self.end(Some(at_least), PublishWhen::Now);
     }
 
     pub(crate) fn untrack_when(mut self, when: PublishWhen) {
-        self.end(false, when);
+        self.end(None, when);
     }
 
-    fn end(&mut self, lingers: bool, when: PublishWhen) {
+    fn end(&mut self, min_linger: Option<Duration>, when: PublishWhen) {
         // No owner has the id 0, so 0 records that the presence has ended. `drop` then does not end it again.
         let owner = std::mem::take(&mut self.owner);
         if owner != 0 {
-            self.service.untrack(&self.topic, &self.key, owner, lingers, when);
+            self.service.untrack(&self.topic, &self.key, owner, min_linger, when);
         }
     }
 }
 
 impl Drop for Tracked {
     fn drop(&mut self) {
-        self.end(false, PublishWhen::Now);
+        self.end(None, PublishWhen::Now);
     }
 }
 

@@ -102,6 +102,8 @@ pub(crate) struct Client {
     pub(crate) peer: PeerIp,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
+    /// Whether the client follows the history of every topic that has one, without a request in the join.
+    pub(crate) catches_up: bool,
     /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
     /// The time up to which all logouts and kicks have been applied to this client.

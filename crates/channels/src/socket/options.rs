@@ -169,6 +169,8 @@ pub struct MountOptions {
     pub(crate) has_public_reasons: bool,
     /// Whether every channel takes a `reauth` that the server has not asked for. Default: no.
     pub(crate) renews_channels: bool,
+    /// Whether the channels handle `phx_presence`. Default: no, the server replies with an error.
+    pub(crate) takes_presence_states: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
@@ -205,6 +207,7 @@ impl Default for MountOptions {
             tells_refusals: false,
             has_public_reasons: false,
             renews_channels: false,
+            takes_presence_states: false,
             log: Some(Level::INFO),
             transport_log: None,
             drainer: Drainer::default(),
@@ -432,6 +435,13 @@ impl MountOptions {
     #[must_use]
     pub fn with_channel_renewals(self) -> Self {
         Self { renews_channels: true, ..self }
+    }
+
+    /// Passes the `phx_presence` pushes of clients to `handle_in`. This is a hook for the standalone server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_presence_states(self) -> Self {
+        Self { takes_presence_states: true, ..self }
     }
 
     /// Sets whether a payload of the wrong shape gets an `error` that names the field, instead of ending the channel.

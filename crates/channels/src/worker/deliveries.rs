@@ -126,6 +126,11 @@ impl Deliveries {
         self.registry.subscribe(topic, member, interest)
     }
 
+    /// Whether `topic` is a room that has made a snapshot for the joining channel `member`.
+    pub(crate) fn is_entering_room(&self, topic: &Topic, member: MemberId) -> bool {
+        self.joiners.contains(topic, member)
+    }
+
     /// If `topic` is a room, sends a new member the changes that the room has made since the member's snapshot.
     pub(crate) fn send_backlog(&self, topic: &Topic, member: MemberId, index: MemberIndex, turn: &mut Turn) {
         if let Some(recipient) = self.joiners.take(topic, member) {

@@ -245,6 +245,10 @@ impl Joiners {
         }
     }
 
+    pub(super) fn contains(&self, topic: &Topic, channel: MemberId) -> bool {
+        self.0.borrow().get(topic).is_some_and(|joiners| joiners.contains_key(&channel))
+    }
+
     /// Removes `channel` from the channels that wait for the reply to their join, and returns its [`Recipient`], if
     /// any.
     pub(super) fn take(&self, topic: &Topic, channel: MemberId) -> Option<Recipient> {

@@ -26,11 +26,12 @@ use wingbeat::transport::Listener;
 use wingbeat_base::setting::secret::Secret;
 use wingbeat_base::setting::{self, format_duration};
 
-use crate::claims::ClaimNames;
+use crate::claims::{ClaimNames, MAX_SUB_BYTES};
 use crate::client::Client;
 use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
 use crate::outgoing::{ProxyArgs, WebhookTlsArgs};
+use crate::presence::MAX_META_BYTES;
 use crate::rules::TopicRule;
 use crate::webhook::{self, Webhook};
 use keys::{KEY_VARIABLES, VerifierOptions, VerifierParts};
@@ -51,7 +52,7 @@ pub struct Options {
     #[command(flatten)]
     keys: VerifierOptions,
     /// Grant permissions to every valid token, such as 'inbox:{sub}', 'org:{org_id}:*' or 'doc:*=presence,send'; the
-    /// default permission is join
+    /// permissions are join (the default), watch (see who is present), presence (also be listed) and send
     #[arg(long, value_name = "PATTERN[=PERMISSIONS]", env = "WINGBEAT_ALLOW")]
     allow: Vec<String>,
     /// Allow anyone to join these topics and receive their messages, even without a token
@@ -115,11 +116,12 @@ impl CheckedOptions {
         let verifier = self.keys.map(VerifierParts::start).transpose()?;
         enforce_topic_revocations(&endpoint.handle());
         let state_file = state_file::choose(self.state, listen_address(&endpoint));
+        let presence = PresenceOptions::new().with_linger(LINGER).with_max_bytes(MAX_META_BYTES, MAX_SUB_BYTES);
         let mut endpoint = endpoint
             .with_state(AccessRules { verifier: verifier.clone(), ..self.gate })
             .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
             .socket_with::<Client>("/socket", self.socket)
-            .with_presence("*", PresenceOptions::new().with_linger(LINGER))
+            .with_presence("*", presence)
             .with_api(self.api);
         for KeptTopics { rule, history, .. } in self.histories {
             endpoint = endpoint.with_history(rule.pattern(), history.without_events(&[CLIENT_EVENT]));

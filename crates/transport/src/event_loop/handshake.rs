@@ -35,7 +35,9 @@ use crate::worker::watchdog::WorkerActivity;
 /// The response to a client with too many connections, before its request is read.
 pub(crate) fn too_many_response() -> String {
     let length = TOO_MANY.len();
-    format!("HTTP/1.1 429 Too Many Requests\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{TOO_MANY}")
+    // Pages of any origin may read it, because the request may be a long poll or for server-sent events.
+    let fields = format!("access-control-allow-origin: *\r\ncontent-length: {length}\r\nconnection: close");
+    format!("HTTP/1.1 429 Too Many Requests\r\n{fields}\r\n\r\n{TOO_MANY}")
 }
 
 /// How long a client may stay connected after a full server has refused it.

@@ -26,8 +26,9 @@ use crate::system::{Acceptor, Socket};
 use crate::worker::turn::Turn;
 
 /// The response to a client if the server has too many connections.
-const FULL_HEAD: &[u8] =
-    b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+/// Pages of any origin may read it, because the request may be a long poll or for server-sent events.
+const FULL_HEAD: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\naccess-control-allow-origin: *\r\n\
+    access-control-expose-headers: retry-after\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
 /// The maximum number of connections that are accepted from one listener at a time.
 const ACCEPTS_PER_TURN: usize = 256;

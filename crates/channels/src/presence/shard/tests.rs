@@ -39,7 +39,7 @@ impl ShardFixture {
 
     fn drop_out(&mut self, owner: u64) {
         let moment = ShardContext { now: self.now, rules: &self.rules, can_wait: true };
-        self.shard.untrack(&TOPIC.into(), owner, &"alice".into(), true, moment);
+        self.shard.untrack(&TOPIC.into(), owner, &"alice".into(), Some(Duration::ZERO), moment);
     }
 
     fn meta(&self, prev: Option<PhxRef>) -> Meta {

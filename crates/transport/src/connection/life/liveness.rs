@@ -186,6 +186,14 @@ impl LifeMut<'_> {
         }
     }
 
+    /// Sets whether a client of channels gets Pings, because it cannot send its heartbeats in time. A timeout that the
+    /// application has set stays as it is.
+    pub(crate) fn replace_heartbeats_by_pings(&mut self, needs_pings: bool) {
+        if matches!(self.life.silence_rule, SilenceRule::Default | SilenceRule::Heartbeats) {
+            self.life.silence_rule = if needs_pings { SilenceRule::Default } else { SilenceRule::Heartbeats };
+        }
+    }
+
     /// Call this when a full socket has accepted more output. The peer is alive, even if it is slow.
     pub(crate) fn handle_progress(&mut self) {
         self.life.note_alive(self.now);

@@ -1,0 +1,31 @@
+//! Takes Wingbeat's own parameters out of a request's query, so that the application does not get them.
+
+use http::Uri;
+
+use crate::params::CATCH_UP;
+
+/// A value in a request's extensions which shows that the query had the parameter [`CATCH_UP`].
+#[derive(Clone, Copy)]
+pub(super) struct CatchesUp;
+
+/// Replaces the parameter [`CATCH_UP`] by the extension [`CatchesUp`].
+pub(super) fn take_catch_up(head: &mut http::request::Parts) {
+    let pairs = || head.uri.query().unwrap_or_default().split('&');
+    let is_catch_up = |pair: &str| pair.split('=').next() == Some(CATCH_UP);
+    let Some(pair) = pairs().rfind(|pair| is_catch_up(pair)) else { return };
+    if pair.ends_with("=1") {
+        head.extensions.insert(CatchesUp);
+    }
+    remove_pairs(&mut head.uri, is_catch_up);
+}
+
+/// Removes from the query each `name=value` pair for which `is_removed` returns `true`. The rest of the URI stays,
+/// including a scheme and host.
+pub(crate) fn remove_pairs(uri: &mut Uri, is_removed: impl Fn(&str) -> bool) {
+    let query: Vec<_> = uri.query().unwrap_or_default().split('&').filter(|pair| !is_removed(pair)).collect();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = format!("{}?{}", uri.path(), query.join("&")).parse().ok();
+    if let Ok(rest) = Uri::from_parts(parts) {
+        *uri = rest;
+    }
+}
