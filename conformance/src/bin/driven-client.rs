@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
-    Channel, ChannelState, ClientSocketOptions, HistoryOptions, HistoryState, Payload, PushError, Socket, Transport,
+    Channel, ChannelState, ClientSocketOptions, HistoryState, Payload, PushError, Socket, Transport,
 };
 
 /// The events that the reference app broadcasts in a plain topic, in a topic with a history, and in a room.
@@ -36,7 +36,7 @@ enum TransportName {
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
 enum CheckerCommand {
-    Join { topic: String, has_history: bool },
+    Join { topic: String },
     Push { topic: String, event: String, payload: Value, timeout: u64 },
     Leave { topic: String },
     Census,
@@ -71,8 +71,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 fn run(command: CheckerCommand, socket: &Socket, channels: &mut HashMap<String, Channel>) -> Result<(), &'static str> {
     match command {
-        CheckerCommand::Join { topic, has_history } => {
-            channels.insert(topic.clone(), join(socket, &topic, has_history));
+        CheckerCommand::Join { topic } => {
+            channels.insert(topic.clone(), join(socket, &topic));
         }
         CheckerCommand::Push { topic, event, payload, timeout } => {
             let channel = channels.get(&topic).ok_or("expected a join before a push")?;
@@ -88,11 +88,8 @@ fn run(command: CheckerCommand, socket: &Socket, channels: &mut HashMap<String, 
     Ok(())
 }
 
-fn join(socket: &Socket, topic: &str, has_history: bool) -> Channel {
-    let mut channel = socket.channel(topic, json!({}));
-    if has_history {
-        channel = channel.with_history(HistoryOptions::default());
-    }
+fn join(socket: &Socket, topic: &str) -> Channel {
+    let channel = socket.channel(topic, json!({}));
     for event in EVENTS {
         let report = reporter(topic);
         channel.on(event, move |payload| {

@@ -76,31 +76,36 @@ impl Channel {
         self.0.socket.inbox.with_states(|states| states.channel(self.0.id, &self.0.topic))
     }
 
-    /// Requests the messages that the channel misses while it is disconnected. The server must keep a
-    /// [history](HistoryOptions) of the topic. Then the channel receives each message once and in order, or
-    /// [`on_history`](Self::on_history) and [`events`](Self::events) report a gap.
+    /// Sets where the channel begins in the topic's history, and makes [`events`](Self::events) report each gap as an
+    /// error. The server logs a warning if it keeps no history of the topic.
     ///
-    /// Call this before [`join`](Self::join). The payload of the join must be a JSON object; with any other payload the
-    /// server sends no history.
+    /// Even without this call, a channel receives the messages that it has missed while it was disconnected, and
+    /// [`on_history`](Self::on_history) reports a gap.
+    ///
+    /// Call this before [`join`](Self::join). The request travels in the payload of the join, which must be a JSON
+    /// object.
     ///
     /// ```no_run
     /// # use serde_json::json;
-    /// use wingbeat_channels_client::{HistoryOptions, HistoryState};
+    /// use wingbeat_channels_client::HistoryOptions;
     ///
     /// # async fn example(socket: wingbeat_channels_client::Socket) -> Result<(), Box<dyn std::error::Error>> {
-    /// let channel = socket.channel("chat:lobby", json!({})).with_history(HistoryOptions::default());
-    /// channel.on_history(|state| {
-    ///     if let HistoryState::Gap { .. } = state {
-    ///         println!("load everything anew");
-    ///     }
-    /// });
+    /// let channel = socket.channel("chat:lobby", json!({})).with_history(HistoryOptions::default().with_last(20));
     /// channel.join().await?;
     /// # Ok(())
     /// # }
     /// ```
     #[must_use]
     pub fn with_history(self, options: HistoryOptions) -> Self {
-        self.send(DriverCommand::RequestHistory { channel: self.0.id, options });
+        self.send(DriverCommand::RequestHistory { channel: self.0.id, options: Some(options) });
+        self
+    }
+
+    /// Makes the channel receive only new messages after a rejoin, and report no gap. Call this before
+    /// [`join`](Self::join).
+    #[must_use]
+    pub fn without_history(self) -> Self {
+        self.send(DriverCommand::RequestHistory { channel: self.0.id, options: None });
         self
     }
 
@@ -291,8 +296,8 @@ impl Channel {
         self.add(|id| ChannelListener::Error(id, Box::new(move |error| callback(error))))
     }
 
-    /// Calls `callback` after each join of a channel [with history](Self::with_history), before the missed messages
-    /// arrive. Also calls it when the server has dropped messages because the client read too slowly.
+    /// Calls `callback` after each join of a topic with history, before the missed messages arrive. Also calls it when
+    /// the server reports a gap later. A gap that the application does not learn of is logged as a warning.
     pub fn on_history(&self, callback: impl FnMut(HistoryState) + MaybeSend + 'static) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|id| ChannelListener::History(id, Box::new(move |state| (*callback)(state))))

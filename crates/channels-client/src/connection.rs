@@ -35,11 +35,12 @@ impl Connection {
         by_long_poll: bool,
     ) -> ConnectFuture {
         Box::pin(async move {
+            let catch_up = if options.catches_up { "&phx_history=1" } else { "" };
             let connected = if by_long_poll {
-                let url = address.long_poll(&params, &options.vsn);
+                let url = address.long_poll(&params, &options.vsn) + catch_up;
                 LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))
             } else {
-                let mut url = address.websocket(&params, &options.vsn);
+                let mut url = address.websocket(&params, &options.vsn) + catch_up;
                 if WebSocket::HIDES_STATUS && asks_for_refusal {
                     url.push_str("&_wingbeat_refusal=1");
                 }

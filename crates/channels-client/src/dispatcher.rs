@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, events};
 use wingbeat_websocket::Received;
 
+use crate::history::HistoryState;
 use crate::inbox::{Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
@@ -235,11 +236,7 @@ impl Dispatcher {
             SessionAction::Errored(channel, error) => {
                 self.with_listeners(channel, |listeners| listeners.handle_error(&error));
             }
-            SessionAction::HistoryMoved { channel, at, state } => {
-                if let Some(entry) = self.channels.get_mut(&channel) {
-                    entry.listeners.handle_moved(&at, state, &mut self.full_queues);
-                }
-            }
+            SessionAction::HistoryMoved { channel, at, state } => self.handle_moved(channel, &at, state),
             SessionAction::Closed(channel) => {
                 self.with_listeners(channel, ChannelListeners::handle_close);
                 self.channels.remove(&channel);
@@ -254,6 +251,24 @@ impl Dispatcher {
             | SessionAction::RequestCredentials(_)
             | SessionAction::RequestRenewal(_)
             | SessionAction::RequestPayload { .. } => {}
+        }
+    }
+
+    /// Reports a channel's new position, and logs a gap that the application does not learn of.
+    fn handle_moved(&mut self, channel: ChannelId, at: &str, state: Option<HistoryState>) {
+        let Some(entry) = self.channels.get_mut(&channel) else { return };
+        let Some((topic, is_explicit)) = self.session.history_request(channel) else { return };
+        // A reader that has not requested the history does not expect an error in its stream, and might stop at it.
+        let state_for_streams = if is_explicit { state } else { None };
+        let mut is_reported = entry.listeners.move_streams(at, state_for_streams, &mut self.full_queues) && is_explicit;
+        if let Some(state) = state {
+            is_reported |= entry.listeners.handle_history(state);
+        }
+        if !is_reported && matches!(state, Some(HistoryState::Gap { .. })) {
+            tracing::warn!(
+                topic = topic.as_str(),
+                "the channel may have missed messages that the server cannot replay; use on_history to handle this gap"
+            );
         }
     }
 

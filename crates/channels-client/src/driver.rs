@@ -131,6 +131,7 @@ impl SocketDriver {
         announcements: watch::Sender<SocketState>,
     ) -> Self {
         let policy = SessionPolicy {
+            catches_up: options.catches_up,
             timeout: options.timeout,
             heartbeat_interval: options.heartbeat_interval,
             heartbeat_timeout: options.heartbeat_timeout,
@@ -613,7 +614,7 @@ impl SocketDriver {
                     },
                 );
             }
-            DriverCommand::RequestHistory { channel, options } => session.request_history(channel, options),
+            DriverCommand::RequestHistory { channel, options } => session.set_history(channel, options),
             DriverCommand::Join { channel, timeout, answer } => {
                 session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }

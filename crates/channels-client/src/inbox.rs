@@ -34,10 +34,10 @@ pub(crate) enum DriverCommand {
         topic: Topic,
         payload: ParamSource<Payload>,
     },
-    /// Requests the messages that the channel misses, from its next join on.
+    /// Requests the messages that the channel misses, from its next join on. Without options, the channel gets none.
     RequestHistory {
         channel: ChannelId,
-        options: HistoryOptions,
+        options: Option<HistoryOptions>,
     },
     Join {
         channel: ChannelId,

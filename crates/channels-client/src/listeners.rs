@@ -171,26 +171,37 @@ impl ChannelListeners {
         }
     }
 
-    /// Call this when the channel has reached this position in the history. `state` is set after a join, or if the
-    /// server dropped messages.
-    pub(crate) fn handle_moved(
+    /// Tells the event streams that the channel has reached this position in the history. `state` is set after a join, or
+    /// if the server dropped messages. Returns whether the channel has a stream.
+    pub(crate) fn move_streams(
         &mut self,
         position: &str,
         state: Option<HistoryState>,
         full: &mut Vec<Arc<EventStreamQueue>>,
-    ) {
+    ) -> bool {
+        let mut has_stream = false;
         for listener in self.current() {
-            match (listener, state) {
-                (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),
-                (ChannelListener::Queue(queue), _) => {
-                    let must_wait = queue.move_to(position, state);
-                    if must_wait {
-                        full.push(queue.0.clone());
-                    }
+            if let ChannelListener::Queue(queue) = listener {
+                has_stream |= !queue.is_abandoned();
+                let must_wait = queue.move_to(position, state);
+                if must_wait {
+                    full.push(queue.0.clone());
                 }
-                _ => {}
             }
         }
+        has_stream
+    }
+
+    /// Calls the callbacks of `Channel::on_history`. Returns whether there is one.
+    pub(crate) fn handle_history(&mut self, state: HistoryState) -> bool {
+        let mut has_callback = false;
+        for listener in self.current() {
+            if let ChannelListener::History(_, callback) = listener {
+                has_callback = true;
+                call(|| callback(state));
+            }
+        }
+        has_callback
     }
 
     pub(crate) fn handle_close(&mut self) {

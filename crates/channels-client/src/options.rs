@@ -82,6 +82,10 @@ pub struct ClientSocketOptions {
     /// request for 10 s if they have no messages. Default: 20 s. A request with messages may wait 1 s longer for each
     /// 2,000 bytes, up to 5 min, so that large messages cross a slow link.
     pub long_poll_timeout: Duration,
+    /// Whether channels receive the messages that they have missed, in topics of which the server keeps a history.
+    /// Default: true, which adds `phx_history=1` to the URL. If false, only channels
+    /// [with history](crate::Channel::with_history) do.
+    pub catches_up: bool,
     pub(crate) params: ParamSource<Value>,
     pub(crate) auth_token: Option<ParamSource<String>>,
     pub(crate) vsn: String,
@@ -118,6 +122,7 @@ impl Default for ClientSocketOptions {
             long_poll_fallback: None,
             fallback_memory: FallbackMemory::default(),
             long_poll_timeout: Duration::from_secs(20),
+            catches_up: true,
             params: ParamSource::Value(json!({})),
             auth_token: None,
             vsn: "2.0.0".to_owned(),
@@ -130,6 +135,12 @@ impl Default for ClientSocketOptions {
 }
 
 impl ClientSocketOptions {
+    /// Turns off [catching up](Self::catches_up), so that channels receive only new messages after a rejoin.
+    #[must_use]
+    pub fn without_history(self) -> Self {
+        Self { catches_up: false, ..self }
+    }
+
     /// Sets the params that the server's `connect` receives. They must serialize to a JSON object and travel in the
     /// URL's query; nested objects and arrays use brackets. If serialization fails, the log gets an error and the
     /// socket connects without params.

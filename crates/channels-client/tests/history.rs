@@ -5,7 +5,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{EventError, Events, HistoryOptions, RawEvent};
 
-use crate::support::{Client, Server};
+use crate::support::{Client, Server, connect};
 
 impl Client {
     /// Accepts the next join, and sends the reply, the history message and the missed messages together.
@@ -57,6 +57,34 @@ async fn missed_messages_come_after_the_reply_to_the_join() {
         assert_eq!(told.recv().await.unwrap(), expected);
     }
     assert!(told.recv().await.unwrap().contains(r#"{"n":3}"#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_catches_up_by_default_and_its_stream_has_only_the_events_of_the_application() {
+    let (mut server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    let mut events = room.events::<RawEvent>();
+    let (heard, mut states) = mpsc::unbounded_channel();
+    room.on_history(move |state| _ = heard.send(format!("{state:?}")));
+    room.join();
+    let request = client.accept_join_with(json!({ "state": "new", "at": "@a.1", "self": "me" }), &[2]).await;
+    assert_eq!(request, json!(null));
+    assert_eq!(next(&mut events).await.0, r#"said {"n":2}"#);
+    drop(client);
+    let mut client = server.accept().await;
+    let request = client.accept_join_with(json!({ "state": "gap", "at": "@a.8" }), &[9]).await;
+    assert_eq!(request, json!({ "at": "@a.2", "self": "me" }));
+    assert_eq!(next(&mut events).await.0, r#"said {"n":9}"#);
+    for expected in ["New { missed: 0 }", "Gap { missed: 0 }"] {
+        assert_eq!(states.recv().await.unwrap(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_socket_without_history_does_not_ask_for_it() {
+    let (mut server, options) = Server::start();
+    let _socket = connect(options.without_history());
+    assert_eq!(server.accept().await.0.request.uri().query(), Some("vsn=2.0.0"));
 }
 
 #[tokio::test(start_paused = true)]

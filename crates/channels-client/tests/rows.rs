@@ -38,7 +38,7 @@ async fn cl_j9_params_tokens_and_payloads_are_requested_for_each_connection() {
     room.join();
     for (n, token) in [(1, "dG9rZW4gMQ"), (2, "dG9rZW4gMg")] {
         let mut client = server.accept().await;
-        assert_eq!(client.0.request.uri().query().unwrap(), format!("n={n}&vsn=2.0.0"));
+        assert_eq!(client.0.request.uri().query().unwrap(), format!("n={n}&vsn=2.0.0&phx_history=1"));
         let protocols = client.0.request.headers()["sec-websocket-protocol"].to_str().unwrap();
         assert_eq!(protocols, format!("phoenix, base64url.bearer.phx.{token}"));
         assert_eq!(client.accept_join().await.1, json!({ "n": n }));
@@ -234,7 +234,7 @@ async fn cl_j16_another_serializer_can_be_used() {
     let room = socket.channel("room:1", json!({ "since": 5 }));
     let joined = room.join();
     let mut client = server.accept().await;
-    assert_eq!(client.0.request.uri().query(), Some("vsn=3.0.0"));
+    assert_eq!(client.0.request.uri().query(), Some("vsn=3.0.0&phx_history=1"));
     let Some(Received::Binary(frame)) = client.0.recv().await else { panic!("expected bytes") };
     let mut scratch = Vec::new();
     let join = Msgpack.decode_binary(&frame, &mut scratch).unwrap();

@@ -233,6 +233,38 @@ fn since_continues_an_earlier_call() {
 }
 
 #[test]
+fn a_rejoin_asks_for_the_missed_messages_unless_that_is_turned_off() {
+    for (flags, request) in [(&[][..], json!({ "at": "@a.2", "self": "me" })), (&["--no-history"], Value::Null)] {
+        let (listener, url) = listen();
+        let arguments = [&["join", &url, "log:1", "--linger", "infinity"], flags].concat();
+        let child = wingbeat(&arguments).spawn().expect("the binary");
+        // Accepts a join, and sends a history event with `state` and one message. Returns the join's payload.
+        let serve = |state: &str, n: u32| {
+            let mut peer = Peer::accept_on(&listener);
+            let Some(Received::Text(text)) = peer.recv() else { panic!("expected a join") };
+            let [join_ref, _, topic, _, payload]: [Value; 5] = serde_json::from_str(&text).expect("a message");
+            for message in [
+                json!([join_ref, join_ref, topic, "phx_reply", { "status": "ok", "response": {} }]),
+                json!([join_ref, null, topic, "phx_history", { "state": state, "at": "@a.1", "self": "me" }]),
+                json!([null, format!("@a.{n}"), topic, "said", { "n": n }]),
+            ] {
+                peer.send_text(&message.to_string());
+            }
+            (peer, payload)
+        };
+        let (peer, first) = serve("new", 2);
+        drop(peer);
+        let (mut peer, second) = serve("recovered", 3);
+        assert_eq!((first, &second["phx_history"]), (json!({}), &request));
+        peer.send_text(r#"[null,null,"log:1","phx_close",{}]"#);
+        while peer.recv().is_some_and(|received| !matches!(received, Received::Close(_))) {}
+        drop(peer);
+        let ended = Ended::of(child);
+        assert_eq!(sorted(&ended.stdout), ["phx_join ok {} T", r#"said {"n":2}"#, r#"said {"n":3}"#], "{ended:?}");
+    }
+}
+
+#[test]
 fn a_topic_without_a_history_is_reported() {
     let server = Reference::start();
     let ended = run(&["join", &server.url("/socket"), "room:lobby", "--last", "2"], b"");

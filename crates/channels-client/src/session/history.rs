@@ -7,7 +7,7 @@
 //! them again after the current join, so the session drops them.
 
 use serde::Deserialize;
-use wingbeat_phoenix::{Incoming, Payload};
+use wingbeat_phoenix::{Incoming, Payload, Topic};
 
 use super::cursor::HistoryCursor;
 use super::{ChannelId, ProtocolSession, SessionAction};
@@ -32,21 +32,22 @@ struct HeartbeatResponse {
 }
 
 impl<A> ProtocolSession<A> {
-    /// Turns on recovery for `channel`: each later join asks the server for the messages that the channel has missed.
-    pub(crate) fn request_history(&mut self, channel: ChannelId, options: HistoryOptions) {
+    /// Sets what each later join of `channel` requests from the history. Without options, it requests nothing.
+    pub(crate) fn set_history(&mut self, channel: ChannelId, options: Option<HistoryOptions>) {
         if let Some(record) = self.channels.get_mut(&channel) {
-            record.cursor = Some(HistoryCursor::new(options));
+            record.cursor = options.map(HistoryCursor::new);
         }
     }
 
-    /// Handles `phx_history`. If the application did not request the history, it is an event like any other.
-    pub(super) fn handle_history(&mut self, incoming: &Incoming<'_>) -> Option<ChannelId> {
-        let channel = self.channel_for(incoming)?;
-        let record = self.channels.get_mut(&channel)?;
-        let Some(cursor) = &mut record.cursor else { return Some(channel) };
-        let Ok(event) = incoming.payload.parse::<HistoryEvent>() else { return None };
+    /// Handles `phx_history`. A channel that has turned off the history ignores it.
+    pub(super) fn handle_history(&mut self, incoming: &Incoming<'_>) {
+        let Some(channel) = self.channel_for(incoming) else { return };
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        let Some(cursor) = &mut record.cursor else { return };
+        let Ok(event) = incoming.payload.parse::<HistoryEvent>() else { return };
         let missed = event.missed;
         let state = match event.state.as_deref() {
+            Some("new") if cursor.has_rejoined_as_new() => Some(HistoryState::Gap { missed }),
             Some("new") => Some(HistoryState::New { missed }),
             Some("recovered") => Some(HistoryState::Recovered { missed }),
             Some("gap") => Some(HistoryState::Gap { missed }),
@@ -67,7 +68,12 @@ impl<A> ProtocolSession<A> {
                 self.actions.push_back(SessionAction::HistoryMoved { channel, at, state: Some(HistoryState::NotKept) });
             }
         }
-        None
+    }
+
+    /// Returns the topic of `channel`, and whether the application has requested its history.
+    pub(crate) fn history_request(&self, channel: ChannelId) -> Option<(&Topic, bool)> {
+        let record = self.channels.get(&channel)?;
+        Some((&record.topic, record.cursor.as_ref().is_some_and(HistoryCursor::is_explicit)))
     }
 
     /// Stores the history position of an event that has arrived for `channel`. Returns whether to deliver the event to
@@ -77,6 +83,9 @@ impl<A> ProtocolSession<A> {
         let Some(at) = &incoming.message_ref else { return true };
         let Some(record) = self.channels.get_mut(&channel) else { return true };
         let Some(cursor) = &mut record.cursor else { return true };
+        if !cursor.is_sent() {
+            return true;
+        }
         let is_current = record.state == ChannelState::Joined && cursor.is_confirmed;
         if is_current {
             cursor.move_to(at);
@@ -87,7 +96,7 @@ impl<A> ProtocolSession<A> {
     /// Moves each joined channel with history to the position in a heartbeat's response. Up to that position, the
     /// server has no further messages for this client.
     pub(super) fn handle_heartbeat_response(&mut self, response: &Payload) {
-        if self.channels.values().all(|record| record.cursor.is_none()) {
+        if self.channels.values().all(|record| !record.cursor.as_ref().is_some_and(|cursor| cursor.is_confirmed)) {
             return;
         }
         let Ok(HeartbeatResponse { at: Some(at) }) = response.parse() else { return };

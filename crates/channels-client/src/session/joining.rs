@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
+use super::cursor::HistoryCursor;
 use super::rights::{ChannelRights, SentToken};
 use super::{
     ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
@@ -36,7 +37,7 @@ impl<A> ProtocolSession<A> {
             buffer: VecDeque::new(),
             unsent_leave: None,
             has_overflowed: false,
-            cursor: None,
+            cursor: self.policy.catches_up.then(HistoryCursor::implicit),
             rights: ChannelRights::default(),
         };
         self.channels.insert(channel, record);
@@ -130,6 +131,9 @@ impl<A> ProtocolSession<A> {
             Ok(response) => {
                 record.rejoin.succeeded_at = Some(now);
                 record.replaced_ref = None;
+                if let Some(cursor) = &mut record.cursor {
+                    cursor.accepted_joins += 1;
+                }
                 record.response = Some(response.clone());
                 self.set_state(channel, ChannelState::Joined);
                 self.send_buffer(channel);

@@ -77,6 +77,8 @@ pub(crate) struct SessionPolicy {
     pub(crate) min_grace: Duration,
     /// Whether a function provides the socket's credentials, so that a renewal can bring new rights.
     pub(crate) can_renew: bool,
+    /// Whether the server sends positions to channels that have not requested them.
+    pub(crate) catches_up: bool,
 }
 
 /// An instruction from `ProtocolSession`, which does no IO, to the socket's task. The task carries out the actions in
@@ -256,7 +258,7 @@ struct ChannelRecord<A> {
     /// Whether the channel refuses pushes, because an earlier push did not fit into the inbox or the output; see the
     /// module `overflow`.
     has_overflowed: bool,
-    /// The position in the topic's history, if the application requested it.
+    /// The position in the topic's history, unless the application has turned that off.
     cursor: Option<HistoryCursor>,
     rights: ChannelRights,
 }
@@ -408,7 +410,11 @@ impl<A> ProtocolSession<A> {
                 self.handle_expiring(incoming, now);
                 None
             }
-            events::HISTORY => self.handle_history(incoming),
+            events::HISTORY => {
+                self.handle_history(incoming);
+                None
+            }
+            events::HANDOVER => None,
             _ => {
                 let channel = self.channel_for(incoming)?;
                 let must_deliver = self.handle_position(channel, incoming);

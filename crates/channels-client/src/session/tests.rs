@@ -138,6 +138,7 @@ impl TestClient {
 
 fn policy() -> SessionPolicy {
     SessionPolicy {
+        catches_up: true,
         can_renew: false,
         timeout: 10 * SECOND,
         heartbeat_interval: 30 * SECOND,

@@ -40,9 +40,9 @@ Each input line pushes an event, written as EVENT [JSON]. Output lines are:
   EVENT JSON                an event from the server
   EVENT STATUS JSON TIME    the reply to a push; the first one is for phx_join
   + KEY, - KEY              presence: KEY joined or left
-If the connection is lost, the command reconnects and rejoins the channel.
-With --last or --since, it then prints any missed messages if the topic has
-history enabled. These options add the following output lines:
+If the connection is lost, the command reconnects and rejoins the channel. If
+the topic has history enabled, it then prints the missed messages, or reports
+a gap on standard error. --last and --since add the following output lines:
   phx_history {\"at\":POSITION}      last line; resume with --since POSITION
   phx_history {\"state\":\"gap\",..}   some missed messages are no longer stored
 In a pipe, the command exits with status 4 if any reply's STATUS is not ok.
@@ -83,6 +83,9 @@ pub(crate) struct Join {
     /// Print the messages after this position first; use a position printed by an earlier run
     #[arg(long, value_name = "POSITION")]
     since: Option<String>,
+    /// Do not print the messages that were missed during a reconnect
+    #[arg(long, conflicts_with_all = ["last", "since"])]
+    no_history: bool,
     /// How long to wait for the reply to a push
     #[arg(long, value_name = "TIME", default_value = "10", value_parser = timeout_seconds)]
     timeout: Duration,
@@ -94,7 +97,7 @@ pub(crate) struct Join {
     #[arg(long, value_name = "TIME|infinity", default_value = "0", value_parser = seconds_or_infinity)]
     linger: Duration,
     /// Print sent and received events as JSON lines with direction, time, kind, event and data fields; replies also
-    /// include status and rtt_ms, and events include their position if the topic has history enabled
+    /// include status and rtt_ms, and with --last or --since, events include their position
     #[arg(long)]
     json: bool,
     /// Report on standard error when the connection is opened, lost, or restored
@@ -161,6 +164,9 @@ impl Join {
             .with_heartbeat(HEARTBEAT, LONG_TIMEOUT)
             .with_max_buffered(MAX_BUFFERED_PUSHES, MAX_BUFFERED_BYTES)
             .with_transport(if self.long_poll { Transport::LongPoll } else { Transport::WebSocket });
+        if self.no_history {
+            options = options.without_history();
+        }
         if let Some(token) = &self.token {
             options = options.with_auth_token(token);
         }

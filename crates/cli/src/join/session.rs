@@ -119,7 +119,7 @@ impl JoinSession {
         // Subscribe before joining, or the first events would be missed.
         let presence = Presence::new(channel);
         let mut events = channel.events::<RawEvent>();
-        let mut status = subscribe(socket, channel, self.is_long_poll);
+        let mut status = subscribe(socket, channel, self.is_long_poll, self.has_history);
         let missed = self.missed.clone();
         channel.on_history(move |state| {
             missed.fetch_add(state.missed(), Ordering::Relaxed);

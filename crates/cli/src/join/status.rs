@@ -2,7 +2,9 @@
 //! task, so they must never wait for space in the queue.
 
 use tokio::sync::mpsc;
-use wingbeat::channels_client::{Channel, ChannelError, CloseCode, ConnectionEnd, PushError, Socket, SocketError};
+use wingbeat::channels_client::{
+    Channel, ChannelError, CloseCode, ConnectionEnd, HistoryState, PushError, Socket, SocketError,
+};
 use wingbeat::client::ConnectError;
 use wingbeat::phoenix::events;
 use wingbeat_base::escaped::Escaped;
@@ -42,8 +44,14 @@ pub(super) enum StatusChange {
     Closed,
 }
 
-/// Registers the callbacks. Their changes arrive at the returned receiver.
-pub(super) fn subscribe(socket: &Socket, channel: &Channel, is_long_poll: bool) -> mpsc::Receiver<StatusChange> {
+/// Registers the callbacks. Their changes arrive at the returned receiver. `prints_gaps` says that the output has a line
+/// for each gap, which then needs no remark.
+pub(super) fn subscribe(
+    socket: &Socket,
+    channel: &Channel,
+    is_long_poll: bool,
+    prints_gaps: bool,
+) -> mpsc::Receiver<StatusChange> {
     let (sender, status) = mpsc::channel(MAX_STATUS_CHANGES);
     let new_sender = || {
         let sender = sender.clone();
@@ -81,6 +89,12 @@ pub(super) fn subscribe(socket: &Socket, channel: &Channel, is_long_poll: bool) 
             ChannelError::Server(why) => format!("the channel crashed: {}; joining it again", text(why)),
             error => format!("{error}; joining the channel again"),
         }));
+    });
+    let send = new_sender();
+    channel.on_history(move |state| {
+        if !prints_gaps && matches!(state, HistoryState::Gap { .. }) {
+            send(StatusChange::Remark("messages may be missing here, and the server cannot replay them".into()));
+        }
     });
     status
 }

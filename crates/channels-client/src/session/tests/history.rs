@@ -8,7 +8,7 @@ use crate::history::HistoryOptions;
 fn joining_with_history(options: HistoryOptions) -> TestClient {
     let mut client = TestClient::open();
     client.session.add(1, "room:1".into());
-    client.session.request_history(1, options);
+    client.session.set_history(1, Some(options));
     client.session.join(1, "join", 10 * SECOND, client.now);
     client.record_actions();
     client
@@ -93,7 +93,7 @@ fn a_heartbeat_moves_channels_that_know_their_position() {
     let mut client = joined_with_history();
     // A second channel is joined, but has not got its starting position from the server.
     client.session.add(2, "room:2".into());
-    client.session.request_history(2, HistoryOptions::default());
+    client.session.set_history(2, Some(HistoryOptions::default()));
     client.session.join(2, "join", 10 * SECOND, client.now);
     client.record_actions();
     client.receive(r#"["2","2","room:2","phx_reply",{"response":{},"status":"ok"}]"#);
@@ -131,10 +131,29 @@ fn messages_of_an_earlier_join_are_dropped_because_they_arrive_again() {
 }
 
 #[test]
-fn a_channel_without_history_receives_every_event() {
+fn a_channel_without_options_sends_a_position_only_once_it_has_one() {
     let mut client = TestClient::open();
     client.joined(1, "room:1");
+    assert_eq!(client.receive(r#"[null,"7","room:1","said",{}]"#), Some(1), "another server's ref is no position");
+    client.session.handle_heartbeat_response(&Payload::Json(serde_json::from_str(r#"{"at":"@a.6"}"#).unwrap()));
+    assert_eq!(rejoin(&mut client), "{}");
+
+    // The first join gave no position, so the channel may have missed messages.
+    client.receive(r#"["2","2","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
+    client.actions.clear();
+    client.receive(r#"["2",null,"room:1","phx_history",{"state":"new","missed":0,"at":"@a.7","self":"me"}]"#);
+    client.expect(&["1 Gap { missed: 0 } at @a.7"]);
+    assert_eq!(client.receive(r#"[null,"@a.8","room:1","said",{}]"#), Some(1));
+    assert_eq!(rejoin(&mut client), r#"{"phx_history":{"at":"@a.8","self":"me"}}"#);
+}
+
+#[test]
+fn a_channel_without_history_ignores_positions() {
+    let mut client = TestClient::open();
+    client.joined(1, "room:1");
+    client.session.set_history(1, None);
+    assert_eq!(client.receive(r#"["1",null,"room:1","phx_history",{"state":"gap","at":"@a.1"}]"#), None);
     assert_eq!(client.receive(r#"[null,"@a.2","room:1","said",{}]"#), Some(1));
-    assert_eq!(client.receive(r#"[null,null,"room:1","phx_history",{"at":"@a.3"}]"#), Some(1));
+    client.expect(&[]);
     assert_eq!(rejoin(&mut client), "{}");
 }

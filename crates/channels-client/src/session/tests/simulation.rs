@@ -41,7 +41,7 @@ impl World {
         let now = Instant::now();
         session.connect(now);
         session.add(1, "t".into());
-        session.request_history(1, HistoryOptions::default());
+        session.set_history(1, Some(HistoryOptions::default()));
         session.join(1, (), 10 * SECOND, now);
         let (to_server, to_client) = (VecDeque::new(), VecDeque::new());
         let random = SeededRandom::new(seed);
