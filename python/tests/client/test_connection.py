@@ -28,6 +28,15 @@ async def test_the_socket_rejoins_after_a_restart_and_reports_the_gap(server, ca
         await push
 
 
+async def test_a_gap_is_logged_if_the_loop_gets_no_history_messages(server, caplog):
+    async with socket_of(server) as socket:
+        await join(socket, "log:1")
+        await socket.push("log:1", "ping")
+        await asyncio.to_thread(server.stop, signal.SIGKILL)
+        server.start()
+        await until_logged(caplog, "may have missed messages of 'log:1'")
+
+
 async def test_a_silent_server_is_given_up(app, monkeypatch):
     monkeypatch.setattr(_connection, "HEARTBEAT_SECONDS", 0.2)
     async with Link(app) as link, Socket(link.url) as socket:
@@ -158,7 +167,7 @@ async def test_a_proxy_can_ask_for_a_delay_but_cannot_redirect(requested_delays,
         Socket(url_of(mock), token=lambda: "t"),
     ):
         assert await requested_delays.get() == expected
-    assert paths == ["/socket/websocket?vsn=2.0.0"]
+    assert paths == ["/socket/websocket?vsn=2.0.0&phx_history=1"]
     assert f"the server returned HTTP {status}" in caplog.text
 
 
@@ -203,7 +212,7 @@ def test_the_delays_grow_until_a_success_has_lasted_5_s(monkeypatch):
 
 @pytest.mark.parametrize("path", ["/socket", "/socket/", "/socket/websocket", "/socket?vsn=1.0.0"])
 def test_the_url_may_name_the_socket_or_its_websocket(path):
-    assert _connection.Address(f"wss://host{path}").url == "wss://host/socket/websocket?vsn=2.0.0"
+    assert _connection.Address(f"wss://host{path}").url == "wss://host/socket/websocket?vsn=2.0.0&phx_history=1"
 
 
 @pytest.mark.parametrize(
@@ -213,7 +222,7 @@ def test_the_url_may_name_the_socket_or_its_websocket(path):
         (("phoenix",), {}, ValueError),
         (("chat:2", [1]), {}, TypeError),
         (("chat:2", {"at": object()}), {}, TypeError),
-        (("chat:2",), {"last": 5}, ValueError),
+        (("chat:2",), {"last": 5, "history": False}, ValueError),
         (("chat:2",), {"history": True, "last": -1}, ValueError),
         (("chat:1",), {"history": True}, ValueError),
     ],

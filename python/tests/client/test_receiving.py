@@ -199,19 +199,29 @@ async def test_the_position_in_a_heartbeat_moves_only_topics_that_have_a_history
         assert socket._channels["chat:1"]._position._request == before["chat:1"]
 
 
-async def test_a_history_catches_up_after_a_lost_connection(server):
+@pytest.mark.parametrize(
+    ("history", "expected"),
+    [
+        (None, ["phx_reply", "said", "said", "said"]),
+        (True, ["phx_reply", "phx_history", "said", "said", "said"]),
+        (False, ["phx_reply", "said"]),
+    ],
+)
+async def test_a_rejoin_catches_up_unless_that_is_turned_off(server, history, expected):
     async with Link(server.socket_url) as link, Socket(link.url, token=lambda: sign_token(server.secret, 7)) as socket:
-        await join(socket, "log:1", history=True)
+        await join(socket, "log:1", history=history)
         await broadcast(server, "log:1", [0])
         await next_of(socket, "said")
         link.is_passing.clear()
         await broadcast(server, "log:1", [1, 2])
         link.cut()
         link.is_passing.set()
-        messages = await read_numbers(socket, 2)
-    assert messages[0] == Message("phoenix", "phx_close", {"code": 1006, "reason": ""})
-    assert [message.event for message in messages[1:3]] == ["phx_reply", "phx_history"]
-    assert numbers_in(messages) == [1, 2]
+        assert await anext(socket) == Message("phoenix", "phx_close", {"code": 1006, "reason": ""})
+        reply = await anext(socket)
+        await broadcast(server, "log:1", [3])
+        messages = [reply, *await read_numbers(socket, 3)]
+    assert [message.event for message in messages] == expected
+    assert numbers_in(messages) == ([3] if history is False else [1, 2, 3])
 
 
 async def test_notices_have_a_limit_too(small_queue):

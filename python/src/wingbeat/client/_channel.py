@@ -32,7 +32,7 @@ class State(enum.Enum):
 @dataclass(frozen=True)
 class JoinOptions:
     params: dict[str, Any]
-    history: bool
+    history: bool | None
     last: int
 
 
@@ -40,7 +40,7 @@ class Channel:
     def __init__(self, topic: str, options: JoinOptions, inbox: Inbox, pushes: Pushes) -> None:
         self.options = options
         self._topic = topic
-        self._position = Position(options.last) if options.history else None
+        self._position = None if options.history is False else Position(options.last, is_explicit=bool(options.history))
         self._inbox = inbox
         self._pushes = pushes
         self._backoff = Backoff()
@@ -55,7 +55,7 @@ class Channel:
     def join(self, connection: Connection) -> None:
         params = self.options.params
         if self._position:
-            params = params | {"phx_history": self._position.begin_join()}
+            params = params | self._position.begin_join()
         self._state = State.JOINING
         self._join = Join(connection, new_ref())
         connection.write(Outgoing(self._topic, "phx_join", params), self._join.ref, self._join.ref)
@@ -99,6 +99,8 @@ class Channel:
     def _handle_join_reply(self, reply: Incoming, join: Join) -> None:
         if reply.is_ok:
             self._state = State.JOINED
+            if self._position:
+                self._position.accepted_joins += 1
             self._backoff.handle_success()
             self._pushes.send_waiting(self._topic, join)
         else:
@@ -116,11 +118,9 @@ class Channel:
             self._state = State.CLOSED
 
     def _handle_event(self, message: Incoming, frame: str | bytes, join: Join) -> None:
-        if self._position and message.event == "phx_history":
-            self._position.handle_history(message.payload)
-            if field(message.payload, "state"):
-                self._inbox.offer(Kind.NOTICE, frame)
-        elif self._position and message.ref and not self._position.is_following:
+        if message.event == "phx_history":
+            self._handle_history(message, frame)
+        elif self._position and self._position.is_sent and message.ref and not self._position.is_following:
             pass  # The server sends this broadcast again after the starting position.
         elif self._inbox.offer(Kind.EVENT, frame):
             self.handle_position(message.ref)
@@ -130,6 +130,20 @@ class Channel:
             self._inbox.offer(Kind.NOTICE, notice.encode(None, None))
             self._state = State.OVERFLOWED
             self._rejoin = asyncio.create_task(self._recover(join))
+
+    def _handle_history(self, message: Incoming, frame: str | bytes) -> None:
+        if self._position is None:
+            return
+        self._position.handle_history(message.payload)
+        state = field(message.payload, "state")
+        if state and self._position.is_explicit:
+            self._inbox.offer(Kind.NOTICE, frame)
+        elif self._position.is_gap(state):
+            logger.warning(
+                "the client may have missed messages of %r that the server cannot replay; "
+                "join with history=True to handle such a gap",
+                self._topic,
+            )
 
     async def _recover(self, join: Join) -> None:
         await self._inbox.wait_until_half_free()

@@ -51,7 +51,7 @@ class Address:
         path = parts.path.rstrip("/").removesuffix("/websocket")
         parameters = [pair for pair in parts.query.split("&") if pair and not pair.startswith("vsn=")]
         self.query = "&".join([*parameters, "vsn=2.0.0"])
-        self.url = parts._replace(path=f"{path}/websocket", query=self.query).geturl()
+        self.url = parts._replace(path=f"{path}/websocket", query=f"{self.query}&phx_history=1").geturl()
         self._public = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{path}"
 
     def __str__(self) -> str:

@@ -42,7 +42,7 @@ class Socket:
     Like `Api`, the socket ignores proxy variables such as `HTTPS_PROXY`. To use a proxy, pass its URL as `proxy`.
 
     The socket reads in the background and queues up to 16 MiB, so the loop's body may await slow work. Besides the
-    application's events, the loop gets the replies to joins (`phx_reply`), `phx_history`, `phx_error` and `phx_close`.
+    application's events, the loop gets the replies to joins (`phx_reply`), `phx_error` and `phx_close`.
     A lost connection is `phx_close` on the topic `phoenix`.
 
     Use a socket in one `async with` block, and only from the thread of its event loop.
@@ -89,12 +89,14 @@ class Socket:
         return Message(message.topic, message.event, message.payload)
 
     def join(
-        self, topic: str, params: Mapping[str, Any] | None = None, *, history: bool = False, last: int = 0
+        self, topic: str, params: Mapping[str, Any] | None = None, *, history: bool | None = None, last: int = 0
     ) -> None:
         """Joins a topic, and retries until the server accepts. Each reply arrives as a `phx_reply` message.
 
-        With `history`, each rejoin gets the broadcasts that were missed. `last` also asks for that many recent
-        broadcasts, at the first join and after a gap. A repeated call with the same arguments does nothing.
+        If the topic has a history, each rejoin gets the broadcasts that were missed, and a gap is logged. With
+        `history=True`, the loop gets `phx_history` messages instead, which report gaps. `history=False` turns catching
+        up off. `last` implies `history=True`, and asks for that many recent broadcasts at the first join and after a
+        gap. A repeated call with the same arguments does nothing.
         """
         if self._task and self._task.done():
             raise RuntimeError("the Socket is closed; create a new one")
@@ -199,7 +201,7 @@ class Socket:
         self._inbox.close()
 
 
-def _check_join(topic: str, params: Mapping[str, Any], history: bool, last: int) -> JoinOptions:
+def _check_join(topic: str, params: Mapping[str, Any], history: bool | None, last: int) -> JoinOptions:
     """Raises now for arguments that would otherwise fail each join in the background."""
     if topic == SOCKET_TOPIC:
         raise ValueError(f"the topic {SOCKET_TOPIC!r} is reserved for the connection itself")
@@ -207,10 +209,10 @@ def _check_join(topic: str, params: Mapping[str, Any], history: bool, last: int)
         raise TypeError(f"expected a dict as the params, got {type(params).__name__}")
     if type(last) is not int or not 0 <= last < 2**32:
         raise ValueError(f"expected a number of messages as `last`, got {last!r}")
-    if last and not history:
-        raise ValueError("`last` needs `history=True`")
+    if last and history is False:
+        raise ValueError("`last` cannot be used with `history=False`")
     Outgoing(topic, "phx_join", dict(params))
-    return JoinOptions(copy.deepcopy(dict(params)), history, last)
+    return JoinOptions(copy.deepcopy(dict(params)), True if last else history, last)
 
 
 def _needs_new_token(message: Incoming) -> bool:
