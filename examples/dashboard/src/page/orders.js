@@ -14,7 +14,7 @@ let loading = null;
 let hasChanged = false;
 
 const socket = new Socket("/socket");
-const channel = socket.channel("orders", {}, { history: true });
+const channel = socket.channel("orders");
 
 channel.on("changed", () => {
   hasChanged = true;
