@@ -197,7 +197,7 @@ impl Options {
         let gate = self.gate(&mut rules)?;
         let keys = if self.has_users() { Some(self.keys.check(&self.proxy, &mut rules)?) } else { None };
 
-        let mut api = ApiOptions::new().with_online_list().with_topic_info().with_user_info();
+        let mut api = ApiOptions::new().with_online_list().with_topic_info().with_user_info().with_answers();
         for key in api_keys {
             api = api.with_key(key);
         }
