@@ -13,11 +13,11 @@ export { Presence } from "./wingbeat/presence.js";
 export { Timer } from "./wingbeat/timer.js";
 export { Push } from "./wingbeat/push.js";
 export { Serializer, SerializerV1 } from "./wingbeat/serializer.js";
-export { LongPoll } from "./wingbeat/longpoll.js";
+export { LongPoll } from "./wingbeat/connection/longpoll.js";
 export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
 export { follow } from "./wingbeat/follow.js";
-export { cachedToken } from "./wingbeat/cache.js";
+export { cachedToken } from "./wingbeat/token/cache.js";
 
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */

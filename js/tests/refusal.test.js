@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { refusalKind } from "../wingbeat/refusal.js";
+import { refusalKind } from "../wingbeat/token/refusal.js";
 
 test("a refusal has its kind from its fields, and else from the reason of an earlier release", () => {
   const cases = JSON.parse(readFileSync(new URL("refusal_kinds.json", import.meta.url), "utf8"));

@@ -5,7 +5,7 @@ import { Callbacks, callSafely } from "./callbacks.js";
 import { sendable } from "./json.js";
 import { callable, whenGiven } from "./params.js";
 import { Push } from "./push.js";
-import { Rights } from "./rights.js";
+import { Rights } from "./token/join_token.js";
 import { Timer } from "./timer.js";
 
 /** @import { Given } from "./params.js" */

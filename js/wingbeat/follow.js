@@ -6,8 +6,8 @@
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
 import { watchPage } from "./page.js";
-import { nonce } from "./request.js";
-import { TokenState } from "./token.js";
+import { nonce } from "./connection/request.js";
+import { TokenState } from "./token/token_state.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} StreamEvent */
 

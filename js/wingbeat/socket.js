@@ -4,17 +4,17 @@
 import { backoff, REJOIN_DELAYS, reconnectDelay } from "./backoff.js";
 import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
-import { Connector } from "./connector.js";
-import { Heartbeat } from "./heartbeat.js";
+import { Connector } from "./connection/connector.js";
+import { Heartbeat } from "./connection/heartbeat.js";
 import { filtered, kindOf } from "./log.js";
-import { REFUSAL } from "./login.js";
-import { LongPoll } from "./longpoll.js";
+import { REFUSAL } from "./connection/login.js";
+import { LongPoll } from "./connection/longpoll.js";
 import { callable, endPointURL, isFunction } from "./params.js";
 import { isControl } from "./push.js";
-import { Renewal } from "./renewal.js";
+import { Renewal } from "./token/socket_token.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
-import { TokenState } from "./token.js";
-import { CLOSED, CONNECTING, OPEN } from "./transport.js";
+import { TokenState } from "./token/token_state.js";
+import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
 
 /** @import { ChannelArguments, Messages, Route, Topics } from "./channel.js" */
 /** @typedef {import("./params.js").Params} Params */
@@ -22,10 +22,10 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
 /** @typedef {import("./serializer.js").Message} Message */
 /** @typedef {(message: Message, callback: (frame: Frame) => void) => void} Encode */
 /** @typedef {(frame: Frame, callback: (message: Message) => void) => void} Decode */
-/** @typedef {import("./fallback.js").Store} Store */
-/** @typedef {import("./transport.js").Closed} Closed */
-/** @typedef {import("./transport.js").Connection} Connection */
-/** @typedef {import("./transport.js").Transport} Transport */
+/** @typedef {import("./connection/fallback.js").Store} Store */
+/** @typedef {import("./connection/transport.js").Closed} Closed */
+/** @typedef {import("./connection/transport.js").Connection} Connection */
+/** @typedef {import("./connection/transport.js").Transport} Transport */
 
 /**
  * @typedef {object} SocketOptions

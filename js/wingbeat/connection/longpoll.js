@@ -1,11 +1,11 @@
 // Long polling, for networks that block WebSockets: one request waits for messages from the server, another one sends
 // messages to it. The class has the interface of a WebSocket.
 
-import { decodeBase64, encodeBase64 } from "./base64.js";
-import { callSafely } from "./callbacks.js";
-import { Deadline } from "./deadline.js";
+import { decodeBase64, encodeBase64 } from "../base64.js";
+import { callSafely } from "../callbacks.js";
+import { Deadline } from "../deadline.js";
 import { nonce, request } from "./request.js";
-import { bytesOf } from "./serializer.js";
+import { bytesOf } from "../serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
 /** A server accepts this many messages, one per line, in the body of a POST, and ignores the rest. */

@@ -1,6 +1,6 @@
 // Keeps the page's token between connections, and notices when the page's user is no longer logged in.
 
-import { callSafely } from "./callbacks.js";
+import { callSafely } from "../callbacks.js";
 
 /**
  * Returns a function for `authToken` or `follow`. It keeps the token until the client asks for a fresh one, so a

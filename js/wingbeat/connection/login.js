@@ -6,7 +6,7 @@
 // A client with an `authToken` asks with the subprotocol `REFUSAL`. Any other client asks with a param in the URL, and
 // only when a refusal is likely.
 
-import { encodeToken } from "./base64.js";
+import { encodeToken } from "../base64.js";
 import { LongPoll } from "./longpoll.js";
 import { BEARER } from "./transport.js";
 
@@ -26,7 +26,7 @@ export class Login {
   /** The value of `_asksInUrl` at the latest handshake. Attempts with long polling may lie between two handshakes. */
   _hasAsked = false;
 
-  /** Opens a connection. @param {import("./socket.js").Socket} socket @param {string} url @param {string} [token] */
+  /** Opens a connection. @param {import("../socket.js").Socket} socket @param {string} url @param {string} [token] */
   dial(socket, url, token) {
     const { transport } = socket;
     const params = Object(socket._connector.params);

@@ -6,9 +6,9 @@
 // is another reason to doubt the connection, such as a change of the network. Otherwise it waits as long as a regular
 // heartbeat.
 
-import { Deadline } from "./deadline.js";
+import { Deadline } from "../deadline.js";
 
-/** @typedef {import("./socket.js").Socket} Socket */
+/** @typedef {import("../socket.js").Socket} Socket */
 
 /** The shortest wait for a message after a probe, the extra heartbeat that tests the connection, in milliseconds. */
 const MIN_PROBE_MS = 3000;

@@ -2,10 +2,10 @@
 // limit to open, and the same again for the first message from the server. The result is kept in the session storage
 // for the next page.
 
-import { Deadline } from "./deadline.js";
+import { Deadline } from "../deadline.js";
 import { LongPoll } from "./longpoll.js";
 
-/** @typedef {import("./socket.js").Socket} Socket */
+/** @typedef {import("../socket.js").Socket} Socket */
 /** @typedef {import("./transport.js").Transport} Transport */
 
 /** The key in the session storage, the same as in phoenix.js. */

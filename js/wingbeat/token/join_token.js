@@ -4,10 +4,10 @@
 // holds the refusal back from the application, and renews the socket (see `renewal.js`). If the renewal succeeds, the
 // channel joins again; otherwise the application gets the refusal. `token.js` explains rounds, phases and pauses.
 
-import { isFunction, whenGiven } from "./params.js";
-import { Push } from "./push.js";
+import { isFunction, whenGiven } from "../params.js";
+import { Push } from "../push.js";
 import { refusalKind } from "./refusal.js";
-import { TokenState } from "./token.js";
+import { TokenState } from "./token_state.js";
 
 /** @import { RefusalKind } from "./refusal.js" */
 
@@ -23,7 +23,7 @@ export class Rights {
   /** @type {number | undefined} the round of the socket's token when the channel began its attempts to join */
   round;
 
-  /** @param {import("./channel.js").Channel} channel */
+  /** @param {import("../channel.js").Channel} channel */
   constructor(channel) {
     this._channel = channel;
   }

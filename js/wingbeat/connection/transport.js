@@ -1,6 +1,6 @@
 // The transports of a socket: a WebSocket, or a class with the same interface.
 
-/** @typedef {import("./serializer.js").Frame} Frame */
+/** @typedef {import("../serializer.js").Frame} Frame */
 
 /**
  * The part of the WebSocket interface that a socket needs.

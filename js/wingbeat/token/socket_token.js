@@ -6,13 +6,13 @@
 // reply, an error or a timeout. A renewal that the application has demanded is repeated until it succeeds, or the server's
 // refusal is final. `token.js` explains the rounds and phases of a token.
 
-import { Deadline } from "./deadline.js";
+import { Deadline } from "../deadline.js";
 import { Demands } from "./demands.js";
-import { queryOf } from "./params.js";
+import { queryOf } from "../params.js";
 import { isTemporary, refusalKind } from "./refusal.js";
-import { Timer } from "./timer.js";
+import { Timer } from "../timer.js";
 
-/** @import { TokenCall } from "./token.js" */
+/** @import { TokenCall } from "./token_state.js" */
 
 /** If a token expires within this time, the application must skip its cache, which might return the same token. */
 const URGENT_MS = 20_000;
@@ -35,7 +35,7 @@ export class Renewal {
   _deadline = new Deadline();
   demands = new Demands();
 
-  /** @param {import("./socket.js").Socket} socket */
+  /** @param {import("../socket.js").Socket} socket */
   constructor(socket) {
     this._socket = socket;
     const retry = () => {
@@ -67,7 +67,7 @@ export class Renewal {
     else this._retryLater();
   }
 
-  /** @param {import("./serializer.js").Message} message of the topic `phoenix` */
+  /** @param {import("../serializer.js").Message} message of the topic `phoenix` */
   handleMessage({ event, ref, payload }) {
     const socket = this._socket;
     const isUrgent = payload?.expires_in_ms < URGENT_MS;

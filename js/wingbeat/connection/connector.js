@@ -1,22 +1,22 @@
 // Keeps a socket connected: makes the attempts, repeats them after a delay, and closes the connection. It sets the
 // socket's `conn` and `transport`.
 
-import { Deadline } from "./deadline.js";
+import { Deadline } from "../deadline.js";
 import { Fallback } from "./fallback.js";
-import { sendable } from "./json.js";
-import { publicAddress } from "./log.js";
+import { sendable } from "../json.js";
+import { publicAddress } from "../log.js";
 import { Login, REFUSAL, TOLD } from "./login.js";
 import { LongPoll } from "./longpoll.js";
 import { Outage } from "./outage.js";
-import { isHidden, watchPage } from "./page.js";
-import { whenGiven } from "./params.js";
+import { isHidden, watchPage } from "../page.js";
+import { whenGiven } from "../params.js";
 import { Stickiness } from "./stickiness.js";
-import { Timer } from "./timer.js";
+import { Timer } from "../timer.js";
 import { CONNECTING, OPEN } from "./transport.js";
 
-/** @import { Params } from "./params.js" */
-/** @import { Socket, SocketOptions } from "./socket.js" */
-/** @import { TokenCall } from "./token.js" */
+/** @import { Params } from "../params.js" */
+/** @import { Socket, SocketOptions } from "../socket.js" */
+/** @import { TokenCall } from "../token/token_state.js" */
 /** @import { Closed, Transport } from "./transport.js" */
 
 /** During a closing handshake, the connection counts as closed if no data is sent for this long. */

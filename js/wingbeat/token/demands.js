@@ -3,7 +3,7 @@
 //
 // The calls are "demands", and are numbered from 1. A token has the number of the latest demand before it was fetched.
 
-import { Deadline } from "./deadline.js";
+import { Deadline } from "../deadline.js";
 
 /** @internal */
 export class Demands {
