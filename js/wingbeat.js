@@ -20,6 +20,9 @@ export { follow } from "./wingbeat/follow.js";
 export { cachedToken } from "./wingbeat/token/cache.js";
 
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
+/** @typedef {import("./wingbeat/channel.js").History} History */
+/** @template {Topic} T @typedef {import("./wingbeat/channel.js").Events<T>} Events */
+/** @template {Topic} [T=any] @typedef {import("./wingbeat/presence.js").Meta<T>} Meta */
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */
 /** @typedef {import("./wingbeat/socket.js").SocketOptions} SocketOptions */
 /** @typedef {import("./wingbeat/follow.js").StreamEvent} StreamEvent */

@@ -225,16 +225,17 @@ test("cl_j10_messages_of_an_earlier_join_are_dropped", () => {
   assert.deepEqual(heard.all, [["said", { n: 2 }], ["said", { n: 3 }]]);
 });
 
-test("cl_j11_a_second_channel_of_a_topic_makes_the_first_leave", () => {
+test("cl_j11_a_second_channel_of_a_topic_with_other_params_makes_the_first_leave", () => {
   const socket = connected();
   const first = joined(socket);
-  const second = socket.channel("room:1");
+  const second = socket.channel("room:1", { page: 2 });
   second.join();
   assert.deepEqual(latest().events, ["phx_join", "phx_leave", "phx_join"]);
   const [joinRef, ref] = latest().sent[1];
   latest().reply();
   latest().say(joinRef, ref, "room:1", "phx_reply", { status: "ok", response: {} });
   assert.deepEqual([first.state, second.state], ["closed", "joined"]);
+  assert.deepEqual([first.wasReplaced, second.wasReplaced], [true, false]);
   assert.deepEqual(socket.channels, [second]);
 });
 

@@ -425,7 +425,7 @@ test("cl_a_socket_joins_by_long_poll", async (t) => {
   const socket = new Socket("ws://server/socket", { transport: LongPoll, params: { token: "mine" }, authToken: "x" });
   socket.connect();
   await settle();
-  assert.equal(withoutNonce(server.poll.url), "http://server/socket/longpoll?token=mine&vsn=2.0.0");
+  assert.equal(withoutNonce(server.poll.url), "http://server/socket/longpoll?token=mine&vsn=2.0.0&phx_history=1");
   const channel = socket.channel("room:1");
   channel.join();
   await server.poll.answer({ status: 410, token: "S", messages: [] });

@@ -66,7 +66,7 @@ test("a client in React Native joins, and exchanges binary messages", async () =
   channel.join();
   await latest("GET").answer({ status: 410, token: "S", messages: [] });
   const { address, headers, body } = latest("POST");
-  assert.equal(address, "http://server/socket/longpoll?vsn=2.0.0&token=S");
+  assert.equal(address, "http://server/socket/longpoll?vsn=2.0.0&phx_history=1&token=S");
   assert.equal(headers["X-Phoenix-AuthToken"], "secret");
   await latest("POST").answer({ status: 200 });
 

@@ -102,11 +102,11 @@ test("cl_j9_params_are_asked_for_each_connect", () => {
   let asked = 0;
   const socket = fakeSocket({ params: () => ({ asked: ++asked }) });
   socket.connect();
-  assert.equal(latest().url, "ws://server/socket/websocket?asked=1&vsn=2.0.0");
+  assert.equal(latest().url, "ws://server/socket/websocket?asked=1&vsn=2.0.0&phx_history=1");
   assert.equal(socket.endPointURL(), latest().url);
   latest().refuse();
   mock.timers.tick(100);
-  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0");
+  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0&phx_history=1");
 });
 
 test("cl_j9_params_may_come_later", async () => {
@@ -162,7 +162,7 @@ test("cl_j9_an_application_may_have_nothing_to_give", () => {
   const nothing = /** @type {any} */ (null);
   const socket = fakeSocket({ params: nothing, authToken: nothing, longPollFallbackMs: nothing, heartbeatIntervalMs: 0 });
   socket.connect();
-  assert.deepEqual([latest().url, latest().protocols], ["ws://server/socket/websocket?vsn=2.0.0", undefined]);
+  assert.deepEqual([latest().url, latest().protocols], ["ws://server/socket/websocket?vsn=2.0.0&phx_history=1", undefined]);
   latest().open();
   mock.timers.tick(29_999);
   assert.deepEqual([latest().sent, dials()], [[], 1]);
@@ -263,7 +263,7 @@ test("cl_j16_long_poll_keeps_the_encoding_of_its_version", () => {
 
 test("cl_version_1_speaks_in_objects", () => {
   const socket = connected({ vsn: "1.0.0" });
-  assert.match(latest().url, /vsn=1\.0\.0$/);
+  assert.match(latest().url, /vsn=1\.0\.0&/);
   const channel = socket.channel("room:1");
   channel.join();
   const { ref, topic, event } = latest().sent[0];

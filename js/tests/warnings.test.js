@@ -45,9 +45,9 @@ test("a handled failure does not warn, even if it comes before join returns", as
   assert.deepEqual(await warnings(), []);
 });
 
-test("further channels of a topic warn once", async () => {
+test("further channels of a topic with other params warn once", async () => {
   const socket = connected();
-  for (let count = 0; count < 3; count++) joined(socket);
+  for (let count = 0; count < 3; count++) socket.channel("room:1", { count }).join();
   assert.equal((await warnings()).length, 1);
   assert.match(String(await warnings()), /second channel.*room:1/);
 });

@@ -1,10 +1,14 @@
-// A list of callbacks for events.
+// The application's callbacks, by event.
 
 /** @typedef {(...args: any[]) => void} Callback */
 
 export class Callbacks {
-  /** @type {{event: string, ref: number, callback: Callback}[]} @internal */
-  _entries = [];
+  /**
+   * @type {Map<string, {ref: number, callback: Callback}[]>} a change replaces the list, so it does not affect a
+   *   running `call`
+   * @internal
+   */
+  _byEvent = new Map();
   /** @internal */ _refs = 0;
 
   /**
@@ -14,18 +18,20 @@ export class Callbacks {
    */
   add(event, callback) {
     const ref = ++this._refs;
-    this._entries.push({ event, ref, callback });
+    this._byEvent.set(event, [...(this._byEvent.get(event) ?? []), { ref, callback }]);
     return ref;
   }
 
-  /** @param {(entry: {event: string, ref: number}) => boolean} test removes the entries for which this returns true */
-  remove(test) {
-    this._entries = this._entries.filter((entry) => !test(entry));
+  /** @param {string} event @param {number} [ref] without it, all callbacks of the event are removed */
+  remove(event, ref) {
+    const kept = this._byEvent.get(event)?.filter((entry) => ref !== undefined && entry.ref !== ref);
+    if (kept?.length) this._byEvent.set(event, kept);
+    else this._byEvent.delete(event);
   }
 
-  /** The entries of one event, in the order in which they were added. @param {string} event */
-  of(event) {
-    return this._entries.filter((entry) => entry.event === event);
+  /** @param {string} event */
+  has(event) {
+    return this._byEvent.has(event);
   }
 
   /**
@@ -35,7 +41,9 @@ export class Callbacks {
    * @param {...any} args
    */
   call(event, ...args) {
-    for (const { callback } of this.of(event)) callSafely(callback, ...args);
+    const entries = this._byEvent.get(event);
+    if (!entries) return;
+    for (const { callback } of entries) callSafely(callback, ...args);
   }
 }
 
@@ -48,8 +56,13 @@ export function callSafely(callback, ...args) {
   try {
     callback(...args);
   } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
+    throwLater(error);
   }
+}
+
+/** Turns an error of the application into an uncaught error. @param {unknown} error */
+export function throwLater(error) {
+  queueMicrotask(() => {
+    throw error;
+  });
 }

@@ -1,16 +1,12 @@
-// One joined topic of a socket: closed → joining → joined. After an error or a lost connection it is errored, and then
-// joins again by itself.
+// The application's handle for a topic. The channels of one topic share a join, which `join/join.js` keeps up.
 
 import { Callbacks, callSafely } from "./callbacks.js";
-import { sendable } from "./json.js";
-import { callable, whenGiven } from "./params.js";
+import { Member } from "./join/member.js";
+import { callable } from "./params.js";
 import { Push } from "./push.js";
-import { Rights } from "./token/join_token.js";
-import { Timer } from "./timer.js";
 
 /** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
-/** @typedef {import("./serializer.js").Message} Message */
 /** @typedef {import("./socket.js").Socket} Socket */
 
 /**
@@ -24,6 +20,7 @@ import { Timer } from "./timer.js";
  * @property {any} [ask] the payload and the answer of each question from the server:
  *   `{confirm: {payload: {text: string}, ok: boolean}}`
  * @property {any} [meta] the metas of the topic's presences
+ * @property {any} [state] the presence state that a client sets with `setPresence`
  */
 
 /** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
@@ -43,7 +40,11 @@ import { Timer } from "./timer.js";
  *   : never} Messages
  */
 
-/** @typedef {{history?: true | History}} ChannelOptions */
+/**
+ * @typedef {object} ChannelOptions
+ * @property {boolean | History} [history] by default, a channel gets the messages that it has missed if the topic has a
+ *   history; `false` opts out, and any other value is sent in the join's payload
+ */
 
 /**
  * The arguments of `socket.channel` after the topic. `params` is required if the join's payload `P` has required
@@ -64,9 +65,9 @@ import { Timer } from "./timer.js";
  */
 
 /**
- * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
+ * The event that a channel gets after each join of a topic with a history, before the messages that it has missed. `gap` means
  * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
- * topic has no history.
+ * channel has a `history` option and the topic has no history.
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 
@@ -81,10 +82,17 @@ import { Timer } from "./timer.js";
  */
 
 /**
+ * The `client` event, with which the standalone server relays the push of another client.
+ * @template P the pushes of the topic
+ * @typedef {unknown extends P ? any
+ *   : {[E in keyof P]: {from: string, event: E, payload: P[E] extends {payload?: infer V} ? V : never}}[keyof P]} ClientEvent
+ */
+
+/**
  * The payloads of all events of a topic. If the topic declares an event that the server itself sends, the topic's
  * declaration is used.
  * @template {Topic} T
- * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
+ * @typedef {T["on"] & Omit<OwnEvents & {client: ClientEvent<T["push"]>}, keyof T["on"]>} Events
  */
 
 /**
@@ -102,44 +110,13 @@ import { Timer } from "./timer.js";
 
 /** @template {Topic} [T=any] */
 export class Channel {
-  /** @type {State} */
-  state = "closed";
-  /**
-   * What the next join requests from the topic's history, if anything: `{last, at, self}`. `at` and `self` have the
-   * latest values from the server.
-   * @type {History | true | undefined}
-   */
-  history;
-  /** Identifies the channel. Comparing channels would fail if one is wrapped in a Proxy, as Vue does. @internal */
-  _id = Symbol();
+  /** Whether a join of the same topic with other params has closed this channel. */
+  wasReplaced = false;
+  /** @type {Member} the channel's part in the join of its topic @internal */
+  member;
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string, ((payload: any) => unknown) | undefined>} the handlers of questions, by event @internal */
   _answers = new Map();
-  /** @type {Set<number>} the ids of this join's questions whose handler is running @internal */
-  _questions = new Set();
-  /** Whether a leave or a disconnect waits in `awaitAnswers`. @internal */
-  _awaitsAnswers = false;
-  /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
-  _pending = new Map();
-  /** @type {Push[]} pushes that wait until the channel has joined, possibly followed by a leave @internal */
-  _buffer = [];
-  /**
-   * Whether a push was refused because the connection's buffer was full. Later pushes may depend on the refused one, so
-   * they are refused too, until the channel joins again.
-   * @internal
-   */
-  _isFull = false;
-  /** @internal */ _joinedOnce = false;
-  /** Counts the joins, so that asynchronous params that resolve late for an earlier join can be ignored. @internal */
-  _joins = 0;
-  /** Whether the console has got the warning for a failed join. @internal */
-  _hasWarned = false;
-  /** Whether this channel has made an older one of its topic leave. @internal */
-  _hasReplaced = false;
-  /** @internal */ _joinPush;
-  /** @internal */ _rejoinTimer;
-  /** @type {Rights} @internal */
-  _rights = new Rights(this);
 
   /**
    * Applications call `socket.channel(topic, params)` instead of this constructor.
@@ -154,61 +131,59 @@ export class Channel {
     this.socket = socket;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     this.timeout = socket.timeout;
-    const delayOf = (/** @type {number} */ tries) => {
-      const { token, isFetched } = this._rights;
-      // Add the token's pause only if the params come from a backend, which the pause protects.
-      const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
-      return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
-    };
-    this._rejoinTimer = new Timer(() => {
-      if (this.isJoined()) this._rights.renewAgain();
-      else if (socket.isConnected()) this._rejoin();
-    }, delayOf);
-    /** @type {Push<T["join"]>} */
-    this._joinPush = new Push(this, "phx_join", {}, this.timeout);
-    this._joinPush.cancel();
-    this._joinPush.whenAnswered(({ status, response }) => {
-      if (status === "ok") return this._handleJoined();
-      if (status === "error") this._retryLater(response?.retry_after_ms);
-      if (status === "timeout") this._handleJoinTimeout();
-      // A join can fail before `join` returns, and so before the application can add its callbacks.
-      Promise.resolve().then(() => this._warnOfFailure(status, response));
-    });
+    const join = socket.joins.create(topic);
+    this.member = new Member(this, join);
+    join.members.add(this.member, true);
+  }
+
+  /** @returns {State} */
+  get state() {
+    return this.member.state;
+  }
+
+  set state(state) {
+    this.member.join.state = state;
   }
 
   /**
-   * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a refusal,
+   * The `history` option, and once the server has sent them, the channel's latest `at` and `self`.
+   * @returns {History | boolean | undefined}
+   */
+  get history() {
+    return this.member.cursor.history;
+  }
+
+  set history(history) {
+    this.member.cursor.history = history;
+  }
+
+  /**
+   * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a rejection,
    * until `leave`. The callbacks of the returned push run for the reply to each join.
+   *
+   * Channels with the same topic and params, apart from `token`, share one join. With other params, this channel replaces
+   * the earlier ones.
    * @param {number} [timeout] milliseconds
+   * @returns {Push<T["join"]>}
    */
   join(timeout = this.timeout) {
-    if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
-    this._joinedOnce = true;
+    const { member } = this;
+    if (member.stage !== "unused") throw new Error("tried to join multiple times: a channel is joined once; make another");
     this.timeout = timeout;
-    this._rejoin();
-    return this._joinPush;
+    member.joinPush.timeout = timeout;
+    member.join.rejoin();
+    return member.joinPush;
   }
 
   /**
    * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-   * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
-   * Pushes that wait for a running join are sent first.
+   * confirmed the leave or the connection has ended, or at once if the server does not know the channel or other channels
+   * still share its join. Pushes that wait for a running join are sent first.
    * @param {number} [timeout] milliseconds
+   * @returns {Push}
    */
   leave(timeout = this.timeout) {
-    const isKnownToServer = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-    const hasWaitingPushes = !this.isErrored() && this._buffer.length;
-    this.awaitAnswers();
-    this._rejoinTimer.reset();
-    this._joinPush.cancel();
-    if (!this._hasEnded()) this.state = "leaving";
-    this._joinedOnce = true;
-    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-    if (isKnownToServer || hasWaitingPushes) this._buffer.push(leave);
-    else leave.settle("ok", {});
-    // A server handles the messages of a topic in order, so buffered pushes need not wait for the reply to the join.
-    if (isKnownToServer && !this._awaitsAnswers) this._flush();
-    return leave;
+    return this.member.join.leave(this.member, timeout);
   }
 
   /**
@@ -221,12 +196,24 @@ export class Channel {
    * @returns {Push<T["push"][E]>}
    */
   push(event, ...[payload = {}, timeout = this.timeout]) {
-    if (!this._joinedOnce) {
+    if (this.member.stage === "unused") {
       throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
     }
-    const push = new Push(this, event, payload, timeout);
-    this.sendOrBuffer(push);
+    const push = new Push(this, event, payload, timeout).start();
+    this.member.join.outbox.add(push);
     return push;
+  }
+
+  /**
+   * Sets this client's state in the topic's presence list, on the standalone server. Others see it as `phx_state` in the
+   * meta. The client sends it once joined and after each rejoin, and combines quick changes. If channels share a join,
+   * the state that was set last applies. Throws if the state is not JSON.
+   * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state, and
+   *   `undefined` withdraws that of this channel
+   */
+  setPresence(state) {
+    const { id, join, stage } = this.member;
+    if (stage !== "closed") join.presence.set(id, state);
   }
 
   /**
@@ -244,7 +231,7 @@ export class Channel {
    * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
    */
   off(event, ref) {
-    this._callbacks.remove((entry) => entry.event === event && (ref === undefined || entry.ref === ref));
+    this._callbacks.remove(event, ref);
   }
 
   /**
@@ -258,6 +245,16 @@ export class Channel {
    */
   answer(event, handler) {
     this._answers.set(event, handler);
+  }
+
+  /**
+   * Calls back whenever the page must load its data: after the first "join", after a "gap", and after a "rejoin" that
+   * cannot recover missed messages, as in a topic without a history.
+   * @param {(reason: "join" | "gap" | "rejoin") => void} callback
+   * @returns {number} the number with which `off("phx_load", ref)` removes this callback
+   */
+  onLoad(callback) {
+    return this._callbacks.add("phx_load", callback);
   }
 
   /**
@@ -311,28 +308,11 @@ export class Channel {
    * @returns {void}
    */
   trigger(event, payload, ref, joinRef) {
-    if (event === "phx_error" && this.isLeaving()) return this._finishLeave();
-    const transform = () => {
-      const changed = this.onMessage(event, payload, ref, joinRef);
-      if (payload && !changed) throw new Error("onMessage must return the payload");
-      payload = changed;
-    };
-    // For `phx_error` and `phx_close`, catch exceptions of the application's `onMessage`. Otherwise the state would not
-    // change below, and a channel that has ended would stay joined.
-    if (event === "phx_error" || event === "phx_close") callSafely(transform);
-    else transform();
-    const answered = event === "phx_reply" ? this._pending.get(ref) : undefined;
-    if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload ?? {});
-    else answered?.settle(payload?.status, payload?.response);
-    if (event === "phx_error") this._handleError();
-    if (event === "phx_close") this._close();
-    if (event === "phx_ask" && payload?.id && this.isJoined()) {
-      const hasHandler = this._takeQuestion(payload);
-      if (hasHandler) return;
-    }
-    this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
-    // Report a pending leave as successful: the channel has ended, and a closed channel gets no reply.
-    if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
+    if (event === "phx_error" || event === "phx_close") return this._handleEnd(event, payload, ref, joinRef);
+    const seen = this._intercept(event, payload, ref, joinRef);
+    if (event === "phx_reply") this.member.join.handleReply(ref, seen);
+    if (event === "phx_ask" && seen?.id && this.isJoined() && this._takeQuestion(seen)) return;
+    this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
   }
 
   isClosed() {
@@ -362,171 +342,58 @@ export class Channel {
 
   /** The ref of the latest join that was sent. Every message that this channel sends carries it as `join_ref`. */
   joinRef() {
-    return this._joinPush.ref;
+    return this.member.join.ref;
   }
 
-  // The methods below are called by the socket and by the pushes of this channel.
+  /** Whether the channel has a callback for this event. @param {string} event @internal */
+  listensTo(event) {
+    return this._callbacks.has(event);
+  }
 
-  /** @internal */
-  handleOpen() {
-    this._rejoinTimer.reset();
-    if (!this.isErrored()) {
-      this._sendJoin();
-    } else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) {
-      // The server has probably accepted this connection only to refuse it again, so fetch no params yet.
-      this._retryLater();
-    } else {
-      this._rejoin();
-    }
+  /** Whether the channel has a handler for this question. @param {string} event @internal */
+  answers(event) {
+    return Boolean(this._answers.get(event));
+  }
+
+  /** Calls the callbacks of `onLoad`. @param {"join" | "gap" | "rejoin"} reason @internal */
+  requestLoad(reason) {
+    this._callbacks.call("phx_load", reason);
+  }
+
+  /**
+   * Passes a message through `onMessage`.
+   * @internal
+   * @param {string} event
+   * @param {any} payload
+   * @param {any} ref
+   * @param {string | null | undefined} joinRef
+   */
+  _intercept(event, payload, ref, joinRef) {
+    const changed = this.onMessage(event, payload, ref, joinRef);
+    if (payload && !changed) throw new Error("onMessage must return the payload");
+    return changed;
   }
 
   /**
    * @internal
-   * @param {{source: string, reason: string}} reason why the connection was lost, or why a push was refused
+   * @param {"phx_error" | "phx_close"} event
+   * @param {any} payload
+   * @param {any} ref
+   * @param {string | null | undefined} joinRef
    */
-  handleDown(reason) {
-    if (!this.socket.isConnected()) {
-      this._rejoinTimer.cancel();
-      this._rights.token.handleInterruption();
-    }
-    if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
-  }
-
-  /**
-   * Called when a push has got its reply, failed or timed out. If a push was refused because the buffer was full, the
-   * channel joins again once all earlier pushes have ended.
-   * @internal
-   */
-  handleReply() {
-    if (this._isFull && this.canPush() && !this._pushes().length) {
-      this._cancelJoin();
-      this.handleDown({ source: "client", reason: "buffer_full" });
-      this.handleOpen();
-    }
-    this.socket._disconnect();
-  }
-
-  /**
-   * Whether pushes of the application may still wait for a running join. A disconnect would lose these pushes, because
-   * the server drops a running join when the connection ends.
-   * @internal
-   */
-  isWaiting() {
-    return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
-  }
-
-  /**
-   * Holds back a leave or a disconnect until the next task of the event loop, if the handler of a question is running.
-   * The application may just have resolved the handler's promise, and that answer must be sent first.
-   * @internal
-   */
-  awaitAnswers() {
-    if (!this._questions.size || !this.canPush() || this._awaitsAnswers) return;
-    this._awaitsAnswers = true;
-    setTimeout(() => {
-      this._awaitsAnswers = false;
-      if (this.isLeaving() && this.socket.isConnected()) this._flush();
-      // A newer channel of this topic has held back its join until now.
-      for (const next of this.socket.channels) {
-        if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
-      }
-      this.socket._disconnect();
-    }, 0);
-  }
-
-  /**
-   * @internal
-   * @param {Push<any>} push of the application; it fails if the user has changed, the channel has ended or its buffer is full
-   */
-  sendOrBuffer(push) {
-    if (push._user !== this.socket._renewal.user) push.fail("user_changed");
-    else if (this.canPush()) push.send();
-    else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-    else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
-    else push.fail("buffer_full");
-  }
-
-  /** The application's pushes that were sent and have no reply yet. @internal */
-  unanswered() {
-    return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
-  }
-
-  /**
-   * @internal
-   * @param {Message} message
-   */
-  handleMessage({ join_ref, ref, topic, event, payload }) {
-    if (!this.isMember(topic, event, payload, join_ref)) return;
-    const isControl = event.startsWith("phx_");
-    // A leaving channel still needs control messages, such as the reply to its leave.
-    const isUnwanted = isControl ? this.isClosed() : this.isLeaving() || this._hasEnded();
-    if (isUnwanted) return;
-
-    // The ref of a broadcast is its position in the history of the topic.
-    let place;
-    if (event === "phx_history") place = payload;
-    else if (!isControl && ref) place = { at: ref };
-    if (place && this.history) {
-      const isStored = this.follow(place);
-      if (!isStored) return;
-    }
-    this.trigger(event, payload, ref, join_ref);
-  }
-
-  /**
-   * Stores this client's position in the history, as the server has sent it. Ignores the position unless the channel is
-   * joined, because the server sends the messages that arrive before the reply to a join again after that reply.
-   * @internal
-   * @param {History} place
-   * @returns whether the position was stored
-   */
-  follow({ at, self = /** @type {History | undefined} */ (this.history)?.self }) {
-    const follows = at && this.history && this.isJoined();
-    if (follows) this.history = { .../** @type {History} */ (this.history), at, self };
-    return follows;
-  }
-
-  /**
-   * Stores the position from the reply to a heartbeat. That position applies only to topics with a history, so a
-   * channel whose topic has none (`at` is "none") ignores it.
-   * @internal
-   * @param {History} place
-   */
-  followHeartbeat(place) {
-    if (/** @type {History | undefined} */ (this.history)?.at !== "none") this.follow(place);
-  }
-
-  /**
-   * @internal
-   * @param {string} ref
-   * @param {Push<any>} push
-   */
-  expect(ref, push) {
-    this._pending.set(ref, push);
-  }
-
-  /**
-   * @internal
-   * @param {Push<any>} push a push that the channel stops tracking, because it has its reply or was cancelled
-   */
-  forget(push) {
-    this._pending.delete(push.ref);
-    this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
-  }
-
-  /** All pushes without a reply. @internal */
-  _pushes() {
-    return [...this._pending.values(), ...this._buffer];
-  }
-
-  /** Sends the buffered pushes. @internal */
-  _flush() {
-    // Skip pushes that are already sent or ended: the callback of a push that fails may send or end later pushes.
-    for (const push of this._buffer) {
-      if (push.ref || push.received) continue;
-      push.startTimeout(push.timeout);
-      push.send();
-    }
+  _handleEnd(event, payload, ref, joinRef) {
+    const { member } = this;
+    const { join } = member;
+    if (event === "phx_error" && this.isLeaving()) return join.finishLeave();
+    // The state must change even if the application's `onMessage` throws, or a channel that has ended would stay joined.
+    let seen = payload;
+    callSafely(() => {
+      seen = this._intercept(event, payload, ref, joinRef);
+    });
+    if (event === "phx_close") member.close();
+    else if (member.stage !== "closed") join.handleError();
+    this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
+    if (event === "phx_close") join.handleChannelClosed();
   }
 
   /**
@@ -535,158 +402,16 @@ export class Channel {
    * @returns whether the question has a handler; the listeners of `phx_ask` must not get it then, or they would answer too
    */
   _takeQuestion({ id, event, payload }) {
-    const { socket, topic } = this;
-    const join_ref = this.joinRef();
+    const { questions } = this.member.join;
     const handler = this._answers.get(event);
-    const send = (/** @type {string} */ status, /** @type {unknown} */ response) => {
-      // Drop the answer if the join to which the question belongs has ended.
-      const isJoined = this.isJoined() || (this.isLeaving() && this._awaitsAnswers);
-      if (!isJoined || !socket.isConnected() || join_ref !== this.joinRef()) return;
-      this._questions.delete(id);
-      socket.push({ join_ref, ref: socket.makeRef(), topic, event: "phx_answer", payload: { id, status, response } }, this);
-    };
-    const fail = (/** @type {any} */ error) => send("error", { reason: String(error?.message ?? error) });
     if (handler) {
-      this._questions.add(id);
-      whenGiven(() => handler(payload), (response) => send("ok", response), fail);
-    } else if (!this._callbacks.of("phx_ask").length) {
+      questions.answer(this, id, () => handler(payload));
+    } else if (!this.listensTo("phx_ask")) {
       // With a listener of `phx_ask`, this is no error: code that was written for npm `phoenix` pushes the answer itself.
-      fail("no handler");
+      questions.answer(this, id, () => {
+        throw new Error("no handler");
+      });
     }
-    return !!handler;
-  }
-
-  // The methods below join and rejoin the topic.
-
-  /** @internal */
-  _rejoin() {
-    if (this.isLeaving()) return;
-    this._rejoinTimer.cancel();
-    this.socket.leaveOpenTopic(this);
-    this.state = "joining";
-    this._isFull = false;
-    this._questions.clear();
-    // From now on, the channel drops the replies that belong to its earlier join.
-    const unanswered = this.unanswered();
-    this._joinPush.startTimeout(this.timeout);
-    this._sendJoin();
-    for (const push of unanswered) push.giveUp();
-  }
-
-  /**
-   * Sends the join if there is a connection; otherwise `handleOpen` sends it later. A join is never buffered, because
-   * its payload could be outdated when the connection opens.
-   * @internal
-   */
-  _sendJoin() {
-    const join = ++this._joins;
-    const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
-    // The join must not overtake the leave of the topic's previous channel. That channel calls this method again.
-    const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
-    if (!isCurrent() || isBehind) return;
-    this._rights.round ??= this.socket._token.round;
-    this._rights.isFetched = whenGiven(
-      this.params,
-      (payload) => {
-        if (!isCurrent()) return;
-        this._rights.token.handleFetched();
-        // If a newer channel has joined the topic while this leaving channel waited for its params, send no join.
-        // It would replace the join of the newer channel.
-        const isRival = (/** @type {Channel} */ other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
-        if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
-        this._joinPush.payload = this.history ? { ...sendable(payload), phx_history: { .../** @type {History} */ (this.history) } } : payload ?? {};
-        this._joinPush.send();
-        if (this.isLeaving()) {
-          this._joinPush.cancel();
-          this._flush();
-        }
-      },
-      (error) => {
-        if (!isCurrent()) return;
-        this._rights.token.handleFailure();
-        this._joinPush.fail("params_error", { error });
-      },
-      this._rights.token.takeSkipCache(),
-    );
-  }
-
-  /** @internal */
-  _handleJoined() {
-    this.state = "joined";
-    this._rejoinTimer.handleSuccess();
-    this._flush();
-  }
-
-  /** @internal */
-  _handleJoinTimeout() {
-    // Send a leave, because the server may still accept the join that has timed out.
-    this._cancelJoin();
-    this._retryLater();
-  }
-
-  /** @param {string} status @param {unknown} response @internal */
-  _warnOfFailure(status, response) {
-    const { socket, topic } = this;
-    // Without `connect()`, a join can only time out, so a callback for errors would never show that mistake.
-    const isHandled = this._joinPush._handlesTimeout || (this._joinPush._handlesError && socket._connector._wanted);
-    if (this._hasWarned || isHandled || !this.isErrored() || socket._connector.isStopped()) return;
-    this._hasWarned = true;
-    const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
-    console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);
-  }
-
-  /** Sends a leave for the join that was sent, and forgets its ref, so that its `phx_close` is ignored. @internal */
-  _cancelJoin() {
-    if (this.socket.isConnected() && this.joinRef() !== null) {
-      const leave = new Push(this, "phx_leave", {}, this.timeout);
-      leave.send();
-      leave.cancel();
-    }
-    this._joinPush.ref = null;
-  }
-
-  /**
-   * Joins again after a delay. Without a connection, joins as soon as there is one.
-   * @internal
-   * @param {unknown} [retryAfterMs] the delay that the server has asked for
-   * @returns {void}
-   */
-  _retryLater(retryAfterMs) {
-    if (this.isLeaving()) return this._finishLeave();
-    this.state = "errored";
-    if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
-  }
-
-  /** @internal */
-  _handleError() {
-    this._joinPush.cancel();
-    // Forget the ref of a join that has no reply yet, so that later messages for that join are ignored.
-    if (this.isJoining()) this._joinPush.ref = null;
-    this._retryLater();
-  }
-
-  // The methods below close the channel.
-
-  /** Whether the channel is closed for good. The state is also "closed" before the first join. @internal */
-  _hasEnded() {
-    return this._joinedOnce && this.isClosed();
-  }
-
-  /** @internal */
-  _finishLeave() {
-    if (!this.isClosed()) this.trigger("phx_close", "leave");
-  }
-
-  /** @internal */
-  _close() {
-    this.state = "closed";
-    this._rejoinTimer.reset();
-    this._joinPush.cancel();
-    this._joinPush.endPromises();
-    this.socket.remove(this);
-    for (const push of this.unanswered()) push.giveUp();
-    for (const push of this._pushes()) {
-      if (push.event !== "phx_leave") push.fail("channel_closed");
-    }
+    return Boolean(handler);
   }
 }

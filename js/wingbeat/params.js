@@ -1,6 +1,7 @@
 // The params of a connection or a join, and the URL of a connection.
 
 import { isThenable, sendable } from "./json.js";
+import { bytesOf } from "./serializer.js";
 
 /** @typedef {Record<string, any>} Params */
 
@@ -72,6 +73,26 @@ export function whenGiven(given, then, fail, skipCache) {
     fail(error);
     return false;
   }
+}
+
+/**
+ * A text that is equal for two payloads of a join if they have the same values, apart from their `token`.
+ * @param {any} payload
+ * @internal
+ */
+export function identityOf(payload) {
+  const bytes = bytesOf(payload);
+  if (bytes) return `bytes ${bytes}`;
+  const value = JSON.parse(JSON.stringify(payload ?? {}));
+  if (isRecord(value)) delete value.token;
+  const sortKeys = (/** @type {string} */ _, /** @type {any} */ part) =>
+    isRecord(part) ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1))) : part;
+  return JSON.stringify(value, sortKeys);
+}
+
+/** @param {unknown} value */
+function isRecord(value) {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /**

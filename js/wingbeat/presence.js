@@ -8,7 +8,8 @@ import { callSafely } from "./callbacks.js";
 /**
  * One presence of a key, such as a tab or device.
  * @template {Topic} [T=any]
- * @typedef {(unknown extends T["meta"] ? {[name: string]: any} : T["meta"]) & {phx_ref: string, phx_ref_prev?: string}} Meta
+ * @typedef {(unknown extends T["meta"] ? {[name: string]: any} : T["meta"])
+ *   & {phx_ref: string, phx_ref_prev?: string, phx_state?: unknown extends T["state"] ? any : T["state"]}} Meta
  */
 
 /**

@@ -19,7 +19,7 @@ import { Deadline } from "./deadline.js";
 const noReply = () => ({ source: "client", reason: "no_reply" });
 
 /**
- * Whether an event is sent even if the connection's buffer is full. If a join, a leave or a `reauth` were refused, client
+ * Whether an event is sent even if the connection's buffer is full. If a join, a leave or a `reauth` were rejected, client
  * and server would disagree about their state.
  * @internal
  * @param {string} event
@@ -35,20 +35,16 @@ export class Push {
   /** @type {Answer | null} the reply; null until it comes */
   received = null;
   /** Identifies the push. Comparing pushes would fail if one is wrapped in a Proxy, as Vue does. @internal */
-  _id = Symbol();
+  id = Symbol();
+  /** @type {number | undefined} for which of the socket's users the push was made @internal */
+  user;
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
   /** @type {Set<(answer: Answer) => void> | undefined} settle the pending promises of `answer` @internal */
   _promises;
-  /** Whether the application listens for an error. @internal */
-  _handlesError = false;
-  /** Whether the application listens for a timeout. @internal */
-  _handlesTimeout = false;
+  /** @type {unknown[]} the statuses for which the application listens @internal */
+  _handled = [];
   /** @internal */ _deadline = new Deadline();
-  /** @type {ReturnType<typeof setTimeout> | undefined} ends after half of the timeout @internal */
-  _halfTime;
-  /** For which of the socket's users the push was made. @internal */
-  _user;
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead of this constructor.
@@ -59,12 +55,10 @@ export class Push {
    */
   constructor(channel, event, payload, timeout) {
     this.channel = channel;
-    this._user = channel.socket._renewal.user;
     this.event = event;
     this.payload = payload;
     /** How many milliseconds the push waits for its reply. */
     this.timeout = timeout;
-    this.startTimeout(timeout);
   }
 
   /**
@@ -76,8 +70,7 @@ export class Push {
    * @param {(response: S extends keyof E ? E[S] : any) => void} callback
    */
   receive(status, callback) {
-    this._handlesError ||= status === "error";
-    this._handlesTimeout ||= status === "timeout";
+    this._handled.push(status);
     return this.whenAnswered((answer) => {
       if (answer.status === status) callback(answer.response);
     });
@@ -90,8 +83,7 @@ export class Push {
    * @returns {Promise<"ok" extends keyof E ? E["ok"] : any>}
    */
   answer() {
-    this._handlesError = true;
-    this._handlesTimeout = true;
+    this._handled.push("error", "timeout");
     return new Promise((resolve, reject) => {
       const deadline = new Deadline();
       const end = (/** @type {Answer} */ answer) => {
@@ -105,7 +97,7 @@ export class Push {
       this._promises.add(end);
       if (this.event !== "phx_join") return;
       // The join's own timeout stops with each failed attempt to connect, as in phoenix.js.
-      if (this.channel._hasEnded()) this.endPromises();
+      if (this.channel.member.stage === "closed") this.endPromises();
       else deadline.start(this.timeout, () => end({ status: "timeout", response: {} }));
       // A socket that tries to connect keeps Node running by itself. After `disconnect`, nothing should.
       deadline.unref();
@@ -118,29 +110,14 @@ export class Push {
    * @param {number} timeout milliseconds
    */
   resend(timeout) {
-    this.startTimeout(timeout);
+    this.restart(timeout);
     if (this.event.startsWith("phx_")) this.send();
-    else this.channel.sendOrBuffer(this);
+    else this._outbox().add(this);
   }
 
   /** Sends the message through the socket with a new ref. */
   send() {
-    const { channel, event, payload } = this;
-    const { socket, topic } = channel;
-    const ref = (this.ref = socket.makeRef());
-    channel.expect(ref, this);
-    this._halfTime = setTimeout(() => socket._heartbeat.confirm(ref), this.timeout / 2);
-    try {
-      // For a join, `join_ref` equals `ref`.
-      const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
-      const isHeldBack = channel._isFull && !isControl(event);
-      // Only `false` means a full buffer: an application may wrap `socket.push` in a function that returns nothing.
-      if (!isHeldBack && socket.push(message, channel) !== false) return;
-      channel._isFull = true;
-      this.fail("buffer_full");
-    } catch (error) {
-      this.fail("cannot_encode", { error });
-    }
+    this._outbox().send(this);
   }
 
   /**
@@ -152,7 +129,29 @@ export class Push {
     this.settle(status, response);
   }
 
-  // The methods below are called by the channel.
+  // The methods below are called by the client itself.
+
+  /** Ties the push to the present user, and starts its timeout. @internal */
+  start() {
+    this.user = this._outbox().user;
+    this.restart(this.timeout);
+    return this;
+  }
+
+  /** Whether the application listens for this status. @param {string} status @internal */
+  handles(status) {
+    return this._handled.includes(status);
+  }
+
+  /** Whether the application or the client waits for the reply. @internal */
+  isAwaited() {
+    return this._hooks.length > 0 || this._handled.length > 0;
+  }
+
+  /** Forgets the reply, so that the push can get another one. @internal */
+  reset() {
+    this.received = null;
+  }
 
   /**
    * Calls back with every reply, whatever its status. If the reply is there already, calls back at once.
@@ -166,11 +165,11 @@ export class Push {
   }
 
   /**
-   * Resets the push and restarts its timeout, for example for a rejoin.
+   * Makes the push an unsent one, and restarts its timeout.
    * @internal
    * @param {number} timeout milliseconds, counted from now, not from when the message is sent
    */
-  startTimeout(timeout) {
+  restart(timeout) {
     this.cancel();
     this.timeout = timeout;
     this.received = null;
@@ -185,8 +184,7 @@ export class Push {
   /** Cancels the timeout, and stops waiting for the reply. A reply that still arrives is ignored. @internal */
   cancel() {
     this._deadline.cancel();
-    clearTimeout(this._halfTime);
-    this.channel.forget(this);
+    this._outbox().forget(this);
   }
 
   /** Ends a sent push whose reply can no longer come. It is no error, because the server may have handled it. @internal */
@@ -220,6 +218,11 @@ export class Push {
     const answer = (this.received = { status, response });
     this.endPromises(answer);
     for (const hook of this._hooks) callSafely(hook, answer);
-    this.channel.handleReply();
+    this._outbox().handleSettled();
+  }
+
+  /** @internal */
+  _outbox() {
+    return this.channel.member.join.outbox;
   }
 }

@@ -6,14 +6,14 @@ import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
 import { Connector } from "./connection/connector.js";
 import { Heartbeat } from "./connection/heartbeat.js";
+import { Joins } from "./join/joins.js";
 import { filtered, kindOf } from "./log.js";
 import { REFUSAL } from "./connection/login.js";
 import { LongPoll } from "./connection/longpoll.js";
-import { callable, endPointURL, isFunction } from "./params.js";
+import { callable, endPointURL } from "./params.js";
 import { isControl } from "./push.js";
-import { Renewal } from "./token/socket_token.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
-import { TokenState } from "./token/token_state.js";
+import { SocketToken } from "./token/socket_token.js";
 import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
 
 /** @import { ChannelArguments, Messages, Route, Topics } from "./channel.js" */
@@ -54,6 +54,8 @@ import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
  *   send; default true
  * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default false: it reconnects
  *   when the page is visible again
+ * @property {boolean} [history] whether channels get the messages that they have missed, without an option of their own;
+ *   default true
  * @property {(tries: number) => number} [rejoinAfterMs] the delay before a rejoin; `tries` starts again at 1 after a
  *   join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
  * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
@@ -84,13 +86,16 @@ export class Socket {
   _buffer = [];
   /** @internal */ _ref = 0;
   /** @internal */ _established = 0;
-  /** @internal */ _token = new TokenState();
-  /** @type {Renewal} @internal */
-  _renewal = new Renewal(this);
   /** @type {(() => void)[]} calls of `disconnect` that wait for earlier pushes @internal */
   _disconnects = [];
-  /** @internal */ _connector;
-  /** @internal */ _heartbeat;
+  /** @type {Joins} @internal */
+  joins;
+  /** @type {SocketToken} @internal */
+  _token;
+  /** @type {Connector} @internal */
+  _connector;
+  /** @type {Heartbeat} @internal */
+  _heartbeat;
 
   /**
    * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
@@ -115,6 +120,7 @@ export class Socket {
     this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
     this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
+    this.history = options.history ?? true;
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
     this.maxBufferedBytes = options.maxBufferedBytes ?? 16 * 1024 * 1024;
@@ -125,8 +131,26 @@ export class Socket {
     this.encode = encode ?? serializer.encode;
     this.decode = decode ?? serializer.decode;
     this.logger = options.logger ?? (options.debug ? console.debug : null);
-    this._connector = new Connector(this, options);
-    this._heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
+
+    const token = new SocketToken(this, this._tokenActions());
+    const heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
+    const report = (/** @type {string} */ reason, /** @type {unknown} */ cause) => this._report(reason, cause);
+    const handleProgress = () => this._disconnect();
+    const intent = () => this._connector.intent();
+    const joins = new Joins({ socket: this, token, heartbeat, intent, report, handleProgress });
+    this._token = token;
+    this._heartbeat = heartbeat;
+    this.joins = joins;
+    this._connector = new Connector(this, options, {
+      token,
+      heartbeat,
+      joins,
+      report,
+      handleOpen: () => this._handleOpen(),
+      handleFrame: (frame) => this._handleFrame(frame),
+      handleDown: handleProgress,
+      handleClose: (closed) => this._callbacks.call("close", closed),
+    });
   }
 
   /**
@@ -136,7 +160,7 @@ export class Socket {
    */
   connect(params) {
     this._disconnect(true);
-    if (this._connector.isStopped()) this._finishLeaves();
+    if (this._connector.intent() === "stopped") this.joins.finishLeaves();
     if (params) this.params = callable(params);
     this._connector.start();
   }
@@ -160,8 +184,8 @@ export class Socket {
       this._connector.stop(code, reason);
       if (!conn) callSafely(done);
     });
-    this._renewal.demands.handleDisconnect();
-    for (const channel of this.channels) channel.awaitAnswers();
+    this._token.handleDisconnect();
+    for (const join of this.joins.all()) join.finishAnswers();
     this._disconnect();
   }
 
@@ -175,13 +199,13 @@ export class Socket {
   reauth() {
     // A disconnect before this call is a logout. Its connection may still be open or closing, and delivering messages.
     // Before the first `connect`, the application's cache may hold the token of an earlier socket's user.
-    const isLogin = this._disconnects.length > 0 || !this._connector._wanted;
-    this._renewal.demands.add(isLogin);
-    this._expireTokens();
-    if (isLogin || !this.isConnected()) this._finishLeaves();
+    const isLogin = this._disconnects.length > 0 || this._connector.intent() !== "started";
+    this._token.handleDemand(isLogin);
+    this.joins.handleDemand();
+    if (isLogin || !this.isConnected()) this.joins.finishLeaves();
     this._disconnect();
-    if (this._connector.isStopped()) this._connector.abandon();
-    return new Promise((resolve) => this._renewal.begin(resolve));
+    if (this._connector.intent() === "stopped") this._connector.abandon();
+    return new Promise((resolve) => this._token.renew(resolve));
   }
 
   /**
@@ -192,25 +216,7 @@ export class Socket {
    *   after a timeout
    */
   renewed(timeout = this.timeout) {
-    return this._renewal.demands.wait(timeout);
-  }
-
-  /** Fails the waiting pushes of channels that have left, because the next connection may be another user's. @internal */
-  _finishLeaves() {
-    for (const channel of this.channels) {
-      if (channel.isLeaving()) channel._finishLeave();
-    }
-  }
-
-  /** Demands fresh tokens for the socket and for all channels. @internal */
-  _expireTokens() {
-    this._token.expire();
-    for (const channel of this.channels) channel._rights.token.expire();
-  }
-
-  /** Whether a function provides the credentials, so that a renewal can bring new rights. @internal */
-  _canRenew() {
-    return isFunction(this.authToken) || isFunction(this.params);
+    return this._token.whenAccepted(timeout);
   }
 
   /**
@@ -218,13 +224,13 @@ export class Socket {
    * @template {Topics<R>} [N=Topics<R>]
    * @param {N} topic
    * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-   *   is called for each join, and before its token expires; and `{history}`, with which the channel gets missed
-   *   messages if the server keeps them
+   *   is called for each join, and before its token expires; and `{history}`, which says which earlier
+   *   messages the channel gets
    * @returns {Channel<Messages<R, N, T>>}
    */
   channel(topic, ...[params, options]) {
     const channel = new Channel(topic, params, this);
-    channel.history = options?.history;
+    channel.history = options?.history ?? (this.history ? undefined : false);
     this.channels.push(channel);
     return channel;
   }
@@ -284,7 +290,9 @@ export class Socket {
 
   /** @param {CallbackRef[]} refs of callbacks to remove */
   off(refs) {
-    this._callbacks.remove((entry) => refs.includes(entry.ref));
+    for (const event of ["open", "close", "error", "message"]) {
+      for (const ref of refs) this._callbacks.remove(event, ref ?? 0);
+    }
   }
 
   /**
@@ -347,24 +355,9 @@ export class Socket {
 
   /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
   remove(channel) {
-    this.channels = this.channels.filter((other) => other._id !== channel._id);
-  }
-
-  /**
-   * Each topic can be joined once per socket, so an older channel of the same topic leaves.
-   * @internal
-   * @param {Channel} channel about to join
-   */
-  leaveOpenTopic(channel) {
-    for (const other of this.channels) {
-      const isRival = other._id !== channel._id && other.topic === channel.topic;
-      if (!isRival || other.isClosed() || other.isLeaving()) continue;
-      if (!other._hasReplaced) {
-        console.warn(`wingbeat: a second channel for "${channel.topic}" closes the first: share it, or leave it first`);
-      }
-      channel._hasReplaced = true;
-      other.leave();
-    }
+    const { member } = channel;
+    this.channels = this.channels.filter((other) => other.member.id !== member.id);
+    member.join.remove(member);
   }
 
   /**
@@ -375,18 +368,35 @@ export class Socket {
    */
   _disconnect(now) {
     if (!this._disconnects.length) return;
-    const waits = this.channels.some((channel) => channel.isWaiting() || channel._awaitsAnswers);
-    if (!now && waits && this._connector.isLive()) return;
+    if (!now && this.joins.hasUnsent() && this._connector.isLive()) return;
     for (const disconnect of this._disconnects.splice(0)) disconnect();
   }
 
-  // The methods below are called by the `Connector`, which opens and closes the connections.
+  /** @returns {import("./token/socket_token.js").TokenActions} @internal */
+  _tokenActions() {
+    return {
+      watchConnection: () => this._connector.watchAttempt(),
+      makeRef: () => this.makeRef(),
+      sendReauth: (ref, payload) => this.push({ join_ref: null, ref, topic: "phoenix", event: "reauth", payload }),
+      ping: (callback) => this.ping(callback),
+      reconnect: () => this._connector.abandon(),
+      // The usual delays apply, in case the application keeps changing between users.
+      reconnectAsOtherUser: () => this.joins.handleUserChange(() => this._connector.abandon("user changed")),
+      reportFailure: (cause) => this._report("reauth_error", cause),
+      hasWaitingJoins: () => this.joins.all().some((join) => join.token.isWaiting()),
+      resumeJoins: (isRenewed, endsPauses) => {
+        for (const join of this.joins.all()) join.token.handleSocketRenewal(isRenewed, endsPauses);
+      },
+    };
+  }
 
-  /** @param {number} demand the number of the connection's token in `demands.js` @internal */
-  _handleOpen(demand) {
-    this._renewal.handleOpen(demand);
+  // The methods below handle the events of the connection.
+
+  /** @internal */
+  _handleOpen() {
+    this._established += 1;
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
-    for (const channel of [...this.channels]) channel.handleOpen();
+    for (const join of this.joins.all()) join.handleOpen();
     this._callbacks.call("open");
   }
 
@@ -414,19 +424,18 @@ export class Socket {
     }
   }
 
-  // The methods below handle received messages.
-
   /** @param {Message} message @internal */
   _handleMessage(message) {
     this._logMessage("receive", message);
     const finishPing = this._heartbeat.handleReply(message.ref);
-    for (const channel of this.channels) {
-      if (message.topic === "phoenix") channel.followHeartbeat(message.payload?.response ?? {});
-      callSafely(() => channel.handleMessage(message));
-    }
+    const isForSocket = message.topic === "phoenix";
+    if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
+    this.joins.handleMessage(message);
     this._callbacks.call("message", message);
     if (finishPing) callSafely(finishPing);
-    if (message.topic === "phoenix") this._renewal.handleMessage(message);
+    if (!isForSocket) return;
+    if (message.event === "phx_channel_expiring") this.joins.handleExpiring(message.payload);
+    else this._token.handleMessage(message);
   }
 
   /**

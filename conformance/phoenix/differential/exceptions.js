@@ -10,6 +10,8 @@ export const ROWS = {
   replaceTransport: "`replaceTransport()`",
   ownClose: "a connection that the client closes",
   socketError: "`socket.onError` receives",
+  handshake: "the query of the handshake",
+  sharedJoin: "a second channel with the same topic and params",
   offlineJoin: "a join without a connection",
   rival: "a join of a topic that another channel tries to rejoin",
   leave: "`leave()`",

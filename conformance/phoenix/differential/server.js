@@ -23,10 +23,11 @@ export class Connection {
 
   /**
    * @param {Run} run
-   * @param {string} url
+   * @param {string} address
    * @param {string[]} [offered]
    */
-  constructor(run, url, offered) {
+  constructor(run, address, offered) {
+    const url = run.excepts(ROWS.handshake) ? address.replace("&phx_history=1", "") : address;
     // Servers ignore a subprotocol that they do not know.
     const protocols = offered?.filter((protocol) => protocol !== "wingbeat.refusal");
     this.#run = run;

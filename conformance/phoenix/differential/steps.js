@@ -103,7 +103,8 @@ function disconnect(run) {
 function addRoom(run) {
   const topic = run.pick(TOPICS);
   const name = `${topic}${run.rooms.length}`;
-  const params = run.pick([{ name }, () => (run.excepts(ROWS.offlineJoin) ? { name } : { now: run.clock.now })]);
+  const values = run.excepts(ROWS.sharedJoin) ? { name, step: run.trace.length } : {};
+  const params = run.pick([values, () => (run.excepts(ROWS.offlineJoin) ? values : { now: run.clock.now })]);
   const channel = run.wrap(run.socket.channel(topic, params));
   const presence = run.wrap(new run.client.Presence(channel));
   run.rooms.push({ name, channel, presence, isUsed: false, pushes: new Set() });
@@ -121,7 +122,7 @@ function addRoom(run) {
     // npm phoenix delivers the current message to a channel that an earlier callback for it has left.
     channel.onClose(() => Object.assign(channel, { isMember: () => false }));
   }
-  if (!run.client.isReference && run.excepts(ROWS.lostReplies)) channel.unanswered = () => [];
+  if (!run.client.isReference && run.excepts(ROWS.lostReplies)) channel.member.join.outbox.unanswered = () => [];
   channel.onClose(listener("channelClose"));
   channel.onError((/** @type {unknown[]} */ ...items) => run.hear("channelError", name, items, run.socket.isConnected()));
   /** @type {(event: string | null, payload: unknown, ref: unknown, joinRef: unknown) => unknown} */

@@ -3,7 +3,6 @@
 
 import { Deadline } from "../deadline.js";
 import { Fallback } from "./fallback.js";
-import { sendable } from "../json.js";
 import { publicAddress } from "../log.js";
 import { Login, REFUSAL, TOLD } from "./login.js";
 import { LongPoll } from "./longpoll.js";
@@ -14,57 +13,69 @@ import { Stickiness } from "./stickiness.js";
 import { Timer } from "../timer.js";
 import { CONNECTING, OPEN } from "./transport.js";
 
+/** @import { Joins } from "../join/joins.js" */
 /** @import { Params } from "../params.js" */
 /** @import { Socket, SocketOptions } from "../socket.js" */
-/** @import { TokenCall } from "../token/token_state.js" */
+/** @import { Credentials, SocketToken } from "../token/socket_token.js" */
+/** @import { Heartbeat } from "./heartbeat.js" */
 /** @import { Closed, Transport } from "./transport.js" */
+
+/**
+ * The parts of the socket that its connector uses, and the events that it reports.
+ * @typedef {object} ConnectorContext
+ * @property {SocketToken} token
+ * @property {Heartbeat} heartbeat
+ * @property {Joins} joins
+ * @property {() => void} handleOpen
+ * @property {(frame: import("./transport.js").Frame) => void} handleFrame
+ * @property {(reason: string, cause: unknown) => void} report
+ * @property {() => void} handleDown called when the joins know that the connection is lost
+ * @property {(closed: Closed) => void} handleClose
+ * @internal
+ */
 
 /** During a closing handshake, the connection counts as closed if no data is sent for this long. */
 const CLOSE_TIMEOUT_MS = 2000;
 
 const ignore = () => {};
 
+/** @internal */
 export class Connector {
-  /** @internal */ _socket;
-  /** Whether the application wants the socket to be connected. @internal */
+  /** Whether the application wants the socket to be connected. */
   _wanted = false;
-  /** Changes with each attempt to connect and each disconnect, to detect results of an earlier attempt. @internal */
+  /** Changes with each attempt to connect and each disconnect, to detect results of an earlier attempt. */
   _attempt = 0;
   /** Whether the current attempt waits for its params. */
   needsParams = false;
-  /** Whether the channels have been notified that the current attempt or its connection has ended. @internal */
+  /** Whether the channels have been notified that the current attempt or its connection has ended. */
   _isDown = false;
   /** @type {Params | undefined} the params of the latest connection */
   params;
-  /** The timeout for the current wait: for the params, for the connection to open, or for it to close. @internal */
+  /** The timeout for the current wait: for the params, for the connection to open, or for it to close. */
   _deadline = new Deadline();
-  /** @type {(() => void) | undefined} @internal */
+  /** @type {(() => void) | undefined} */
   _unwatch;
-  /** @type {number | undefined} the close code after which the socket does not reconnect @internal */
-  _stopCode;
-  /** The transport that the application has chosen. The socket's `transport` is the current one. @internal */
-  _transport;
-  /** The number in `demands.js` of the latest connection's token. @internal */
-  _demand = 0;
-  /** Whether the current connection has opened. @internal */
+  /** Whether the current connection has opened. */
   _hasOpened = false;
-  /** @internal */ login = new Login();
-  /** @internal */ _fallback;
-  /** @internal */ _outage = new Outage();
-  /** @internal */ _stickiness = new Stickiness();
-  /** The timer for the next attempt to connect. @internal */
-  _timer;
+  _login = new Login();
+  _outage = new Outage();
+  _stickiness = new Stickiness();
 
   /**
    * @param {Socket} socket
    * @param {SocketOptions} options
+   * @param {ConnectorContext} context
    */
-  constructor(socket, options) {
+  constructor(socket, options, context) {
     this._socket = socket;
+    this._context = context;
+    /** The transport that the application has chosen. The socket's `transport` is the current one. */
     this._transport = socket.transport;
+    /** The close code after which the socket does not reconnect. */
     this._stopCode = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-    const delayOf = (/** @type {number} */ tries) => socket._token.limit(socket.reconnectAfterMs(tries));
+    const delayOf = (/** @type {number} */ tries) => context.token.limit(socket.reconnectAfterMs(tries));
+    /** The timer for the next attempt to connect. */
     this._timer = new Timer(() => {
       if (this._isVisible()) this._open();
     }, delayOf);
@@ -76,7 +87,7 @@ export class Connector {
     // In server-side rendering, the endpoint may be a path although there is no page to give it a host. Do not try to
     // connect: no attempt could succeed, and the timers for retries would keep the process running.
     if (endPoint.startsWith("/") && !globalThis.location) {
-      this._socket._report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
+      this._context.report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
       return;
     }
     this._wanted = true;
@@ -100,14 +111,15 @@ export class Connector {
    */
   stop(code, reason) {
     this._wanted = false;
-    this._endToken(!this._socket.isConnected());
+    this._context.token.handleEnd(!this._socket.isConnected());
     this._unwatch?.();
     this._hangUp(code, reason);
   }
 
   /** @param {Transport} transport */
   replaceTransport(transport) {
-    this._transport = this._socket.transport = transport;
+    this._transport = transport;
+    this._socket.transport = transport;
     this._fallback.reset();
     // Report no error to channels whose join has not been sent: they wait for the new connection.
     this._isDown = true;
@@ -115,9 +127,16 @@ export class Connector {
     this._connect();
   }
 
-  /** Whether the socket has disconnected and will not reconnect. @internal */
-  isStopped() {
-    return !this._wanted && this._attempt > 0;
+  /** Whether the socket has never connected, is to stay connected, or has disconnected and will not reconnect. */
+  intent() {
+    if (this._wanted) return "started";
+    return this._attempt > 0 ? "stopped" : "unused";
+  }
+
+  /** Returns a test of whether the present attempt or its connection is still the latest. */
+  watchAttempt() {
+    const attempt = this._attempt;
+    return () => attempt === this._attempt;
   }
 
   /** Whether a connection is open, or an attempt to connect is running. */
@@ -127,31 +146,31 @@ export class Connector {
 
   // The methods below open a connection, and handle its events.
 
-  /** Whether the socket may reconnect now: the page is visible, or `reconnectWhenHidden` is set. @internal */
+  /** Whether the socket may reconnect now: the page is visible, or `reconnectWhenHidden` is set. */
   _isVisible() {
     return this._socket.reconnectWhenHidden || !isHidden();
   }
 
-  /** Called when the network is back. A connection rarely survives a change of the network. @internal */
+  /** Called when the network is back. A connection rarely survives a change of the network. */
   _handleOnline() {
-    this._socket._heartbeat.probe();
+    this._context.heartbeat.probe();
     this._handleVisible();
   }
 
-  /** Called when the page is visible again. The connection may have died meanwhile. @internal */
+  /** Called when the page is visible again. The connection may have died meanwhile. */
   _handleVisible() {
-    this._socket._heartbeat.handleVisible();
+    this._context.heartbeat.handleVisible();
     if (this._isVisible() && !this._timer.isWaiting()) this._connect();
   }
 
-  /** Connects without waiting for the next attempt, if the application wants a connection and has none. @internal */
+  /** Connects without waiting for the next attempt, if the application wants a connection and has none. */
   _connect() {
     if (!this._wanted || this.isLive()) return;
     this._timer.reset();
     this._open();
   }
 
-  /** Starts an attempt to connect: ends the old connection, gets the credentials, and opens a new one. @internal */
+  /** Starts an attempt to connect: ends the old connection, gets the credentials, and opens a new one. */
   _open() {
     const attempt = ++this._attempt;
     this.needsParams = true;
@@ -163,61 +182,33 @@ export class Connector {
     this._timer.cancel();
     this._await("the params");
     const fail = (/** @type {unknown} */ cause) => this._fail(cause);
-    this.withCredentials((params, token, call) => {
-      this.params = params;
-      this._demand = call.demand;
+    this._context.token.fetch((credentials) => {
+      this.params = credentials.params;
       const url = this._socket.endPointURL();
       const proceed = (/** @type {boolean} */ isDown) => {
         if (attempt !== this._attempt) return;
         if (isDown) this._skipHandshake();
-        else this._dial(url, token);
+        else this._dial(url, credentials);
       };
       // In Firefox, first find out with a plain request whether the server is still down; see `outage.js`.
       whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
     }, fail);
   }
 
-  /** Reports an error and a close, as a failed handshake does. Applications count them to change servers. @internal */
+  /** Reports an error and a close, as a failed handshake does. Applications count them to change servers. */
   _skipHandshake() {
     this._fail(new Error("the server is still unavailable"));
-    this._socket._callbacks.call("close", { code: 1006, reason: "", wasClean: false });
+    this._context.handleClose({ code: 1006, reason: "", wasClean: false });
   }
 
-  /**
-   * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
-   * @param {(params: Params, token: string | undefined, call: TokenCall) => void} then
-   * @param {(cause: unknown, round: number) => void} handleFailure
-   */
-  withCredentials(then, handleFailure) {
-    const attempt = this._attempt;
-    const { demands } = this._socket._renewal;
-    if (demands.isCacheOutdated()) this._socket._token.outdate();
-    const skipCache = this._socket._token.takeSkipCache();
-    const { round } = this._socket._token;
-    const demand = skipCache ? demands.latest : demands.cached;
-    const fail = (/** @type {unknown} */ cause) => {
-      if (attempt === this._attempt) handleFailure(cause, round);
-    };
-    const withParams = (/** @type {Params} */ params) => {
-      const withToken = (/** @type {string | null | undefined} */ token) => {
-        demands.cached = demand;
-        if (attempt !== this._attempt) return;
-        if (round === this._socket._token.round) this._socket._token.handleFetched();
-        then(sendable(params), token ?? undefined, { round, skipCache, demand });
-      };
-      whenGiven(this._socket.authToken, withToken, fail, skipCache);
-    };
-    whenGiven(this._socket.params, withParams, fail, skipCache);
-  }
-
-  /**
-   * @internal
-   * @param {string} url
-   * @param {string | undefined} token
-   */
-  _dial(url, token) {
-    this._socket.transport = this._fallback.choose(this._transport);
-    const conn = this.login.dial(this._socket, url, token);
+  /** @param {string} url @param {Credentials} credentials */
+  _dial(url, credentials) {
+    const { token } = this._context;
+    const transport = this._fallback.choose(this._transport);
+    const source = { canRenew: token.canRenew(), hasAuthToken: Boolean(this._socket.authToken) };
+    this._socket.transport = transport;
+    token.handleDial(credentials);
+    const conn = this._login.dial(transport, this._socket.history ? `${url}&phx_history=1` : url, credentials, source);
     if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
     this._hasOpened = false;
     conn.binaryType = this._socket.binaryType;
@@ -235,13 +226,13 @@ export class Connector {
     };
     conn.onmessage = (event) => {
       this._fallback.handleFrame();
-      this._socket._handleFrame(event.data);
+      this._context.handleFrame(event.data);
     };
-    conn.onprogress = () => this._socket._heartbeat.handleFrame();
+    conn.onprogress = () => this._context.heartbeat.handleFrame();
     conn.onclose = (event) => this._handleClose(event);
     if (conn instanceof LongPoll) {
       conn.withCredentials = this._socket.withCredentials;
-      conn._onsession = (isFound) => this._stickiness.handleSession(isFound);
+      conn.onsession = (isFound) => this._stickiness.handleSession(isFound);
     }
     this._socket.conn = conn;
     this.needsParams = false;
@@ -250,7 +241,6 @@ export class Connector {
 
   /**
    * Fails the attempt to connect if it still waits after `connectTimeoutMs`.
-   * @internal
    * @param {string} awaited what the attempt waits for, for the error's message
    */
   _await(awaited) {
@@ -261,7 +251,7 @@ export class Connector {
     });
   }
 
-  /** Ends an attempt that has not opened, and starts the timer for the next. @param {unknown} cause @internal */
+  /** Ends an attempt that has not opened, and starts the timer for the next. @param {unknown} cause */
   _fail(cause) {
     const attempt = ++this._attempt;
     this.needsParams = false;
@@ -271,29 +261,27 @@ export class Connector {
     if (attempt === this._attempt) this.abandon();
   }
 
-  /** @internal */
   _handleOpen() {
     this._hasOpened = true;
     this._deadline.cancel();
     this._socket.log("transport", `connected to ${publicAddress(this._socket.endPoint)}`);
-    this._socket._established += 1;
     this._timer.handleSuccess();
-    if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
+    if (!this._socket.conn?.skipHeartbeat) this._context.heartbeat.start();
     this._outage.handleOpen();
     this._fallback.handleOpen();
-    this._socket._handleOpen(this._demand);
+    this._context.token.handleOpen(this._login.mayOpenToRefuse);
+    this._context.handleOpen();
   }
 
-  /** @param {unknown} cause @internal */
+  /** @param {unknown} cause */
   _handleError(cause) {
     const attempt = this._attempt;
-    this._socket._report("connection_error", cause);
+    this._context.report("connection_error", cause);
     // Notify the channels only if no `onError` callback of the application has replaced the connection.
     if (attempt === this._attempt) this._down("connection_error");
   }
 
   /**
-   * @internal
    * @param {Closed} closed the close event; some transports pass none
    * @param {string} [reason] the reason in the error that the channels get
    */
@@ -301,17 +289,16 @@ export class Connector {
     const attempt = this._attempt;
     this._socket.log("transport", "closed", { code: closed?.code, reason: closed?.reason, wasClean: closed?.wasClean });
     this._deadline.cancel();
-    this._socket._heartbeat.stop();
+    this._context.heartbeat.stop();
     this._detach();
     if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
 
     // Update the fallback and the reconnect timer before the application's callbacks run, because a callback may
     // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-    const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
-    const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
-    if (isFinal) this._socket._renewal.demands.handleRefusal(this._demand, closed.reason);
-    if (this._hasOpened && !isRefusal) this._endToken(false);
+    const isRefusal = this._login.handleClose(closed?.code, this._hasOpened);
+    const isFinal = isRefusal && this._context.token.handleRefusal(retryAfterMs ? "temporary" : "invalid", closed.reason);
+    if (this._hasOpened && !isRefusal) this._context.token.handleEnd(false);
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.
     const hasAnswered = retryAfterMs || (isRefusal && !this._fallback.isActive());
@@ -321,56 +308,53 @@ export class Connector {
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 
     // Notify the channels, and then the application.
-    const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
+    const unanswered = this._context.joins.unanswered();
     this._down(reason);
     for (const push of unanswered) push.giveUp();
-    this._socket._renewal.finish();
-    if (closed?.code === TOLD) {
-      // Applications show their login page when they see the code 4403. So only a final refusal gets that code, and any
-      // other is reported like a failed handshake.
-      if (isFinal) {
-        closed = { code: 4403, reason: closed.reason, wasClean: true };
-      } else {
-        this._socket._report("connection_error", new Error(closed.reason));
-        closed = { code: 1006, reason: "", wasClean: false };
-      }
-    }
-    if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
-    this._socket._callbacks.call("close", closed);
+    this._context.token.handleClosed();
+    this._reportClose(closed, isFinal);
     if (fallsBack && attempt === this._attempt) this._open();
   }
 
-  /** Tells the token that a connection or an attempt ends without a refusal. @param {boolean} isAttempt @internal */
-  _endToken(isAttempt) {
-    const { _renewal: renewal, _token: token } = this._socket;
-    if (isAttempt || renewal.waiters) token.handleInterruption();
-    token.handleEnd();
+  /**
+   * Applications show their login page when they see the code 4403. So only a final rejection gets that code, and any
+   * other is reported like a failed handshake.
+   * @param {Closed} closed
+   * @param {boolean} isFinal whether the server has rejected even a fresh token
+   */
+  _reportClose(closed, isFinal) {
+    const { report, handleClose } = this._context;
+    if (isFinal) report("token_refused", { reason: closed.reason });
+    if (closed?.code !== TOLD) {
+      handleClose(closed);
+    } else if (isFinal) {
+      handleClose({ code: 4403, reason: closed.reason, wasClean: true });
+    } else {
+      report("connection_error", new Error(closed.reason));
+      handleClose({ code: 1006, reason: "", wasClean: false });
+    }
   }
 
   /**
    * Notifies the channels that the connection is lost. Several events can report the same loss. A channel whose join
    * has not been sent is notified only at the first event, because callbacks may have joined new channels since then.
-   * @internal
    * @param {string} reason
    */
   _down(reason) {
     const attempt = this._attempt;
-    const affected = this._socket.channels.filter(
-      (channel) => channel.joinRef() || (!this._isDown && !channel.isClosed()),
-    );
+    const affected = this._context.joins.all().filter((join) => join.ref || (!this._isDown && join.state !== "closed"));
     this._isDown = !this._socket.isConnected();
-    for (const channel of affected) {
-      // A callback of an earlier channel may have started a new connection. Then skip the channels whose join has not
-      // been sent: they wait for the new connection.
-      if (channel.joinRef() || attempt === this._attempt) channel.handleDown({ source: "transport", reason });
+    for (const join of affected) {
+      // A callback of an earlier channel may have started a new connection. Then skip the joins that have not been
+      // sent: they wait for the new connection.
+      if (join.ref || attempt === this._attempt) join.handleDown({ source: "transport", reason });
     }
-    this._socket._disconnect();
+    this._context.handleDown();
   }
 
   // The methods below close the connection.
 
   /**
-   * @internal
    * @param {number} [code]
    * @param {string} [reason]
    */
@@ -380,7 +364,7 @@ export class Connector {
     this.needsParams = false;
     this._timer.reset();
     this._fallback.cancel();
-    this._socket._heartbeat.stop();
+    this._context.heartbeat.stop();
     this._deadline.cancel();
     if (!conn) return;
     const hasOpened = conn.readyState !== CONNECTING;
@@ -397,7 +381,6 @@ export class Connector {
   /**
    * Ends the connection if the server does not answer the Close.
    * @param {number} waiting bytes still to be sent
-   * @internal
    */
   _awaitClose(waiting) {
     this._deadline.start(CLOSE_TIMEOUT_MS, () => {
@@ -419,11 +402,11 @@ export class Connector {
     this._handleClose({ code: 1006, reason: closeReason, wasClean: false }, reason);
   }
 
-  /** Stops listening to the connection, and returns it. @internal */
+  /** Stops listening to the connection, and returns it. */
   _detach() {
     const { conn } = this._socket;
     // Do not set the handlers to null: outside of browsers, an error event without a handler is thrown.
-    if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
+    if (conn) Object.assign(conn, { onopen: ignore, onerror: ignore, onmessage: ignore, onclose: ignore });
     this._socket.conn = null;
     return conn;
   }

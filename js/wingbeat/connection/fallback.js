@@ -13,23 +13,20 @@ const KEY = "phx:fallback:LongPoll";
 
 /** @typedef {Pick<Storage, "getItem" | "setItem"> & Partial<Pick<Storage, "removeItem">>} Store */
 
+/** @internal */
 export class Fallback {
-  /** @internal */ _socket;
-  /** @internal */ _store;
-  /** @internal */ _handleOverdue;
-  /** @type {boolean | undefined} whether connections use long polling; undefined before the first one @internal */
+  /** @type {boolean | undefined} whether connections use long polling; undefined before the first one */
   _active;
-  /** Whether the current connection uses the application's chosen transport and has got no message yet. @internal */
+  /** Whether the current connection uses the application's chosen transport and has got no message yet. */
   _onTrial = false;
   /**
    * Whether the application's chosen transport has worked once. Then the network does not block that transport, even if
    * a later connection fails.
-   * @internal
    */
   _proven = false;
-  /** Whether long polling has worked. @internal */
+  /** Whether long polling has worked. */
   _opened = false;
-  /** @internal */ _deadline = new Deadline();
+  _deadline = new Deadline();
 
   /**
    * @param {Socket} socket its `longPollFallbackMs` is the time limit to open, and for the first message; without
@@ -110,7 +107,6 @@ export class Fallback {
   /**
    * Reads or changes the entry in the session storage that says that long polling is needed. Ignores errors, because
    * the storage may be full, or not available to this page.
-   * @internal
    * @param {"getItem" | "setItem" | "removeItem"} act
    * @param {...string} value
    */
@@ -120,7 +116,6 @@ export class Fallback {
     } catch {}
   }
 
-  /** @internal */
   _startDeadline() {
     this._deadline.start(Number(this._socket.longPollFallbackMs), this._handleOverdue);
   }

@@ -18,38 +18,36 @@ const MIN_PROBE_MS = 3000;
  */
 const BYTES_PER_MS = 2;
 
+/** @internal */
 export class Heartbeat {
-  /** @internal */ _socket;
-  /** @internal */ _handleTimeout;
-  /** The timer for the next heartbeat, or for the timeout of its reply. @internal */
+  /** The timer for the next heartbeat, or for the timeout of its reply. */
   _deadline = new Deadline();
-  /** @type {string | undefined} the ref of the heartbeat that waits for its reply @internal */
+  /** @type {string | undefined} the ref of the heartbeat that waits for its reply */
   _ref;
-  /** Whether any message has arrived since the latest heartbeat was sent. @internal */
+  /** Whether any message has arrived since the latest heartbeat was sent. */
   _hasHeard = false;
-  /** How many bytes were ever added to `bufferedAmount`, to compute how many of them have been sent. @internal */
+  /** How many bytes were ever added to `bufferedAmount`, to compute how many of them have been sent. */
   _queued = 0;
-  /** When the latest message came, by `Date.now`. @internal */
+  /** When the latest message came, by `Date.now`. */
   _heardAt = 0;
-  /** How many bytes or characters were ever sent. @internal */
+  /** How many bytes or characters were ever sent. */
   _output = 0;
-  /** @type {Map<string | null, number>} `_output` after each message that no reply has confirmed, by ref @internal */
+  /** @type {Map<string | null, number>} `_output` after each message that no reply has confirmed, by ref */
   _unconfirmed = new Map();
-  /** Until this time, a slow link may still carry unconfirmed output, so probes wait that much longer. @internal */
+  /** Until this time, a slow link may still carry unconfirmed output, so probes wait that much longer. */
   _busyAt = 0;
-  /** The timeout of the running probe. @internal */
+  /** The timeout of the running probe. */
   _probe = new Deadline();
-  /** When that timeout ends, by `Date.now`. @internal */
+  /** When that timeout ends, by `Date.now`. */
   _probeEndsAt = Infinity;
-  /** When the latest probe began, by `Date.now`. @internal */
+  /** When the latest probe began, by `Date.now`. */
   _probedAt = -Infinity;
   /**
    * Whether a probe has ended a WebSocket, and no regular heartbeat has had a reply since. There are no probes then: the
    * connection may only have been slow, and the next one may have to carry the same large message.
-   * @internal
    */
   _hasFailed = false;
-  /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
+  /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref */
   _pings = new Map();
 
   /**
@@ -170,7 +168,6 @@ export class Heartbeat {
    * Sends a heartbeat and starts its timeout. On a slow link, the heartbeat or its reply waits behind other messages.
    * If there was another sign of life by the timeout, the next heartbeat is sent without waiting for the reply, because
    * the server closes a connection on which it receives nothing.
-   * @internal
    */
   _beat() {
     this._hasHeard = false;
@@ -190,7 +187,6 @@ export class Heartbeat {
   /**
    * The base timeout of a probe, in milliseconds. It grows with `heartbeatTimeoutMs`, because an application that has
    * raised that option expects a slow network.
-   * @internal
    */
   _probeMs() {
     return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
@@ -198,7 +194,6 @@ export class Heartbeat {
 
   /**
    * Confirms a message that the server has answered, and all output before it.
-   * @internal
    * @param {string | null} ref
    */
   _handleArrival(ref) {
@@ -211,17 +206,17 @@ export class Heartbeat {
     }
   }
 
-  /** Whether the connection is a long poll, which shows each part of a message and has its own timeouts. @internal */
+  /** Whether the connection is a long poll, which shows each part of a message and has its own timeouts. */
   _polls() {
     return this._socket.conn?.skipHeartbeat;
   }
 
-  /** How many bytes the connection has buffered and not sent yet. @internal */
+  /** How many bytes the connection has buffered and not sent yet. */
   _waiting() {
     return this._socket.conn?.bufferedAmount ?? 0;
   }
 
-  /** @param {string} ref @internal */
+  /** @param {string} ref */
   _send(ref) {
     this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload: {} });
   }

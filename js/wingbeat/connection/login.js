@@ -17,8 +17,6 @@ export const TOLD = 3003;
 
 /** @internal */
 export class Login {
-  /** Whether the latest connection has a token. Without one, the user is a guest, whose connection cannot be renewed. */
-  hasToken = false;
   /** Whether the latest connection has asked in its URL. Then it opens even if the server refuses its token. */
   mayOpenToRefuse = false;
   /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
@@ -26,11 +24,17 @@ export class Login {
   /** The value of `_asksInUrl` at the latest handshake. Attempts with long polling may lie between two handshakes. */
   _hasAsked = false;
 
-  /** Opens a connection. @param {import("../socket.js").Socket} socket @param {string} url @param {string} [token] */
-  dial(socket, url, token) {
-    const { transport } = socket;
-    const params = Object(socket._connector.params);
-    this.hasToken = Boolean(token || params.token);
+  /**
+   * Opens a connection.
+   * @param {import("./transport.js").Transport} transport
+   * @param {string} url
+   * @param {import("../token/socket_token.js").Credentials} credentials
+   * @param {{canRenew: boolean, hasAuthToken: boolean}} source whether the credentials come from a function, and whether
+   *   the socket has the `authToken` option
+   */
+  dial(transport, url, credentials, { canRenew, hasAuthToken }) {
+    const token = credentials.authToken;
+    const params = Object(credentials.params);
     if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
     this.mayOpenToRefuse = false;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), REFUSAL]);
@@ -38,8 +42,8 @@ export class Login {
     // Without `authToken`, ask in the URL: the server may select no subprotocol, and a browser that has offered one then
     // fails. But leave the URL alone if it has params and none is `token`. Such params are not meant for the standalone
     // server, and may include a signature of the whole URL.
-    const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
-    const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
+    const mayGetToken = canRenew && (hasAuthToken || "token" in params || !Object.keys(params).length);
+    const asks = this._asksInUrl && transport !== LongPoll && (params.token || mayGetToken);
     this.mayOpenToRefuse = Boolean(asks);
     return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, undefined);
   }

@@ -87,7 +87,7 @@ export class LongPoll {
   /** @type {(() => void) | undefined} called when a part of the response to a poll arrives */
   onprogress;
   /** @type {((isFound: boolean) => void) | undefined} told whether a request has found its session @internal */
-  _onsession;
+  onsession;
 
   /** @internal */ _address;
   /** The `Retry-After` of the latest response, in milliseconds; 0 or NaN without one. @internal */
@@ -194,7 +194,7 @@ export class LongPoll {
     } else {
       this._cursor = cursor;
       this._repeats = cursor !== undefined;
-      this._onsession?.(true);
+      this.onsession?.(true);
     }
     // Deliver each message in a separate task of the event loop, as a WebSocket does.
     for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
@@ -336,7 +336,7 @@ export class LongPoll {
     // Drop the unsent messages, because the application is about to get an error for its connection.
     this._lines = [];
     this._posting?.abort();
-    if (status === 410) this._onsession?.(false);
+    if (status === 410) this.onsession?.(false);
     callSafely(() => this.onerror?.(status));
     // Put the retry time into the reason, in the same form as a server that refuses a WebSocket with a Close.
     this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);

@@ -8,15 +8,15 @@ const REQUEST_TIMEOUT_MS = 2000;
 /** A handshake is tried at least this often, in case only the requests fail. */
 const MAX_PAUSE_MS = 180_000;
 
+/** @internal */
 export class Outage {
-  /** @type {string | undefined} the URL for the requests; undefined in other browsers than Firefox @internal */
+  /** @type {string | undefined} the URL for the requests; undefined in other browsers than Firefox */
   _address;
   /**
    * Whether a request has worked. Until then, a failure may be due to CORS or to the page's security policy.
-   * @internal
    */
   _isReadable = false;
-  /** When the latest handshake began, by `Date.now`, unless it has succeeded. @internal */
+  /** When the latest handshake began, by `Date.now`, unless it has succeeded. */
   _triedAt = -Infinity;
 
   /** Called before each WebSocket handshake. @param {string} url of the WebSocket */
@@ -43,7 +43,7 @@ export class Outage {
     return isSameServer && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
   }
 
-  /** Sends one request, and returns whether it shows that the server is down. @internal */
+  /** Sends one request, and returns whether it shows that the server is down. */
   async _isDown() {
     try {
       const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);

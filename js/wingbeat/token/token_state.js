@@ -1,4 +1,4 @@
-// Decides when the application must provide a fresh token, and when a refusal is final. The socket, each channel and
+// Decides when the application must provide a fresh token, and when a refusal is final. The socket, each join and
 // `follow` have a `TokenState` of their own. The Rust client has the same rule in `session/token.rs`.
 //
 // The client gets tokens from a function of the application, which may keep them in a cache.
@@ -17,6 +17,8 @@
 const DOUBT_MS = 4000;
 /** How long a token counts as fresh. An older one may simply have expired during an outage, or while the device slept. */
 const FRESH_FOR_MS = 30_000;
+/** If a token expires within this time, the application must skip its cache, which might return the same token. */
+export const URGENT_MS = 20_000;
 const BASE_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
 /** The longest pause after an invalid token. It is short, because such a token may merely mean that the backend is down. */

@@ -1,0 +1,240 @@
+// One channel's position in the history of its topic. This file does no IO.
+//
+// A join carries one request to the history, but the channels that share it may need different messages. So the server
+// answers the most urgent request, and each cursor picks the messages of the replay that its channel lacks. A cursor
+// for which the replay starts too late is "behind", and the next join is for it.
+
+/** @import { History } from "../channel.js" */
+
+/**
+ * What an accepted join is to a channel.
+ * - `first`: its first one.
+ * - `rejoin`: one after an interruption.
+ * - `repeated`: one for another channel. Messages may have been lost between the two joins.
+ * - `handover`: the same, but the server has confirmed that none was lost.
+ * @typedef {"first" | "rejoin" | "repeated" | "handover"} JoinKind
+ */
+
+/** @typedef {{state?: string, missed?: number, at: string, self?: string, kept?: false}} HistoryEvent */
+
+/** The server's `at` for a topic without a history. */
+const NONE = "none";
+
+/** @internal */
+export class Cursor {
+  /** @type {History | boolean | undefined} the channel's `history` option */
+  _option;
+  /** @type {string | undefined} */
+  _at;
+  /** @type {string | undefined} */
+  _self;
+  /** @type {{isOwnPosition: boolean, isOwn: boolean, kind?: JoinKind} | undefined} the join whose answer is due */
+  _request;
+  /**
+   * @type {{left: number, keeps: number, after?: string | undefined} | undefined} the running replay. Of the `left`
+   *   messages, the channel gets the last `keeps`, and only those `after` this position.
+   */
+  _replay;
+  _isBehind = false;
+
+  /** The value of `channel.history`: the option, with the position once there is one. */
+  get history() {
+    if (this._option === false || !this._at) return this._option;
+    return this._ownRequest();
+  }
+
+  set history(option) {
+    this._option = option;
+    this._at = Object(option).at;
+    this._self = Object(option).self;
+  }
+
+  isOptedOut() {
+    return this._option === false;
+  }
+
+  /** The position in the history, if the topic has one. */
+  position() {
+    return this._at === NONE ? undefined : this._at;
+  }
+
+  isBehind() {
+    return this._isBehind;
+  }
+
+  /** Whether the channel wants earlier messages at its first join. */
+  wantsBacklog() {
+    return Boolean(this.position()) || this._last() > 0;
+  }
+
+  /** Whether the channel lacks only a part of the running replay. */
+  isFiltering() {
+    const replay = this._replay;
+    return this._isBehind || (replay !== undefined && (replay.keeps < replay.left || replay.after !== undefined));
+  }
+
+  /** The `phx_history` of a join for this channel alone. @returns {History | undefined} */
+  request() {
+    return this._option || this._at ? this._ownRequest() : undefined;
+  }
+
+  /** Whether a first join with this request brings all that the channel wants. @param {History | undefined} request */
+  isServedBy(request) {
+    if (this.position()) return request?.at === this._at;
+    if (this._last() > 0) return !isPosition(request?.at) && (request?.last ?? 0) >= this._last();
+    return !this._option || request !== undefined;
+  }
+
+  /** Called when a join is sent. @param {History | undefined} request its `phx_history` */
+  handleRequest(request) {
+    const isOwnPosition = request?.at === this._at;
+    this._request = { isOwnPosition, isOwn: isOwnPosition && (request?.last ?? 0) === this._last() };
+  }
+
+  /** Called when the server has accepted the join. @param {JoinKind} kind */
+  handleJoined(kind) {
+    if (this._request) this._request.kind = kind;
+  }
+
+  handleInterruption() {
+    this._replay = undefined;
+    this._isBehind = false;
+    if (this.isOptedOut()) this._at = undefined;
+  }
+
+  /**
+   * Called for a `phx_history` event with a `state`: the answer to the join's request, or a later gap.
+   * @param {HistoryEvent} answer
+   * @returns {HistoryEvent | undefined} the event that the channel would have got alone
+   */
+  handleState(answer) {
+    const request = this._request;
+    this._request = undefined;
+    if (!request) return this._startAt(answer, answer.state, Infinity);
+    if (request.kind === "repeated" || request.kind === "handover") {
+      return this._continue(answer, request.kind === "handover", request.isOwnPosition);
+    }
+    // The server calls a client without a position new, but after an interruption it may have missed messages.
+    const hasMissed = this._at !== undefined || (request.kind === "rejoin" && answer.kept !== false);
+    if (answer.state === "recovered" && request.isOwnPosition) return this._startAt(answer, "recovered", Infinity);
+    if (answer.state === "recovered" && this.position()) {
+      this._resume(answer);
+      return answer;
+    }
+    return this._startAt(answer, hasMissed ? "gap" : "new", request.isOwn ? Infinity : this._last());
+  }
+
+  /**
+   * Called for each message with a position. Returns whether the channel gets the message.
+   * @param {string} position
+   * @param {boolean} isJoined
+   */
+  advance(position, isJoined) {
+    if (!this._at && !this._option) return true;
+    // The server sends a message that arrives before the reply to a join again after that reply.
+    if (!isJoined || this._isBehind) return false;
+    const replay = this._replay;
+    if (!replay) {
+      this._at = position;
+      return true;
+    }
+    replay.left -= 1;
+    if (replay.left === 0) this._replay = undefined;
+    if (replay.after && !isAfter(position, replay.after)) return false;
+    this._at = position;
+    return replay.left < replay.keeps;
+  }
+
+  /** Takes the position from the reply to a heartbeat, which applies to all topics with a history. @param {string} at */
+  handleHeartbeat(at) {
+    if (!this.position() || this._request || this._isBehind) return;
+    this._at = at;
+    this._replay = undefined;
+  }
+
+  /**
+   * Handles the answer to a join that was repeated for another channel.
+   * @param {HistoryEvent} answer
+   * @param {boolean} isHandover
+   * @param {boolean} isOwnPosition whether the request had this cursor's position
+   */
+  _continue(answer, isHandover, isOwnPosition) {
+    const position = this.position();
+    if (!position) {
+      this._startAt(answer, answer.state, 0);
+      return undefined;
+    }
+    const hasAll = isHandover && !this._isBehind && !this._replay;
+    if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
+    if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
+    else this._isBehind = true;
+    return undefined;
+  }
+
+  /** Keeps the position, and takes the replayed messages after it. @param {HistoryEvent} answer */
+  _resume({ self, missed = 0 }) {
+    this._self = self ?? this._self;
+    this._isBehind = false;
+    this._replay = missed > 0 ? { left: missed, keeps: missed, after: this._at } : undefined;
+  }
+
+  /**
+   * Moves to the start of the replay, and returns the event for the channel.
+   * @param {HistoryEvent} answer
+   * @param {string | undefined} state
+   * @param {number} keeps how many of the last replayed messages the channel gets
+   */
+  _startAt(answer, state, keeps) {
+    const { at, self, missed = 0 } = answer;
+    // Only a channel with an explicit option sends `none` back, and is then told of a gap at each rejoin.
+    this._at = at === NONE && !this._option ? undefined : at;
+    this._self = self ?? this._self;
+    this._isBehind = false;
+    this._replay = missed > 0 ? { left: missed, keeps } : undefined;
+    return missed > keeps ? { ...answer, state, missed: keeps } : { ...answer, state };
+  }
+
+  /** @returns {History} */
+  _ownRequest() {
+    const option = typeof this._option === "object" ? this._option : undefined;
+    return this._at ? { ...option, at: this._at, self: this._self } : { ...option };
+  }
+
+  /** @returns {number} */
+  _last() {
+    return Object(this._option).last ?? 0;
+  }
+}
+
+/**
+ * The request that covers the most of these cursors: the earliest position, and the most `last` messages.
+ * @param {Cursor[]} cursors
+ * @returns {History | undefined}
+ * @internal
+ */
+export function widestRequest(cursors) {
+  /** @type {History | undefined} */
+  let widest;
+  let last = 0;
+  for (const cursor of cursors) {
+    const request = cursor.request();
+    if (!request) continue;
+    last = Math.max(last, request.last ?? 0);
+    const isEarlier = isPosition(request.at) && (!isPosition(widest?.at) || isAfter(widest.at, request.at));
+    if (!widest || isEarlier) widest = request;
+  }
+  return last > 0 ? { ...widest, last } : widest;
+}
+
+/** @param {string | undefined} at @returns {at is string} */
+function isPosition(at) {
+  return at !== undefined && at !== NONE;
+}
+
+/** Compares two positions of one log, which have the form `@MARK.OFFSET.INDEX`. @param {string} a @param {string} b */
+function isAfter(a, b) {
+  const [, offsetOfA, indexOfA] = a.split(".");
+  const [, offsetOfB, indexOfB] = b.split(".");
+  if (offsetOfA === offsetOfB) return Number(indexOfA) > Number(indexOfB);
+  return Number(offsetOfA) > Number(offsetOfB);
+}

@@ -1,0 +1,417 @@
+// One join of a topic, as the server sees it: closed → joining → joined. After an error or a lost connection it is
+// errored, and then joins again by itself. It ends when its last channel leaves.
+
+import { sendable } from "../json.js";
+import { Push } from "../push.js";
+import { Timer } from "../timer.js";
+import { JoinToken } from "../token/join_token.js";
+import { Members } from "./members.js";
+import { Outbox } from "./outbox.js";
+import { OwnPresence } from "./own_presence.js";
+import { Questions } from "./questions.js";
+import { Repetition } from "./repetition.js";
+
+/** @import { History, State } from "../channel.js" */
+/** @import { Answer } from "../push.js" */
+/** @import { Message } from "../serializer.js" */
+/** @import { JoinContext, Joins } from "./joins.js" */
+/** @import { Member } from "./member.js" */
+
+/** @internal */
+export class Join {
+  /** Identifies the join. Comparing objects would fail if one is wrapped in a Proxy, as Vue does. */
+  id = Symbol();
+  /** @type {State} */
+  state = "closed";
+  /** Whether this is the socket's one join of the topic. Until then, it may still merge with another; see `joins.js`. */
+  hasTopic = false;
+  /** Counts the attempts to join, so that params that resolve late for an earlier one can be ignored. */
+  generation = 0;
+  /** @type {any} the latest result of the params */
+  payload;
+  members = new Members();
+  /** @type {Push | undefined} the latest `phx_join` */
+  _request;
+  /** @type {History | undefined} its `phx_history` */
+  _history;
+  /** @type {{ref: string | null, isHandedOver: boolean} | undefined} the join that goes on until a repeated one is answered */
+  _previous;
+
+  /** @param {string} topic @param {Joins} joins @param {JoinContext} context */
+  constructor(topic, joins, context) {
+    this.topic = topic;
+    this._joins = joins;
+    this._context = context;
+    /** @type {Outbox} */
+    this.outbox = new Outbox(this, context);
+    /** @type {Questions} */
+    this.questions = new Questions(this);
+    /** @type {OwnPresence} */
+    this.presence = new OwnPresence(this);
+    /** @type {JoinToken} */
+    this.token = new JoinToken(this, context);
+    /** @type {Repetition} */
+    this._repetition = new Repetition(this, this.outbox, this.questions, context.socket);
+    const retry = () => {
+      if (this._isConnected()) this.rejoin();
+    };
+    /** @type {Timer} */
+    this._rejoinTimer = new Timer(retry, (tries) => this.token.retryDelay(tries));
+  }
+
+  /** The `join_ref` of the messages that this join sends and accepts. */
+  get ref() {
+    return this._previous?.ref ?? this._request?.ref ?? null;
+  }
+
+  get params() {
+    return this.members.speaker.params;
+  }
+
+  canPush() {
+    return this.state === "joined" && this._isConnected();
+  }
+
+  holdsPushes() {
+    return this._repetition.holdsPushes();
+  }
+
+  hasLatecomers() {
+    return this.members.all.some((member) => member.needsJoin());
+  }
+
+  /**
+   * Whether pushes of the application may still wait for a running join. A disconnect would lose these pushes, because
+   * the server drops a running join when the connection ends.
+   */
+  isWaiting() {
+    const isRunning = this.state === "joining" || this.state === "leaving" || this.holdsPushes();
+    return isRunning && this.outbox.all().some((push) => !push.event.startsWith("phx_"));
+  }
+
+  // Joining.
+
+  /** Starts an attempt to join. */
+  rejoin() {
+    if (this.state === "leaving" || !this.members.all.length) return;
+    this._rejoinTimer.cancel();
+    this._interrupt("joining");
+    for (const member of this.members.all) member.joinPush.reset();
+    this.outbox.handleRejoin();
+    this.questions.clear();
+    // The replies that belong to the earlier join are dropped from here on.
+    const unanswered = this.outbox.unanswered();
+    this._startRequest();
+    if (this.hasTopic) this.send();
+    else this._joins.claimTopic(this);
+    for (const push of unanswered) push.giveUp();
+  }
+
+  /**
+   * Sends the join if there is a connection; otherwise `handleOpen` sends it later. A join is never buffered, because
+   * its payload could be outdated when the connection opens.
+   */
+  send() {
+    if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return;
+    const generation = ++this.generation;
+    const isCurrent = () => generation === this.generation && this._isDue();
+    const handlePayload = (/** @type {any} */ payload) => {
+      // A join that has left must not replace the join of a newer channel.
+      if (this.state === "leaving" && this._joins.hasSuccessor(this)) return this.finishLeave();
+      this.payload = payload;
+      this._sendRequest(false);
+      if (this.state !== "leaving") return;
+      this._request?.cancel();
+      this.outbox.flush();
+    };
+    this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+  }
+
+  /** Joins again for a latecomer, while the other channels stay joined. */
+  repeat() {
+    // The server drops the queued pushes of a channel that is replaced, but handles those before a leave.
+    if (this.outbox.unanswered().length) this._sendLeave();
+    this._previous = { ref: this.ref, isHandedOver: false };
+    this._startRequest();
+    this._sendRequest(true);
+  }
+
+  /** Takes over the channel of another join with the same params, which then ends. @param {Join} other */
+  adopt(other) {
+    const { token } = Object(other.payload);
+    if (token) this.payload = other.payload;
+    other.outbox.moveTo(this.outbox);
+    other.presence.moveTo(this.presence);
+    const members = other.members.all;
+    for (const member of members) other.remove(member);
+    for (const member of members) {
+      member.moveTo(this);
+      this.members.add(member, Boolean(token));
+      if (this.state === "joining" || this._repetition.isJoining()) member.handleRequest(this._history, this.canPush());
+    }
+    if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
+    this.handleProgress();
+    if (this.canPush() && !this.holdsPushes()) this.outbox.flush();
+  }
+
+  /** Ends the attempt to join with this result. @param {string} status @param {any} response */
+  settle(status, response) {
+    this._request?.settle(status, response);
+  }
+
+  /** @param {unknown} error thrown by the params */
+  failParams(error) {
+    this._request?.fail("params_error", { error });
+  }
+
+  // Pushes of the client itself.
+
+  /** @param {string} event @param {unknown} payload @param {(answer: Answer) => void} handleAnswer */
+  sendOwn(event, payload, handleAnswer) {
+    this._createPush(event, payload).whenAnswered(handleAnswer).send();
+  }
+
+  /** @param {unknown} payload fresh params @param {(answer: Answer) => void} handleAnswer */
+  sendReauth(payload, handleAnswer) {
+    const push = this._createPush("reauth", payload).whenAnswered((answer) => {
+      if (answer.status === "ok") this.payload = payload;
+      handleAnswer(answer);
+    });
+    // The server's channel that has asked for the token is about to end, and the next one may have the old token.
+    if (this._repetition.isJoining()) this.outbox.buffer(push);
+    else push.send();
+  }
+
+  // Leaving.
+
+  /** Takes a channel out. The join ends with its last one. @param {Member} member @param {number} timeout */
+  leave(member, timeout) {
+    const leave = new Push(member.channel, "phx_leave", {}, timeout).start();
+    if (member.stage === "closed" || this.members.all.length > 1) {
+      if (member.stage !== "closed") member.channel.trigger("phx_close", "leave");
+      leave.settle("ok", {});
+      return leave;
+    }
+    const isKnownToServer = this._isConnected() && this.ref !== null && (this.state === "joined" || this.state === "joining");
+    const hasWaitingPushes = this.state !== "errored" && this.outbox.buffered().length > 0;
+    this.finishAnswers();
+    this._rejoinTimer.reset();
+    this._request?.cancel();
+    this._interrupt("leaving");
+    leave.whenAnswered(() => this.finishLeave());
+    if (isKnownToServer || hasWaitingPushes) this.outbox.buffer(leave);
+    else leave.settle("ok", {});
+    // A server handles the messages of a topic in order, so buffered pushes need not wait for the reply to the join.
+    if (isKnownToServer && !this.questions.isFinishing()) this.outbox.flush();
+    return leave;
+  }
+
+  finishLeave() {
+    this.members.trigger("phx_close", "leave");
+  }
+
+  /** Lets the answers that are ready go out before a leave or a disconnect. */
+  finishAnswers() {
+    this.questions.finish(() => {
+      if (this.state === "leaving" && this._isConnected()) this.outbox.flush();
+      this._joins.resumeTopic(this.topic);
+      this._context.handleProgress();
+    });
+  }
+
+  /** Forgets a channel, and ends the join if that was the last one. @param {Member} member */
+  remove(member) {
+    this.members.remove(member);
+    this.presence.set(member.id, undefined);
+    if (this.members.all.length) return;
+    this.state = "closed";
+    this._repetition.reset();
+    this._rejoinTimer.reset();
+    this._request?.cancel();
+    this.token.handleEnd();
+    this.presence.clear();
+    this._joins.remove(this);
+  }
+
+  // Events.
+
+  handleOpen() {
+    this._rejoinTimer.reset();
+    if (this.state !== "errored") this.send();
+    // Fetch no params for a connection that is about to end.
+    else if (this._context.token.expectsRefusal()) this._retryLater();
+    else this.rejoin();
+  }
+
+  /** @param {{source: string, reason: string}} reason why the connection was lost, or why a push was rejected */
+  handleDown(reason) {
+    if (!this._isConnected()) {
+      this._rejoinTimer.cancel();
+      this.token.handleConnectionLoss();
+    }
+    if (this.state !== "closed" && this.state !== "errored") this.members.trigger("phx_error", reason);
+  }
+
+  /** Called when a channel gets `phx_error`. */
+  handleError() {
+    const request = this._request;
+    request?.cancel();
+    // Forget the ref of a join that has no reply yet, so that later messages for that join are ignored.
+    if (request && (this.state === "joining" || this._repetition.isJoining())) request.ref = null;
+    this._retryLater();
+  }
+
+  /** Called when the callbacks of a channel's `onClose` have run. */
+  handleChannelClosed() {
+    if (this.state !== "closed") return this.handleProgress();
+    // Report a pending leave as successful, because a closed channel gets no reply.
+    for (const leave of this.outbox.all()) leave.settle("ok", {});
+  }
+
+  /** Called when a push has ended, a question is answered, or a channel has come or gone. */
+  handleProgress() {
+    if (this.canPush() && this.outbox.isStuck()) {
+      this._cancelRequest();
+      this.handleDown({ source: "client", reason: "buffer_full" });
+      this.handleOpen();
+    }
+    if (this.canPush()) this._repetition.advance();
+    this.presence.sync();
+    this._context.handleProgress();
+  }
+
+  /** @param {Message} message of this topic */
+  handleMessage(message) {
+    const { join_ref, ref, event, payload } = message;
+    // The first message of a repeated join is its reply.
+    if (this._previous && join_ref && join_ref === this._request?.ref) this._previous.ref = join_ref;
+    switch (event) {
+      case "phx_handover":
+        if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
+        return;
+      case "phx_ask":
+        return this.members.deliverQuestion(message);
+      case "phx_error":
+        if (join_ref === this.ref) this.presence.handleCrash();
+        break;
+      case "phx_close":
+        // The server may confirm a leave before a repeated join. A kick has a reason, and ends the channels.
+        if (this._previous && join_ref !== this._request?.ref && !payload?.reason) return;
+        break;
+      case "phx_reply": {
+        const push = this.outbox.find(ref);
+        if (!push || push.event === "phx_join") break;
+        // A channel that has left a shared join still gets the replies to its pushes.
+        if (push.channel.isClosed()) return push.settle(payload?.status, payload?.response);
+        return this.members.deliver(message, [push.channel.member]);
+      }
+    }
+    this.members.deliver(message);
+  }
+
+  /** Called when a channel gets a reply. @param {string | null} ref @param {any} reply */
+  handleReply(ref, reply) {
+    const push = this.outbox.find(ref);
+    if (!push || push.id !== this._request?.id) return push?.settle(reply?.status, reply?.response);
+    // The server ends the previous join even if it rejects the repeated one.
+    if (this._previous && reply?.status !== "ok") this._interrupt("joining");
+    this.token.handleJoinReply(reply ?? {}, push.payload.token);
+  }
+
+  // The steps of an attempt to join.
+
+  _isDue() {
+    const isWanted = this.state === "joining" || (this.state === "leaving" && this.isWaiting());
+    return isWanted && this._isConnected();
+  }
+
+  /** Enters a state in which no channel is joined. @param {State} state */
+  _interrupt(state) {
+    this.state = state;
+    this._previous = undefined;
+    this._repetition.reset();
+    this.token.handleEnd();
+    for (const member of this.members.all) member.handleRestart();
+  }
+
+  /** Starts the timeout of a new `phx_join`. */
+  _startRequest() {
+    this._request?.cancel();
+    this._request = this._createPush("phx_join", {}).whenAnswered((answer) => {
+      if (answer.status === "ok") this._handleJoined(answer.response);
+      else this._handleFailure(answer);
+    });
+  }
+
+  /** @param {boolean} isRepeated */
+  _sendRequest(isRepeated) {
+    const request = /** @type {Push} */ (this._request);
+    this._history = this.members.takeRequest(isRepeated);
+    const fields = { ...(this._history && { phx_history: this._history }), ...this.presence.joinFields() };
+    request.payload = Object.keys(fields).length ? { ...sendable(this.payload), ...fields } : (this.payload ?? {});
+    request.send();
+    for (const { joinPush } of this.members.all) joinPush.ref = request.ref;
+  }
+
+  /** @param {any} response */
+  _handleJoined(response) {
+    const isHandover = this._previous?.isHandedOver ?? false;
+    const unanswered = this._previous ? this.outbox.unanswered() : [];
+    const members = this.members.all;
+    const kinds = members.map((member) => member.admit(isHandover));
+    this.state = "joined";
+    this._previous = undefined;
+    this._repetition.reset();
+    this._rejoinTimer.handleSuccess();
+    this.questions.clear();
+    this.outbox.flush();
+    this.presence.handleJoined();
+    for (const push of unanswered) push.giveUp();
+    for (const [index, member] of members.entries()) member.announce(kinds[index], response);
+  }
+
+  /** @param {Answer} answer */
+  _handleFailure(answer) {
+    const { status, response } = answer;
+    const members = this.members.all;
+    this._previous = undefined;
+    // Send a leave, because the server may still accept a join that has timed out.
+    if (status === "timeout") this._cancelRequest();
+    if (status === "error") this.members.changeSpeaker();
+    if (status === "timeout" || status === "error") this._retryLater(response?.retry_after_ms);
+    for (const member of members) member.handleFailure(answer, this._context);
+  }
+
+  /** Sends a leave for the join that was sent, and forgets its ref, so that its `phx_close` is ignored. */
+  _cancelRequest() {
+    if (this._isConnected() && this.ref !== null) this._sendLeave();
+    if (this._request) this._request.ref = null;
+  }
+
+  _sendLeave() {
+    const leave = this._createPush("phx_leave", {});
+    leave.send();
+    leave.cancel();
+  }
+
+  /**
+   * Joins again after a delay. Without a connection, joins as soon as there is one.
+   * @param {unknown} [retryAfterMs] the delay that the server has asked for
+   * @returns {void}
+   */
+  _retryLater(retryAfterMs) {
+    if (this.state === "leaving") return this.finishLeave();
+    this._interrupt("errored");
+    if (this._isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
+  }
+
+  /** @param {string} event @param {unknown} payload */
+  _createPush(event, payload) {
+    const { speaker } = this.members;
+    return new Push(speaker, event, payload, speaker.timeout).start();
+  }
+
+  _isConnected() {
+    return this._context.socket.isConnected();
+  }
+}

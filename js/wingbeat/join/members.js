@@ -1,0 +1,104 @@
+// The channels that share one join.
+
+import { throwLater } from "../callbacks.js";
+import { widestRequest } from "./cursor.js";
+
+/** @import { History } from "../channel.js" */
+/** @import { Message } from "../serializer.js" */
+/** @import { Member } from "./member.js" */
+
+/** @internal */
+export class Members {
+  /** @type {Member[]} a change replaces the list, so it does not affect a running loop */
+  _all = [];
+  /** @type {Member | undefined} */
+  _speaker;
+
+  get all() {
+    return this._all;
+  }
+
+  /** The channel whose params and timeout the join uses. Only their tokens differ between the channels. */
+  get speaker() {
+    return /** @type {Member} */ (this._speaker).channel;
+  }
+
+  /** @param {Member} member @param {boolean} speaks whether the join uses its params from now on */
+  add(member, speaks) {
+    this._all = [...this._all, member];
+    if (speaks) this._speaker = member;
+  }
+
+  /** @param {Member} member */
+  remove(member) {
+    this._all = this._all.filter(({ id }) => id !== member.id);
+    if (this._speaker?.id === member.id) this._speaker = this._all[0] ?? member;
+  }
+
+  /** Uses the params of the next channel, so that the invalid token of one does not lock the others out. */
+  changeSpeaker() {
+    const next = this._all.findIndex(({ id }) => id === this._speaker?.id) + 1;
+    this._speaker = this._all[next] ?? this._all[0] ?? this._speaker;
+  }
+
+  /**
+   * Chooses the `phx_history` of the next join, and tells each member of it.
+   * @param {boolean} isRepeated whether channels stay joined meanwhile
+   * @returns {History | undefined}
+   */
+  takeRequest(isRepeated) {
+    const request = widestRequest(this._mostUrgent(isRepeated).map(({ cursor }) => cursor));
+    for (const member of this._all) member.handleRequest(request, isRepeated);
+    return request;
+  }
+
+  /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */
+  deliver(message, recipients = this._all) {
+    for (const member of recipients) {
+      try {
+        member.handleMessage(message);
+      } catch (error) {
+        throwLater(error);
+      }
+    }
+  }
+
+  /** Passes a question to one channel, because the server takes one answer. @param {Message} message */
+  deliverQuestion(message) {
+    const joined = this._all.filter(({ state }) => state === "joined");
+    const recipient =
+      joined.find(({ channel }) => channel.answers(message.payload?.event)) ??
+      joined.find(({ channel }) => channel.listensTo("phx_ask")) ??
+      joined[0];
+    this.deliver(message, recipient ? [recipient] : this._all);
+  }
+
+  /** Acts as if the server had sent this event to each channel. @param {string} event @param {unknown} payload */
+  trigger(event, payload) {
+    for (const member of this._all) {
+      if (member.stage !== "closed") member.channel.trigger(event, payload);
+    }
+  }
+
+  /** Logs a gap that no channel handles, once for all of them. @param {Member} member has got the gap */
+  warnOfGap(member) {
+    const following = this._all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
+    if (following[0]?.id !== member.id) return;
+    if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
+    console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
+  }
+
+  /** The members whose request comes first. Those that it does not serve get a later join. @param {boolean} isRepeated */
+  _mostUrgent(isRepeated) {
+    const catchingUp = this._all.filter((member) => {
+      const { cursor } = member;
+      return isRepeated ? cursor.isBehind() : member.hasJoined() && cursor.position();
+    });
+    if (catchingUp.length) return catchingUp;
+    const backlogs = this._all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
+    // A position from the application may belong to another log, so it cannot be compared with others.
+    const resuming = backlogs.find(({ cursor }) => cursor.position());
+    if (resuming) return [resuming];
+    return backlogs.length ? backlogs : this._all;
+  }
+}
