@@ -31,7 +31,7 @@ const MAX_RETRY_MS = 3_600_000;
  */
 export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   const follower = new Follower(url, token, onEvent, onError);
-  const unwatch = watchPage(() => follower.suspend(), () => follower.resume(), () => {});
+  const unwatch = watchPage({ leave: () => follower.suspend(), see: () => follower.resume() });
   follower.open();
   return () => {
     unwatch?.();

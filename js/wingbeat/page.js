@@ -5,23 +5,41 @@
 export const isHidden = () => globalThis.document?.visibilityState === "hidden";
 
 /**
- * Calls back when the user leaves the page or sees it, until the returned function is called.
- * @param {() => void} leave called when the user leaves the page; the browser may keep it in memory for the back button
- * @param {() => void} see called when the page becomes visible, for the first time or again
- * @param {() => void} goOnline called when the network is back
+ * Calls back at the events of the page, until the returned function is called.
+ * @param {object} handlers
+ * @param {() => void} handlers.leave the user leaves the page; the browser may keep it in memory for the back button
+ * @param {() => void} handlers.see the page becomes visible, for the first time or again
+ * @param {() => void} [handlers.hide] the page becomes hidden
+ * @param {() => void} [handlers.goOnline] the network is back
  */
-export function watchPage(leave, see, goOnline) {
+export function watchPage({ leave, see, hide, goOnline }) {
   if (!globalThis.document) return;
   const watch = new AbortController();
   const options = { signal: watch.signal };
-  const look = () => {
-    if (!isHidden()) see();
-  };
+  const look = () => (isHidden() ? hide?.() : see());
   document.addEventListener("visibilitychange", look, options);
   // After a page was frozen, `resume` may be the only event: https://issues.chromium.org/issues/547062449
   document.addEventListener("resume", look, options);
   window.addEventListener("pagehide", leave, options);
   window.addEventListener("pageshow", see, options);
-  window.addEventListener("online", goOnline, options);
+  if (goOnline) window.addEventListener("online", goOnline, options);
   return () => watch.abort();
+}
+
+/**
+ * Calls back in a later task of the event loop. The timers of a hidden page may run only once a minute, but the browser
+ * does not delay its messages.
+ * @param {() => void} callback
+ */
+export function inNextTask(callback) {
+  if (!isHidden() || !globalThis.MessageChannel) {
+    setTimeout(callback, 0);
+    return;
+  }
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = () => {
+    port1.close();
+    callback();
+  };
+  port2.postMessage(null);
 }

@@ -52,8 +52,8 @@ import { CLOSED, CONNECTING, OPEN } from "./connection/transport.js";
  *   after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
  *   send; default true
- * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default false: it reconnects
- *   when the page is visible again
+ * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default true; with `false`, it
+ *   reconnects when the page is visible again
  * @property {boolean} [history] whether channels get the messages that they have missed, without an option of their own;
  *   default true
  * @property {(tries: number) => number} [rejoinAfterMs] the delay before a rejoin; `tries` starts again at 1 after a
@@ -119,7 +119,7 @@ export class Socket {
     /** @type {(tries: number) => number} */
     this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
-    this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
+    this.reconnectWhenHidden = options.reconnectWhenHidden ?? true;
     this.history = options.history ?? true;
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;

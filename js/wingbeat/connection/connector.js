@@ -94,13 +94,14 @@ export class Connector {
     // Disconnect when the user leaves the page, and reconnect when it is visible again. If the server has asked the
     // client to wait before it reconnects, neither event ends that wait.
     this._unwatch?.();
-    this._unwatch = watchPage(
-      () => {
+    this._unwatch = watchPage({
+      leave: () => {
         if (!this._timer.isWaiting()) this._hangUp();
       },
-      () => this._handleVisible(),
-      () => this._handleOnline(),
-    );
+      see: () => this._handleVisible(),
+      hide: () => this._context.heartbeat.reportHidden(),
+      goOnline: () => this._handleOnline(),
+    });
     this._connect();
   }
 
@@ -271,6 +272,7 @@ export class Connector {
     this._fallback.handleOpen();
     this._context.token.handleOpen(this._login.mayOpenToRefuse);
     this._context.handleOpen();
+    this._context.heartbeat.reportHidden();
   }
 
   /** @param {unknown} cause */

@@ -5,8 +5,13 @@
 // is complete, so a large message on a slow link looks like silence. A probe therefore has a short timeout only if there
 // is another reason to doubt the connection, such as a change of the network. Otherwise it waits as long as a regular
 // heartbeat.
+//
+// A browser may run the timers of a hidden page only once a minute, which is the idle timeout of most servers. Chromium
+// does that only to a timer that ends a chain of timers, so each interval starts at a message, the previous reply. A
+// heartbeat also says that the page is hidden. A Wingbeat server then sends Pings, which the browser itself answers.
 
 import { Deadline } from "../deadline.js";
+import { isHidden } from "../page.js";
 
 /** @typedef {import("../socket.js").Socket} Socket */
 
@@ -94,6 +99,11 @@ export class Heartbeat {
       this._handleTimeout();
     });
     this._send(this._socket.makeRef());
+  }
+
+  /** Tells the server if the page is hidden, while its timers still run on time. */
+  reportHidden() {
+    if (isHidden() && this._socket.isConnected() && !this._polls()) this._send(this._socket.makeRef());
   }
 
   /** Called when the page is visible again. */
@@ -218,6 +228,7 @@ export class Heartbeat {
 
   /** @param {string} ref */
   _send(ref) {
-    this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload: {} });
+    const payload = isHidden() ? { hidden: true } : {};
+    this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload });
   }
 }

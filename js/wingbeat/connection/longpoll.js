@@ -4,6 +4,7 @@
 import { decodeBase64, encodeBase64 } from "../base64.js";
 import { callSafely } from "../callbacks.js";
 import { Deadline } from "../deadline.js";
+import { inNextTask } from "../page.js";
 import { nonce, request } from "./request.js";
 import { bytesOf } from "../serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
@@ -51,6 +52,13 @@ const CREDENTIALS = "_wingbeat_credentials";
 /** @typedef {{text: string, alone: boolean}} Line one frame, and whether it needs a separate request */
 
 /** @typedef {string | {binary: string}} Polled one message; Phoenix marks binary ones since 1.8.17 */
+
+/**
+ * @typedef {object} Received
+ * @property {Polled} message
+ * @property {string | undefined} marksBytes if not set, a string that begins like JSON is text, and any other is a
+ *   binary frame in base64
+ */
 
 /**
  * @typedef {object} Answer the body of a response
@@ -107,6 +115,8 @@ export class LongPoll {
   _posts = 0;
   /** @type {Line[]} the frames that are not sent yet @internal */
   _lines = [];
+  /** @type {Received[]} the messages that are not delivered yet @internal */
+  _received = [];
   /** @type {Promise<void> | null} done when all lines are sent @internal */
   _flushing = null;
   /** @type {AbortController | undefined} aborts the current poll @internal */
@@ -126,7 +136,7 @@ export class LongPoll {
       this._headers["X-Phoenix-AuthToken"] = atob(token);
     }
     // Start later, because the caller has to set the event handlers first.
-    setTimeout(() => this._poll(), 0);
+    inNextTask(() => this._poll());
   }
 
   /**
@@ -143,7 +153,7 @@ export class LongPoll {
     const alone = !bytes && !text.startsWith("[");
     this.bufferedAmount += text.length;
     this._lines.push({ text, alone });
-    if (this._lines.length === 1) setTimeout(() => this._flush(), 0);
+    if (this._lines.length === 1) inNextTask(() => this._flush());
   }
 
   /**
@@ -197,16 +207,15 @@ export class LongPoll {
       this.onsession?.(true);
     }
     // Deliver each message in a separate task of the event loop, as a WebSocket does.
-    for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
+    for (const message of messages ?? []) {
+      this._received.push({ message, marksBytes: binary });
+      inNextTask(() => this._deliverNext());
+    }
   }
 
-  /**
-   * @internal
-   * @param {Polled} message
-   * @param {string} [marksBytes] if not set, a string that begins like JSON is text, and any other is a binary frame in
-   *   base64
-   */
-  _deliver(message, marksBytes) {
+  /** Takes the oldest message, because the tasks may run in another order if the page is hidden or shown. @internal */
+  _deliverNext() {
+    const { message, marksBytes } = /** @type {Received} */ (this._received.shift());
     const text = typeof message === "string" ? message : message.binary;
     const isText = text === message && (marksBytes || /^[[{]/.test(text));
     if (this.readyState === OPEN) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
