@@ -168,13 +168,13 @@ test("follow reuses the token after an outage, and fetches one after a refusal",
   const statuses = [502, 403, 502];
   /** @type {(string | null)[]} */
   const tokens = [];
-  t.mock.method(globalThis, "fetch", async (/** @type {string} */ url) => {
-    tokens.push(new URL(url).searchParams.get("token"));
+  t.mock.method(globalThis, "fetch", async (/** @type {string} */ _, /** @type {RequestInit} */ { headers }) => {
+    tokens.push(new Headers(headers).get("authorization"));
     return new Response("", { status: statuses.shift() });
   });
   t.after(follow("http://server/sse?topic=a", page.token, () => {}));
   await page.answer({ token: "a", id: 7 });
   for (const ms of [5000, 5000]) await pass(ms);
   await page.answer({ token: "b", id: 7 });
-  assert.deepEqual([tokens, page.requests.length], [["a", "a", "b"], 2]);
+  assert.deepEqual([tokens, page.requests.length], [["Bearer a", "Bearer a", "Bearer b"], 2]);
 });

@@ -91,11 +91,36 @@ test("cl_j18_a_transport_that_answers_is_kept_and_tried_first_ever_after", async
   latest().refuse();
   await settle();
   await server.poll.answer(opened);
+  assert.equal(FakeTransport.dialled.length, 3, "the server is up, so the transport gets one more try");
+  latest().refuse();
+  await settle();
+  await server.poll.answer(opened);
   assert.ok(socket.isConnected());
   assert.deepEqual([...store.kept], [], "it works here, so long poll is not remembered");
   await server.poll.answer({ status: 500 });
   mock.timers.tick(10_000);
-  assert.equal(FakeTransport.dialled.length, 3);
+  assert.equal(FakeTransport.dialled.length, 4);
+});
+
+test("a server that is back just in time for the poll gets a WebSocket, after each outage", async (t) => {
+  const { server, socket } = falling(t);
+  const onOpen = mock.fn();
+  socket.onOpen(onOpen);
+  latest().open();
+  latest().reply();
+  for (const failedPolls of [0, 2, 0]) {
+    latest().drop();
+    for (let left = failedPolls; left >= 0; left--) {
+      mock.timers.tick(900);
+      latest().refuse();
+      await settle();
+      await (left ? server.poll.lose() : server.poll.answer(opened));
+    }
+    latest().open();
+    latest().reply();
+    assert.deepEqual([socket.transport, socket.isConnected()], [FakeTransport, true]);
+  }
+  assert.equal(onOpen.mock.callCount(), 4);
 });
 
 for (const [how, remembered, forgets] of /** @type {[string, boolean, boolean][]} */ ([

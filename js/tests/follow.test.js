@@ -30,6 +30,7 @@ async function pass(ms) {
 class Run {
   /** @type {string[]} without their random part */ urls = [];
   /** @type {(string | undefined)[]} */ nonces = [];
+  /** @type {(string | undefined)[]} */ tokens = [];
   /** @type {string[]} */ accepts = [];
   /** @type {string[]} */ texts = [];
   /** @type {(string | number)[]} */ errors = [];
@@ -47,6 +48,7 @@ class Run {
     globalThis.fetch = async (url, { signal, headers } = {}) => {
       signal?.throwIfAborted();
       this.accepts.push(Object(headers).Accept);
+      this.tokens.push(Object(headers).Authorization?.replace(/^Bearer /, ""));
       this.signal = signal;
       const [address = "", nonce] = `${url}`.split(/&_wingbeat_nonce=/);
       this.urls.push(address);
@@ -90,7 +92,8 @@ test("after a cut at any byte, the next request has the id of the last whole eve
     await run.send(`${said("next")}id: 3\n\n`);
     const isWhole = length === bytes.length;
     assert.deepEqual(run.texts, isWhole ? ["é\u2028", "next"] : ["next"]);
-    assert.deepEqual(run.urls, ["/sse?topic=a&token=t0", `/sse?topic=a&last_event_id=${isWhole ? 2 : 1}&token=t1`]);
+    assert.deepEqual(run.urls, ["/sse?topic=a", `/sse?topic=a&last_event_id=${isWhole ? 2 : 1}`]);
+    assert.deepEqual(run.tokens, ["t0", "t1"]);
     run.stop();
   }
 });
@@ -133,7 +136,7 @@ test("a stream that goes on without a topic is followed by a fresh token if a pe
     await run.send(...joined("a", "new"), block("b", "phx_reply", { status: "error", response }));
     await run.end();
     await pass(5000);
-    assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", token]);
+    assert.deepEqual(run.tokens, ["cached", token]);
     run.stop();
   }
 });
@@ -145,7 +148,7 @@ test("a silent stream is replaced, and its late events are dropped", async () =>
   await run.send(`${said("late")}id: 1\n\n`);
   await pass(5000);
   assert.deepEqual(run.errors, ["expected input within 35000 ms, got none"]);
-  assert.deepEqual([run.texts, run.urls[1]], [[], "/sse?topic=a&token=t1"]);
+  assert.deepEqual([run.texts, run.tokens[1]], [[], "t1"]);
 });
 
 test("a slow event and the comments of an older server are no silence", async () => {
@@ -157,7 +160,7 @@ test("a slow event and the comments of an older server are no silence", async ()
   assert.deepEqual([run.texts, run.errors], [["slow"], []]);
   await run.end();
   await pass(5000);
-  assert.match(`${run.urls[1]}`, /last_event_id=1&/);
+  assert.match(`${run.urls[1]}`, /last_event_id=1$/);
 });
 
 test("it waits as long as the server asks, but at most an hour", async () => {
@@ -205,7 +208,7 @@ test("a refusal makes the function skip its cache, and one that asks for a later
   run.refusal = "{}";
   for (const ms of [5000, 30_000, 5000]) await pass(ms);
   assert.deepEqual(run.errors, [LATER, 403, 403, 403]);
-  assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", "fresh", "fresh", "cached"]);
+  assert.deepEqual(run.tokens, ["cached", "fresh", "fresh", "cached"]);
 });
 
 test("a function that fails with the argument is next called without it", async () => {
@@ -248,7 +251,7 @@ test("a page in the back/forward cache has no request, and resumes from its last
   page.comeBack();
   await settle();
   await run.send(`${said("two")}id: 2\n\n`);
-  assert.deepEqual(run.urls.slice(1), ["/sse?topic=a&last_event_id=1&token=t1"]);
+  assert.deepEqual(run.urls.slice(1), ["/sse?topic=a&last_event_id=1"]);
   assert.deepEqual([run.texts, run.errors], [["one", "two"], []]);
 });
 
@@ -284,7 +287,7 @@ test("a call that was to skip the cache is repeated if the user leaves the page 
   run.token = async (skipCache) => (skipCache ? "fresh" : "cached");
   page.comeBack();
   await settle();
-  assert.equal(run.urls[1], "/sse?topic=a&token=fresh");
+  assert.equal(run.tokens[1], "fresh");
 });
 
 test("a stopped stream does not return with its page", async (t) => {

@@ -454,7 +454,7 @@ test("cl_logger_is_told_of_everything_but_the_params", () => {
 test("cl_j17_a_hidden_page_waits_and_a_visible_one_reconnects_at_once", (t) => {
   const page = fakePage();
   t.after(page.remove);
-  const socket = connected();
+  const socket = connected({ reconnectWhenHidden: false });
   page.hide();
   latest().drop();
   mock.timers.tick(60_000);
@@ -474,7 +474,7 @@ test("cl_j17_a_hidden_page_waits_and_a_visible_one_reconnects_at_once", (t) => {
 test("cl_j17_hidden_while_waiting_to_reconnect", (t) => {
   const page = fakePage();
   t.after(page.remove);
-  connected();
+  connected({ reconnectWhenHidden: false });
   latest().drop();
   page.hide();
   mock.timers.tick(60_000);

@@ -148,8 +148,8 @@ class Run {
   }
 
   follow() {
-    globalThis.fetch = /** @type {any} */ (async (/** @type {string} */ url) => {
-      if (!this.logIn(tokenIn(url)) || this.refuseJoin("")) return { status: 403, json: async () => ({}) };
+    globalThis.fetch = /** @type {any} */ (async (/** @type {string} */ _, /** @type {any} */ { headers }) => {
+      if (!this.logIn(headers.Authorization?.replace("Bearer ", "") ?? "") || this.refuseJoin("")) return { status: 403, json: async () => ({}) };
       this.joined.add("team:0");
       const start = (/** @type {ReadableStreamDefaultController} */ stream) => {
         const timer = setInterval(() => stream.enqueue(Buffer.from(":\n\n")), 15_000);

@@ -22,8 +22,8 @@ const MAX_RETRY_MS = 3_600_000;
 /**
  * Calls `onEvent` for each event of the topics in `url`, until the returned function is called.
  * @param {string} url such as `/socket/sse?topic=orders:7`
- * @param {(() => Token) | ((skipCache?: boolean) => Token)} token called before each request, for its parameter `token`;
- *   it gets `true` if a cached token will not do
+ * @param {(() => Token) | ((skipCache?: boolean) => Token)} token called before each request, for its `Authorization`
+ *   header; it gets `true` if a cached token will not do
  * @param {(event: StreamEvent) => void} onEvent
  * @param {{ onError?: (error: Error & { status?: number }) => void }} [options] `onError` is called each time that a stream
  *   ends or does not open; `status` is the HTTP status, but 401 or 403 only if the refusal is final
@@ -81,11 +81,13 @@ class Follower {
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
     const fresh = await (state.takeSkipCache() ? token(true) : token());
     if (!signal.aborted) state.handleFetched();
-    if (fresh) query.set("token", fresh);
     // A service worker's cache ignores `no-store`, and cannot see a cookie. It could replay the former user's stream.
     query.set("_wingbeat_nonce", nonce());
     // A service worker may also ignore the query, but the response has `Vary: accept`.
+    /** @type {Record<string, string>} */
     const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
+    // Proxies write the URL to their access logs, so the token must not be in it.
+    if (fresh) headers.Authorization = `Bearer ${fresh}`;
     const response = await fetch(`${this.url}&${query}`, { headers, signal, cache: "no-store" });
     const { status, body } = response;
     if (status === 401 || status === 403) {

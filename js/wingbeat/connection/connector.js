@@ -196,6 +196,12 @@ export class Connector {
     }, fail);
   }
 
+  /** Replaces a connection that has just opened, without telling the application. */
+  _redial() {
+    this._detach()?.close();
+    this._open();
+  }
+
   /** Reports an error and a close, as a failed handshake does. Applications count them to change servers. */
   _skipHandshake() {
     this._fail(new Error("the server is still unavailable"));
@@ -216,7 +222,9 @@ export class Connector {
     conn.timeout = this._socket.longpollerTimeout;
     conn.onopen = () => {
       // With this subprotocol, the server has accepted the connection only to send its refusal; see `login.js`.
-      if (conn.protocol !== REFUSAL) this._handleOpen();
+      if (conn.protocol === REFUSAL) return;
+      if (this._fallback.takeRetry()) this._redial();
+      else this._handleOpen();
     };
     conn.onerror = (event) => {
       // An error before `open` ends the attempt. Most transports report a close next, which has more details, but the

@@ -1,6 +1,9 @@
 // Switches to long polling if WebSockets are blocked. The first transport, which the application has chosen, has a time
 // limit to open, and the same again for the first message from the server. The result is kept in the session storage
 // for the next page.
+//
+// A WebSocket also fails while the server is down, and the server may be back for the poll that follows. So if WebSockets
+// have worked before, a poll that opens only shows that the server is up, and they get one more try.
 
 import { Deadline } from "../deadline.js";
 import { LongPoll } from "./longpoll.js";
@@ -24,6 +27,8 @@ export class Fallback {
    * a later connection fails.
    */
   _proven = false;
+  /** Whether a poll has shown that the server is up, since the latest connection that has worked or failed. */
+  _isServerUp = false;
   /** Whether long polling has worked. */
   _opened = false;
   _deadline = new Deadline();
@@ -59,6 +64,14 @@ export class Fallback {
     return this._active;
   }
 
+  /** Called when a connection opens. Returns whether to drop it, and to try the chosen transport once more. */
+  takeRetry() {
+    if (!this._active || !this._proven || this._isServerUp) return false;
+    this._isServerUp = true;
+    this._active = false;
+    return true;
+  }
+
   /** Called when the connection opens. Tests a new WebSocket with a heartbeat, or records that long polling works. */
   handleOpen() {
     if (this._onTrial) {
@@ -74,6 +87,7 @@ export class Fallback {
   handleFrame() {
     if (!this._onTrial) return;
     this._proven = true;
+    this._isServerUp = false;
     this._memory("removeItem");
     this.cancel();
   }
@@ -90,6 +104,7 @@ export class Fallback {
     if (this._active && !this._opened) this._memory("removeItem");
     const keepsPolling = this._active && this._opened && !this._proven;
     this._active = hasFailedTrial || keepsPolling;
+    if (!hasFailedTrial) this._isServerUp = false;
     return hasFailedTrial;
   }
 
