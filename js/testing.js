@@ -5,6 +5,7 @@
 //   const socket = new Socket("ws://test/socket", server.socketOptions({ sub: "ann" }));
 //   server.broadcast("board:1", "moved", { ticket: 12 });
 
+import { History } from "./testing/history.js";
 import { Network } from "./testing/network.js";
 import { checkEvent, checkPatterns, matches } from "./testing/rules.js";
 import { Session } from "./testing/session.js";
@@ -22,12 +23,13 @@ export class FakeServer {
   #topics = new Map();
   /** @type {import("./testing/session.js").RecordedPush[]} */
   #pushes = [];
-  #history;
+  #counter = { latest: 0 };
+  #historyPatterns;
 
   /** @param {{history?: string[]}} [options] `history` has the patterns of the topics with history, as `--history` does */
   constructor({ history = [] } = {}) {
     checkPatterns(history);
-    this.#history = history;
+    this.#historyPatterns = history;
   }
 
   /**
@@ -144,8 +146,8 @@ export class FakeServer {
   /** @param {string} name */
   #topic(name) {
     if (typeof name !== "string") throw new TypeError(`expected a string as the topic, found ${typeof name}`);
-    const hasHistory = this.#history.some((pattern) => matches(pattern, name));
-    const topic = this.#topics.get(name) ?? new FakeTopic(name, hasHistory);
+    const hasHistory = this.#historyPatterns.some((pattern) => matches(pattern, name));
+    const topic = this.#topics.get(name) ?? new FakeTopic(name, hasHistory ? new History(this.#counter) : undefined);
     this.#topics.set(name, topic);
     return topic;
   }

@@ -51,7 +51,7 @@ export class Session {
     const message = decode(frame);
     const { joinRef, topic, event } = message;
     const member = this.#members.get(topic);
-    if (topic === "phoenix" && event !== "phx_join") return this.#reply(message);
+    if (topic === "phoenix" && event !== "phx_join") return this.#answerHeartbeat(message);
     if (event === "phx_join") return this.#join(message);
     if (member && joinRef !== null && joinRef !== member.joinRef) return;
     if (event === "phx_leave") {
@@ -69,6 +69,13 @@ export class Session {
   }
 
   /** @param {ClientMessage} message */
+  #answerHeartbeat({ ref }) {
+    const history = Array.from(this.#members.keys(), (topic) => this.#topicOf(topic).history).find(Boolean);
+    const payload = { response: { at: history?.latest() }, status: "ok" };
+    this.#link.deliver(JSON.stringify([null, ref, "phoenix", "phx_reply", payload]));
+  }
+
+  /** @param {ClientMessage} message */
   #join(message) {
     const { joinRef, topic: name, payload } = message;
     const permissions = permissionsIn(this.#user.topics, name);
@@ -83,7 +90,7 @@ export class Session {
     this.#reply(message);
 
     const member = { joinRef, permissions, deliver: (/** @type {string} */ frame) => this.#link.deliver(frame) };
-    const asksForHistory = topic.hasHistory && /[?&]phx_history=1(&|$)/.test(this.#link.url);
+    const asksForHistory = topic.history && /[?&]phx_history=1(&|$)/.test(this.#link.url);
     if (payload?.phx_history || asksForHistory) topic.catchUp(member, payload?.phx_history ?? {});
     this.#closeChannel(name);
     if (permissions.has("presence")) {

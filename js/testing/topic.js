@@ -1,10 +1,6 @@
 // One topic of the fake server: its members, its history and its presence list.
 
-/** The default of the real server. */
-const MAX_MESSAGES = 100;
-
-/** Clients compare positions, so these have the real server's form. @param {number} number */
-const positionOf = (number) => `@fa4e.${number}.0`;
+/** @import { History } from "./history.js" */
 
 /**
  * One join of a client.
@@ -22,17 +18,14 @@ export class FakeTopic {
   #members = new Set();
   /** @type {(() => void)[]} */
   #waiting = [];
-  /** @type {string[]} the frames of the messages up to `#position` */
-  #history = [];
-  #position = 0;
   /** @type {Map<unknown, {user: string, text: string, meta: Meta}>} by the connection or user that owns the meta */
   #metas = new Map();
   #metaRefs = 0;
 
-  /** @param {string} name @param {boolean} hasHistory */
-  constructor(name, hasHistory) {
+  /** @param {string} name @param {History | undefined} history */
+  constructor(name, history) {
     this.name = name;
-    this.hasHistory = hasHistory;
+    this.history = history;
   }
 
   hasMembers() {
@@ -62,12 +55,8 @@ export class FakeTopic {
 
   /** @param {string} event @param {object} payload */
   broadcast(event, payload) {
-    const position = this.hasHistory ? positionOf(this.#position + 1) : null;
-    const frame = JSON.stringify([null, position, this.name, event, payload]);
-    if (this.hasHistory) {
-      this.#position += 1;
-      this.#history = [...this.#history, frame].slice(-MAX_MESSAGES);
-    }
+    const frameAt = (/** @type {string | null} */ position) => JSON.stringify([null, position, this.name, event, payload]);
+    const frame = this.history?.append(frameAt) ?? frameAt(null);
     for (const member of this.#members) member.deliver(frame);
   }
 
@@ -78,26 +67,21 @@ export class FakeTopic {
 
   /** Sends `phx_history` and the messages that it announces. @param {Member} member @param {HistoryRequest} request */
   catchUp(member, { at, self = "self", last = 0 }) {
-    const stateWithoutRecovery = at === undefined ? "new" : "gap";
-    if (!this.hasHistory) {
-      this.push(member, "phx_history", { at: "none", kept: false, missed: 0, state: stateWithoutRecovery });
+    if (!this.history) {
+      this.push(member, "phx_history", { at: "none", kept: false, missed: 0, state: at === undefined ? "new" : "gap" });
       return;
     }
-    const behind = this.#position - Number(/^@fa4e\.(\d+)\.0$/.exec(at ?? "")?.[1]);
-    const canRecover = behind >= 0 && behind <= this.#history.length;
-    const missed = canRecover ? behind : Math.min(last, this.#history.length);
-    const state = canRecover ? "recovered" : stateWithoutRecovery;
-    this.push(member, "phx_history", { at: positionOf(this.#position - missed), missed, self, state });
-    for (const frame of this.#history.slice(this.#history.length - missed)) member.deliver(frame);
+    const { frames, ...start } = this.history.read(at, last);
+    this.push(member, "phx_history", { ...start, missed: frames.length, self });
+    for (const frame of frames) member.deliver(frame);
   }
 
   loseHistory() {
-    if (!this.hasHistory) {
+    if (!this.history) {
       throw new Error(`expected a topic with history, found "${this.name}": add it to the history option of FakeServer`);
     }
-    this.#history = [];
-    this.#position += 1;
-    for (const member of this.#members) this.push(member, "phx_history", { at: positionOf(this.#position), state: "gap" });
+    const at = this.history.lose();
+    for (const member of this.#members) this.push(member, "phx_history", { at, state: "gap" });
   }
 
   /** Sets or removes the meta of one owner. @param {unknown} owner @param {string} user @param {object | null} fields */
