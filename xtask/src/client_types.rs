@@ -43,27 +43,27 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn generate(workspace: &Workspace) -> Result<[(&'static str, Files); 2], Failure> {
-    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace, "wingbeat")?)]);
+    let served = Files::from([("wingbeat.js".to_owned(), client_bundle(workspace)?)]);
     Ok([(SERVED_FOLDER, served), (PACKAGE_FOLDER, package_files(workspace)?)])
 }
 
-/// Returns an entry as one ES module. `wingbeat client` derives the entry's CommonJS file from it.
-fn bundle(workspace: &Workspace, entry: &str) -> Result<String, Failure> {
+/// Returns the browser client as one ES module.
+fn client_bundle(workspace: &Workspace) -> Result<String, Failure> {
     // A bundle has no JSDoc.
-    let banner = format!("// @ts-nocheck: generated from {entry}.js; the types are in {entry}.d.ts");
+    let banner = "// @ts-nocheck: generated from wingbeat.js; the types are in wingbeat.d.ts";
     let file = workspace.target.join("npm/esm.js");
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.arg(format!("js/{entry}.js"));
+    rolldown.arg("js/wingbeat.js");
     rolldown.args(["--format", "esm", "--strict", "--no-comments", "--file"]);
-    workspace.run(rolldown.arg(&file).args(["--banner", &banner]))?;
+    workspace.run(rolldown.arg(&file).args(["--banner", banner]))?;
     Ok(fs::read_to_string(file)?)
 }
 
-/// Returns the entries for backends, and the modules that they share.
-fn backend_bundles(workspace: &Workspace) -> Result<Files, Failure> {
-    let output = empty_folder(workspace, "npm/backend")?;
+/// Returns the ES modules that a configuration of Rolldown describes. `wingbeat client` derives CommonJS from them.
+fn bundles(workspace: &Workspace, config: &str) -> Result<Files, Failure> {
+    let output = empty_folder(workspace, "npm/bundles")?;
     let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.args(["--config", "js/backend.rolldown.js"]);
+    rolldown.args(["--config", config]);
     workspace.run(rolldown.arg("--dir").arg(&output))?;
     Ok(read(&output)?)
 }
@@ -82,8 +82,8 @@ fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
     let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "js/tsconfig.package.json", "--outDir"]).arg(&output))?;
     let mut files = read(&output)?;
-    files.insert("stream.js".to_owned(), bundle(workspace, "stream")?);
-    files.extend(backend_bundles(workspace)?);
+    files.extend(bundles(workspace, "js/entries.rolldown.js")?);
+    files.extend(bundles(workspace, "js/backend.rolldown.js")?);
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
     }

@@ -1,11 +1,14 @@
 //! Converts the package's bundles and declarations from ES modules to CommonJS, which Jest and TypeScript need.
 //!
-//! A bundle's first line is a comment, its imports follow, and its last line lists all exports. So only its start and
-//! its end differ between the two formats.
+//! A bundle's first line is a comment, an optional directive and its imports follow, and its last line lists all exports.
+//! So only its start and its end differ between the two formats.
 
 use std::fmt::Write as _;
 
 const PROLOGUE: &str = "\"use strict\";\nObject.defineProperty(exports, Symbol.toStringTag, { value: \"Module\" });\n";
+
+/// React's directive, which counts only before all other statements.
+const USE_CLIENT: &str = "\"use client\";\n";
 
 /// Panics if `bundle` has another form. The bundles are compiled in, and a test converts them.
 pub(super) fn from_bundle(bundle: &str) -> String {
@@ -13,8 +16,9 @@ pub(super) fn from_bundle(bundle: &str) -> String {
     let (definitions, export_list) = code.rsplit_once("export { ").expect("the bundle ends with its exports");
     let names = export_list.trim_end().strip_suffix(" };").expect("nothing follows the exports");
 
-    let mut text = format!("{comment}\n{PROLOGUE}");
-    let mut definitions = definitions;
+    let directive = if definitions.starts_with(USE_CLIENT) { USE_CLIENT } else { "" };
+    let mut text = format!("{comment}\n{directive}{PROLOGUE}");
+    let mut definitions = &definitions[directive.len()..];
     while let Some(import) = definitions.strip_prefix("import ") {
         let (import, rest) = import.split_once(";\n").expect("an import takes one line");
         let (names, module) = import.split_once(" from ").expect("an import has names");
@@ -43,6 +47,14 @@ mod tests {
     fn only_the_start_and_the_exports_change() {
         let bundle = "// comment\nvar A = 1;\nvar b = 2;\nexport { A, b };\n";
         let expected = format!("// comment\n{PROLOGUE}var A = 1;\nvar b = 2;\nexports.A = A;\nexports.b = b;\n");
+        assert_eq!(from_bundle(bundle), expected);
+    }
+
+    #[test]
+    fn the_directive_of_react_stays_first() {
+        let bundle = "// comment\n\"use client\";\nimport { a } from \"react\";\nexport { a };\n";
+        let expected =
+            format!("// comment\n{USE_CLIENT}{PROLOGUE}const {{ a }} = require(\"react\");\nexports.a = a;\n");
         assert_eq!(from_bundle(bundle), expected);
     }
 

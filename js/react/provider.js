@@ -1,0 +1,68 @@
+// The component that owns the socket, and the hooks that read from it.
+
+import { createContext, createElement, useContext, useEffect, useState, useSyncExternalStore } from "react";
+
+import { Session } from "./session.js";
+
+/** @import { ReactElement, ReactNode } from "react" */
+/** @import { Socket } from "../wingbeat.js" */
+/** @import { ConnectionState } from "./session.js" */
+
+/**
+ * @typedef {object} SocketProviderProps
+ * @property {string | number | null | undefined} user the ID of the logged-in user; without one, nothing connects
+ * @property {() => Socket} createSocket called once for each login; it must not connect the socket
+ * @property {ReactNode} [children]
+ */
+
+/** The value is `null` without a user, and `undefined` outside a provider. */
+const SessionContext = /* @__PURE__ */ createContext(/** @type {Session | null | undefined} */ (undefined));
+
+/**
+ * Keeps a socket connected for the hooks in its children. When `user` changes, it replaces the socket and remounts the
+ * children, so that no state of one user remains for the next.
+ * @param {SocketProviderProps} props
+ * @returns {ReactElement}
+ */
+export function SocketProvider(props) {
+  const user = props.user ?? null;
+  // All objects would have the same key, so a change of the user would go unnoticed.
+  if (!("user" in props) || (user !== null && typeof user !== "string" && typeof user !== "number")) {
+    throw new TypeError(`expected an ID or null as the user of SocketProvider, found ${typeof props.user}`);
+  }
+  return createElement(Login, { ...props, user, key: user === null ? "nobody" : `user ${user}` });
+}
+
+/** @param {SocketProviderProps} props */
+function Login({ user, createSocket, children }) {
+  const [session] = useState(() => (user === null ? null : new Session(createSocket)));
+  useEffect(() => session?.connect(), [session]);
+  return createElement(SessionContext.Provider, { value: session }, children);
+}
+
+export function useSession() {
+  const session = useContext(SessionContext);
+  if (session === undefined) throw new Error("expected a SocketProvider above each component that uses a hook of wingbeat/react");
+  return session;
+}
+
+/**
+ * Returns the provider's socket, or `null` without a user.
+ * @returns {Socket | null}
+ */
+export function useSocket() {
+  return useSession()?.socket() ?? null;
+}
+
+const neverChanges = () => () => {};
+
+/**
+ * Returns the state of the connection, and renders the component when it changes.
+ * @returns {ConnectionState}
+ */
+export function useConnectionState() {
+  const session = useSession();
+  /** @returns {ConnectionState} */
+  const getFirstState = () => (session ? "connecting" : "offline");
+  return useSyncExternalStore(session?.subscribe ?? neverChanges, session?.getState ?? getFirstState, getFirstState);
+}

@@ -1,0 +1,58 @@
+// The socket of one logged-in user, and the state of its connection as a store for React.
+
+/** @import { Socket } from "../wingbeat.js" */
+
+/**
+ * `connecting` lasts until the first attempt ends. After a failed attempt or a lost connection, the state is `offline`
+ * until a connection opens. It is also `offline` without a user.
+ * @typedef {"connecting" | "open" | "offline"} ConnectionState
+ */
+
+export class Session {
+  /** @type {Socket | undefined} */
+  #socket;
+  /** @type {Set<() => void>} */
+  #listeners = new Set();
+  #createSocket;
+  /** @type {ConnectionState} */
+  #state = "connecting";
+
+  /** @param {() => Socket} createSocket */
+  constructor(createSocket) {
+    this.#createSocket = createSocket;
+  }
+
+  /** Creates the socket at the first call, because the application's function may not work while a server renders. */
+  socket() {
+    this.#socket ??= this.#createSocket();
+    if (typeof this.#socket?.channel !== "function") throw new TypeError("expected createSocket to return a Socket");
+    return this.#socket;
+  }
+
+  /** Returns a function that disconnects. */
+  connect() {
+    const socket = this.socket();
+    // `connect` reports the end of an earlier connection, such as that of StrictMode's first run. So listen afterward.
+    socket.connect();
+    const update = () => this.#setState(socket.isConnected() ? "open" : "offline");
+    const refs = [socket.onOpen(update), socket.onClose(update), socket.onError(update)];
+    this.#setState(socket.isConnected() ? "open" : "connecting");
+    return () => {
+      socket.off(refs);
+      socket.disconnect();
+    };
+  }
+
+  getState = () => this.#state;
+
+  subscribe = (/** @type {() => void} */ listener) => {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  };
+
+  /** @param {ConnectionState} state */
+  #setState(state) {
+    this.#state = state;
+    for (const listener of this.#listeners) listener();
+  }
+}

@@ -1,0 +1,85 @@
+// The hook for a topic's events and pushes.
+
+import { useCallback, useEffect } from "react";
+
+import { useChannel } from "./channel.js";
+
+/** @import { Events, History, Topic } from "../wingbeat/channel.js" */
+/** @import { Given } from "../wingbeat/params.js" */
+/** @import { Subscription, TopicError } from "./channel.js" */
+
+/**
+ * @template {Topic} T
+ * @typedef {object} TopicOptions
+ * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] the handlers, by event
+ * @property {() => void} [onLoad] called whenever the component must load its data: after the first join, after a gap,
+ *   and after a rejoin of a topic without history
+ * @property {Given<T["join"]["payload"]>} [params] the payload of the join; an object is compared by its values
+ * @property {boolean | History} [history] as for `socket.channel`
+ */
+
+/**
+ * Sends an event. Returns the `ok` response, or rejects with `{status, response}`. A rejection that the caller ignores
+ * is not reported as unhandled.
+ * @template {Topic} T
+ * @typedef {<E extends keyof T["push"] & string>(
+ *   event: E,
+ *   ...rest: undefined extends T["push"][E]["payload"] ? [payload?: T["push"][E]["payload"]] : [payload: T["push"][E]["payload"]]
+ * ) => Promise<T["push"][E]["ok"]>} PushFunction
+ */
+
+/**
+ * Joins a topic while the component is mounted. It calls the handlers of the latest render, and renders the component
+ * only when `error` changes.
+ * @template {Topic} [T=any]
+ * @param {string | null | undefined} topic without one, the hook joins nothing
+ * @param {TopicOptions<NoInfer<T>>} [options]
+ * @returns {{push: PushFunction<T>, error: TopicError | null}}
+ */
+export function useTopic(topic, options = {}) {
+  const { subscription, error } = useChannel(topic, /** @type {TopicOptions<any>} */ (options));
+
+  const eventsText = JSON.stringify(Object.keys(options.on ?? {}));
+  useEffect(() => {
+    const { channel } = subscription;
+    if (!channel) return undefined;
+    /** @type {string[]} */
+    const events = JSON.parse(eventsText);
+    const refs = events.map((event) => channel.on(event, (payload) => latest(subscription)?.on?.[event]?.(payload)));
+    return () => {
+      for (const [index, event] of events.entries()) channel.off(event, refs[index]);
+    };
+  }, [subscription, eventsText]);
+
+  // Add no callback unless the component has one, because the client logs a gap that no callback gets.
+  const loadsData = Boolean(options.onLoad);
+  useEffect(() => {
+    const { channel } = subscription;
+    if (!channel || !loadsData) return undefined;
+    const ref = channel.onLoad(() => latest(subscription)?.onLoad?.());
+    return () => channel.off("phx_load", ref);
+  }, [subscription, loadsData]);
+
+  const push = useCallback(
+    (/** @type {string} */ event, /** @type {unknown} */ payload) => {
+      const answer = send(subscription, event, payload);
+      answer.catch(() => {});
+      return answer;
+    },
+    [subscription],
+  );
+  return { push: /** @type {any} */ (push), error };
+}
+
+/** @param {Subscription<TopicOptions<any>>} subscription */
+function latest({ isCurrent, options }) {
+  return isCurrent ? options : undefined;
+}
+
+/** @param {Subscription<unknown>} subscription @param {string} event @param {unknown} payload */
+async function send(subscription, event, payload) {
+  // A child's effect runs before the effect that joins, but in the same task.
+  if (!subscription.channel) await undefined;
+  if (!subscription.channel) throw { status: "error", response: { source: "client", reason: "channel_closed" } };
+  return subscription.channel.push(event, payload).answer();
+}
