@@ -10,11 +10,11 @@ import { variable } from "../kit/program.js";
 
 const run = promisify(execFile);
 
-/** Installs the folder that `wingbeat client` writes, which is outside the application. Returns the application's folder. */
-export async function installFolder() {
+/** Installs the folder that `wingbeat client` writes. Returns the application's folder. */
+export async function installFolder(folder = "./vendor/wingbeat") {
   const home = await create();
-  await run(variable("WINGBEAT_BINARY"), ["client", "--out", "../client"], { cwd: home, env: {} });
-  return install(home, "../client");
+  await run(variable("WINGBEAT_BINARY"), ["client", "--out", folder], { cwd: home, env: {} });
+  return install(home, folder);
 }
 
 /** Installs the tarball of `cargo xtask pack`. Returns the application's folder. */

@@ -1,4 +1,4 @@
-// Runs the inbox of docs/guide/browser-client.md with React and Vue: in Chromium, served by Vite, with the installed
+// Runs the manual's inbox with React and Vue: in Chromium, served by Vite, with the installed
 // package and the standalone server. Also with their renderers for servers, which Next.js and Nuxt use.
 
 import assert from "node:assert/strict";
@@ -7,16 +7,16 @@ import { readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { createServer } from "vite";
 
 import { chromiumForFile } from "../kit/chromium.js";
-import { eventually } from "../kit/wait.js";
 import { api, now, serve, sign } from "../standalone/server.js";
 import { installFolder } from "./application.js";
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
+const reactGuide = await readFile(beside("../../docs/guide/react.md"), "utf8");
 
 /** The application around the guide's code. `show.React(user)` and `show.Vue(user)` render the page of a user, or of `null`. */
 const APP = `
@@ -24,15 +24,15 @@ import { createElement, StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { h, render } from "vue";
 import { Socket } from "wingbeat";
-import { Page } from "./Page.jsx";
-import * as react from "./react.js";
-import { useLatest } from "./topic.js";
+import { usePresence } from "wingbeat/react";
+import { Inbox } from "./Inbox.jsx";
+import { Live } from "./Live.jsx";
 import * as vue from "./vue.js";
 
 const sockets = [];
 const { connect } = Socket.prototype;
 Socket.prototype.connect = function () {
-  sockets.push(this);
+  if (!sockets.includes(this)) sockets.push(this);
   connect.call(this);
 };
 
@@ -43,27 +43,25 @@ const VueInbox = {
     return () => [h("p", "Online: " + online.value.join(", ")), h("ul", notes.value.map(({ text }) => h("li", text)))];
   },
 };
-function Price({ userId, topic }) {
-  const { socket } = react.useInbox(userId);
-  return createElement("p", null, topic + " " + useLatest(socket, topic, "price")?.euros);
-}
+const Online = () => createElement("p", null, "Online: " + usePresence("team:1").users.map(({ metas }) => metas[0].name).join(", "));
+const Page = ({ userId }) => createElement(Live, { userId }, createElement(Online), userId && createElement(Inbox, { userId }));
 const root = createRoot(document.querySelector("#react"));
 const renderStrictly = (component, props) => root.render(createElement(StrictMode, null, createElement(component, props)));
 const show = {
-  React: (user) => renderStrictly(Page, { user }),
+  React: (user) => renderStrictly(Page, { userId: user?.id }),
   Vue: (user) => render(user && h(VueInbox, { userId: user.id, key: user.id }), document.querySelector("#vue")),
-  price: (props) => renderStrictly(Price, props),
 };
 globalThis.app = { sockets, show };
 `;
 
-/** Renders the guide's `useInbox` as a server does. */
+/** Renders the guide's inboxes as a server does. */
 const RENDERER = `
 import { createElement } from "react";
 import * as reactServer from "react-dom/server";
 import { createSSRApp } from "vue";
 import * as vueServer from "vue/server-renderer";
-import * as react from "./react.js";
+import { Inbox } from "./Inbox.jsx";
+import { Live } from "./Live.jsx";
 import * as vue from "./vue.js";
 
 function setup() {
@@ -71,7 +69,7 @@ function setup() {
   return () => notes.value.length + " notes";
 }
 export const pages = [
-  reactServer.renderToString(createElement(() => react.useInbox("ann").notes.length + " notes")),
+  reactServer.renderToString(createElement(Live, { userId: "ann" }, createElement(Inbox, { userId: "ann" }))),
   await vueServer.renderToString(createSSRApp({ setup })),
 ];
 `;
@@ -96,10 +94,10 @@ let vite;
 
 before(async () => {
   const flags = /^wingbeat serve (.*)$/m.exec(guide)[1].replaceAll("'", "");
-  [home, server] = await Promise.all([installFolder(), serve(undefined, `${flags} --public prices:*`)]);
+  [home, server] = await Promise.all([installFolder(), serve(undefined, flags)]);
   await once(backend.listen(0, "127.0.0.1"), "listening");
   const addresses = { 4000: server.address, 8000: `127.0.0.1:${backend.address().port}` };
-  for (const [, name, code] of guide.matchAll(/^```jsx? (\S+)\n(.*?)^```/gms)) {
+  for (const [, name, code] of (guide + reactGuide).matchAll(/^```jsx? (\S+)\n(.*?)^```/gms)) {
     await writeFile(join(home, name), code.replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port) => addresses[port]));
   }
   await writeFile(join(home, "app.js"), APP);
@@ -157,7 +155,7 @@ for (const [framework, transport] of [["React", "WebSocket"], ["React", "LongPol
     await logIn(ann);
     await notify(ann, "live");
     await page.waitForFunction(showsNotes, ["early", "live"]);
-    assert.equal(await page.evaluate(() => app.sockets.length), framework === "React" ? 2 : 1, "StrictMode runs effects twice");
+    assert.equal(await page.evaluate(() => app.sockets.length), 1);
     assert.equal(await page.evaluate(() => app.sockets.at(-1).conn instanceof WebSocket), transport === "WebSocket");
 
     await page.evaluate(() => new Promise((resolve) => app.sockets.at(-1).disconnect(resolve)));
@@ -189,26 +187,11 @@ test("the guide's inbox goes to the login page when the session has ended", asyn
   await page.waitForURL("**/login");
 });
 
-test("the guide's hook for a further topic keeps one channel on the shared socket", async () => {
-  const { page, faults } = await openPage();
-  await setSession(page, "cleo");
-  for (const topic of ["prices:1", "prices:2"]) {
-    await page.evaluate((topic) => app.show.price({ userId: "cleo", topic }), topic);
-    await page.getByText(`${topic} undefined`).waitFor();
-    const expected = `inbox:cleo joined,team:1 joined,${topic} joined`;
-    const channels = () => page.evaluate(() => `${app.sockets.at(-1).channels.map(({ topic, state }) => `${topic} ${state}`)}`);
-    await eventually("the socket has joined only the expected topics", async () => (await channels()) === expected);
-    await api(server, "broadcast", { topic, event: "price", payload: { euros: 5 } });
-    await page.getByText(`${topic} 5`).waitFor();
-  }
-  assert.deepEqual(faults, []);
-});
-
 test("the guide's code does not connect while a server renders the page", async (t) => {
-  const { Socket } = await import(pathToFileURL(join(home, "node_modules/wingbeat/wingbeat.js")));
+  const { Socket } = await vite.ssrLoadModule("/vendor/wingbeat/wingbeat.js");
   const connect = t.mock.method(Socket.prototype, "connect");
-  const { pages } = await import(pathToFileURL(join(home, "renderer.js")));
-  assert.deepEqual(pages, ["0 notes", "0 notes"]);
+  const { pages } = await vite.ssrLoadModule("/renderer.js");
+  assert.deepEqual(pages, ["<ul></ul>", "0 notes"]);
   assert.equal(connect.mock.callCount(), 0);
 });
 

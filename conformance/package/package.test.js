@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { cp, readFile, realpath, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, realpath, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -25,6 +25,9 @@ let entry;
 
 before(async () => {
   home = await installFolder();
+  await symlink(beside("../node_modules/react"), join(home, "node_modules/react"));
+  await mkdir(join(home, "node_modules/@types"));
+  await symlink(beside("../node_modules/@types/react"), join(home, "node_modules/@types/react"));
   entry = await realpath(join(home, "node_modules/wingbeat/wingbeat.js"));
 });
 
@@ -101,7 +104,7 @@ test("passes the tests of its sources", async () => {
 
 test("loads as CommonJS where require cannot load ES modules, as in Jest", async () => {
   const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
-  for (const file of ["wingbeat.js", "backend.js", "backend/testing.js", "stream.js"]) {
+  for (const file of ["wingbeat.js", "backend.js", "backend/testing.js", "react.js", "stream.js", "testing.js"]) {
     const name = file === "wingbeat.js" ? "wingbeat" : `wingbeat/${file.replace(".js", "")}`;
     const { stdout } = await run("node", [...flags, "--print", `Object.keys(require("${name}")).sort().join()`], { cwd: home });
     assert.equal(stdout.trim(), Object.keys(await import(pathToFileURL(join(dirname(entry), file)))).join());
@@ -128,7 +131,10 @@ test("has types for CommonJS and for ES modules", async () => {
   const code = `import { Socket } from "wingbeat";
     import type { Api } from "wingbeat/backend";
     import { FakeApi } from "wingbeat/backend/testing";
+    import { useSocket } from "wingbeat/react";
     import { resumableFetch } from "wingbeat/stream";
+    import { FakeServer } from "wingbeat/testing";
+    export const useOwnSocket = (): Socket => useSocket() ?? new Socket("/socket", new FakeServer().socketOptions({ sub: 7 }));
     export const api: Api = new FakeApi();
     export const read = resumableFetch(new Socket("/socket"));`;
   const files = ["both.cts", "both.mts"];
@@ -141,12 +147,45 @@ test("has types for CommonJS and for ES modules", async () => {
 });
 
 test("keeps its entries apart, so that a page loads only what it imports", async () => {
-  const marks = { wingbeat: "heartbeatIntervalMs", "wingbeat/backend": "idempotency-key", "wingbeat/stream": "no_history" };
+  const marks = {
+    wingbeat: "heartbeatIntervalMs",
+    "wingbeat/backend": "idempotency-key",
+    "wingbeat/react": "SocketProvider",
+    "wingbeat/stream": "no_history",
+    "wingbeat/testing": "FakeServer",
+  };
   for (const name of Object.keys(marks)) {
     await writeFile(join(home, "page.js"), `export * from "${name}";`);
     const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
     assert.deepEqual(Object.keys(marks).filter((other) => stdout.includes(marks[other])), [name]);
   }
+});
+
+test("lets a bundler drop what a page does not import, and has one copy of the client", async () => {
+  const marks = ["heartbeatIntervalMs =", "syncState(state", "text/event-stream"];
+  for (const [code, expected] of [
+    ['export { cachedToken } from "wingbeat";', [0, 0, 0]],
+    ['export { follow } from "wingbeat";', [0, 0, 1]],
+    ['export { Socket } from "wingbeat"; export { SocketProvider, useTopic } from "wingbeat/react";', [1, 0, 0]],
+    ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0]],
+  ]) {
+    await writeFile(join(home, "page.js"), code);
+    const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });
+    assert.deepEqual(marks.map((mark) => stdout.split(mark).length - 1), expected, code);
+  }
+});
+
+test("marks its hooks as client components, in both formats", async () => {
+  for (const file of ["react.js", "react.cjs"]) {
+    assert.match(await readFile(join(dirname(entry), file), "utf8"), /^\/\/.*\n"use client";\n/, file);
+  }
+});
+
+test("installs and loads without React", async (t) => {
+  const other = await installFolder("../client");
+  t.after(() => rm(dirname(other), { recursive: true }));
+  assert.deepEqual((await readdir(join(other, "node_modules"))).filter((name) => !name.startsWith(".")), ["wingbeat"]);
+  await run("node", ["--input-type=module", "--eval", 'import "wingbeat"; import "wingbeat/testing";'], { cwd: other });
 });
 
 test("with a path but no page, reports one error and lets the process end", async () => {
@@ -163,11 +202,14 @@ test("types what a topic declares, and nothing else", async () => {
   await cp(beside("app.ts"), join(home, "app.ts"));
   const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
   await writeFile(join(home, "guide.ts"), /^```ts\n(.*?)^```/ms.exec(guide)[1]);
+  await cp(beside("hooks.ts"), join(home, "hooks.ts"));
+  const reactGuide = await readFile(beside("../../docs/guide/react.md"), "utf8");
+  await writeFile(join(home, "react-guide.ts"), /^```ts\n(.*?)^```/ms.exec(reactGuide)[1]);
   const tsc = beside("../node_modules/.bin/tsc");
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
   for (const [module, resolution] of [["nodenext", "nodenext"], ["esnext", "bundler"]]) {
     const modules = ["--module", module, "--moduleResolution", resolution];
-    const failed = await run(tsc, [...options, ...modules, "app.ts", "guide.ts"], { cwd: home }).catch(({ stdout }) => stdout);
+    const failed = await run(tsc, [...options, ...modules, "app.ts", "guide.ts", "hooks.ts", "react-guide.ts"], { cwd: home }).catch(({ stdout }) => stdout);
     assert.equal(typeof failed, "object", `${resolution}: ${failed}`);
   }
 });
@@ -197,6 +239,17 @@ test("knows the generated types, and agrees with the server on which values fit 
   const options = ["--noEmit", "--strict", "--target", "es2022", "--module", "nodenext", "--types", ""];
   const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
   await tsc.catch(({ stdout }) => assert.fail(stdout));
+});
+
+test("has small hooks and a small fake", async (t) => {
+  for (const [name, limit] of [["react", 2 * 1024], ["testing", 4 * 1024]]) {
+    const options = ["--external", "react,./wingbeat.js", "--minify", "--no-comments", "--file", join(home, "bundle.js")];
+    await run(beside("../node_modules/.bin/rolldown"), [join(dirname(entry), `${name}.js`), ...options]);
+    const bundle = await readFile(join(home, "bundle.js"));
+    const gzip = gzipSync(bundle).length;
+    t.diagnostic(`wingbeat/${name}: ${bundle.length} bytes, ${gzip} by gzip`);
+    assert.ok(gzip < limit, `wingbeat/${name} has ${gzip} bytes by gzip, fewer than ${limit} are wanted`);
+  }
 });
 
 test("is small, and needs nothing", async (t) => {

@@ -20,13 +20,14 @@ const TOKEN_SECONDS = 6;
 
 /** The servers, by the port that they have in the recipes. Supabase's key does not expire. */
 const FLAGS = {
-  4000: "--allow inbox:{sub} --allow chat:1 --allow orders:7 --history inbox:* --history chat:*",
+  4000: "--allow inbox:{sub} --allow chat:1 --allow orders:7 --allow board:1 --history inbox:* --history chat:*",
   4001: "--supabase --supabase-anon-key sb_publishable_key",
 };
 
 /** What the recipes listen to. */
 const MESSAGES = [
   { topic: "inbox:7", event: "notification" },
+  { topic: "board:1", event: "ticket_changed" },
   ...["chat:1", "doc:12", "orders:7"].map((topic) => ({ topic, event: "said" })),
 ];
 

@@ -29,7 +29,9 @@ export function block(page, words) {
 const sseRecipe = (name) => readFileSync(beside(`../sse/recipes/${name}.js`), "utf8");
 
 /** The files that the manual tells the reader to save, by name. */
-export const FILES = Object.fromEntries(blocksOf("browser-client.md").flatMap(({ file, code }) => (file ? [[file, code]] : [])));
+export const FILES = Object.fromEntries(
+  ["browser-client.md", "react.md", "page-tests.md"].flatMap(blocksOf).flatMap(({ file, code }) => (file ? [[file, code]] : [])),
+);
 
 /** What the manual calls "your function". Each program prints what it receives. */
 const OWN = `
@@ -79,12 +81,14 @@ const withPhoenix = (library) => [
 const PAGES = {
   // `start.test.js` checks the push.
   start: [block("browser-client.md", 'push("typing"'), 'channel.on("said", show);'],
-  react: [REACT, SHOW_BODY, 'import { Page } from "./Page.jsx"; root.render(createElement(Page, { user: { id: "7" } }));'],
-  "react-topic": [
+  load: [SOCKET, block("browser-client.md", "board.onLoad")],
+  // `react.test.js` checks the other components.
+  react: [
     REACT,
-    SOCKET,
-    `import { useLatest } from "./topic.js";
-    root.render(createElement(() => { show(useLatest(socket, "chat:1", "said")); return ""; }));`,
+    SHOW_BODY,
+    `import { Inbox } from "./Inbox.jsx";
+    import { Live } from "./Live.jsx";
+    root.render(createElement(Live, { userId: "7", children: createElement(Inbox, { userId: "7" }) }));`,
   ],
   vue: [
     SHOW_BODY,
@@ -126,7 +130,7 @@ export const PROGRAMS = [...listOf(PAGES, true), ...listOf(IN_NODE, false)];
 
 const LIBRARIES = [
   "@microsoft/fetch-event-source", "@supabase/supabase-js", "@types", "event-source-polyfill", "eventsource", "phoenix",
-  "phoenix17", "react", "react-dom", "vue", "ws",
+  "phoenix17", "react", "react-dom", "@tanstack/react-query", "@testing-library/react", "jsdom", "vitest", "vue", "ws",
 ];
 
 /**

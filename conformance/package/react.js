@@ -1,0 +1,33 @@
+// Loads the sources of `wingbeat/react` with each supported version of React, in jsdom.
+
+import { cp, mkdtemp, realpath, rm, symlink } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { after } from "node:test";
+import { pathToFileURL } from "node:url";
+import { JSDOM } from "jsdom";
+
+const MODULES = { 18: "react18/node_modules", 19: "../node_modules" };
+
+const { window } = new JSDOM();
+Object.assign(globalThis, { window, document: window.document });
+// Node.js has a `navigator` since version 21.
+globalThis.navigator ??= window.navigator;
+
+/**
+ * Copies the sources into a folder from which they find this version of React, and imports them.
+ * @param {18 | 19} version
+ * @returns {Promise<any>} the exports of React, of its renderers, of the client and of the hooks, and the `folder`
+ */
+export async function loadReact(version) {
+  const folder = await realpath(await mkdtemp(join(tmpdir(), "wingbeat-react-")));
+  after(() => rm(folder, { recursive: true }));
+  await cp(join(import.meta.dirname, "../../js"), folder, { recursive: true, filter: (path) => basename(path) !== "tests" });
+  await symlink(join(import.meta.dirname, MODULES[version]), join(folder, "node_modules"));
+  const require = createRequire(join(folder, "react.js"));
+  const react = ["react", "react-dom", "react-dom/server", "react-dom/client"].map((name) => require(name));
+  if (!react[0].version.startsWith(`${version}.`)) throw new Error(`expected React ${version}, found ${react[0].version}`);
+  const own = await Promise.all(["wingbeat.js", "react.js"].map((name) => import(pathToFileURL(join(folder, name)).href)));
+  return Object.assign({ folder }, ...react, ...own);
+}
