@@ -1,18 +1,17 @@
 // The hooks of `wingbeat/react`, with React 18 and 19 in StrictMode, against the fake server.
 
+// biome-ignore-all lint/correctness/noComponentHookFactories: the components depend on the version of React
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { FakeServer } from "../../js/testing.js";
 import { eventually } from "../kit/wait.js";
-import { loadReact } from "./react.js";
+import { LIBRARIES } from "./react.js";
 
 globalThis.IS_REACT_ACT_ENVIRONMENT = true;
 
-for (const version of [18, 19]) {
-  const lib = await loadReact(version);
-  describe(`React ${version}`, () => defineTests(lib));
-}
+for (const [version, lib] of Object.entries(LIBRARIES)) describe(`React ${version}`, () => defineTests(lib));
 
 function defineTests(lib) {
   const { act, createElement: h, Socket, SocketProvider, StrictMode, useEffect, useLayoutEffect, useState } = lib;
@@ -223,24 +222,17 @@ function defineTests(lib) {
     const { server, render, text, whileOffline } = openPage(t);
     const list = h(People, { key: 1, topic: "board:1" });
     const Viewer = ({ ticket }) => void usePresence("board:1", { state: { ticket } });
-    const shows = (expected) =>
-      eventually(`the page shows ${expected}`, async () => {
-        await run(() => {});
-        return text() === expected;
-      });
-    // The client may hold a state back for a moment, and so deliver outside `act`.
-    t.after(() => Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true }));
     await render([list]);
     await run(() => server.setPresence("board:1", "bob", { phx_state: { ticket: 3 } }));
     assert.equal(text(), "ann,bob3");
     await render([list, h(Viewer, { key: 2, ticket: 1 })]);
-    await shows("ann1,bob3");
+    assert.equal(text(), "ann1,bob3");
     await render([list, h(Viewer, { key: 2, ticket: 2 })]);
-    await shows("ann2,bob3");
+    assert.equal(text(), "ann2,bob3");
     await whileOffline(() => server.setPresence("board:1", "bob", null));
-    await shows("ann2");
+    assert.equal(text(), "ann2");
     await render([list]);
-    await shows("ann");
+    assert.equal(text(), "ann");
   });
 
   test("usePresence never renders the list of the former topic", async (t) => {

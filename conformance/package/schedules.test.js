@@ -3,6 +3,8 @@
 //
 // REACT_SCHEDULES sets the number of schedules for the fake server, and REACT_SEED the first seed.
 
+// biome-ignore-all lint/correctness/noComponentHookFactories: the components depend on the version of React
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTask, setTimeout as pause } from "node:timers/promises";
@@ -10,7 +12,7 @@ import { setImmediate as nextTask, setTimeout as pause } from "node:timers/promi
 import { randomNumbers } from "../kit/random.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
 import { Lag } from "./lagging.js";
-import { loadReact } from "./react.js";
+import { LIBRARIES } from "./react.js";
 import { SERVERS } from "./servers.js";
 
 const FIRST_SEED = Number(process.env.REACT_SEED ?? 1);
@@ -214,7 +216,7 @@ async function runSchedule(lib, server, lag, timers, seed) {
 }
 
 for (const [version, kind, count] of [[19, "fake", SCHEDULES], [18, "fake", SCHEDULES / 4], [19, "real", SCHEDULES / 20]]) {
-  const lib = await loadReact(version);
+  const lib = LIBRARIES[version];
   test(`React ${version} with the ${kind} server: components miss nothing and leave nothing behind`, { timeout: PATIENCE * (3 + count) }, async (t) => {
     const warnings = [];
     for (const method of ["warn", "error"]) t.mock.method(console, method, (...words) => warnings.push(words.join(" ")));

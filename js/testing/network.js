@@ -19,7 +19,11 @@ export class Network {
   /** @type {Set<Link>} the links that have not closed */
   links = new Set();
 
-  /** Returns a class for the `transport` option. @param {(link: Link) => Peer} accept */
+  /**
+   * Returns a class for the `transport` option.
+   * @param {(link: Link) => Peer} accept
+   * @returns {new (url: string) => Link}
+   */
   transport(accept) {
     const network = this;
     return class extends Link {
