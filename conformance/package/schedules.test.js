@@ -27,7 +27,7 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
 
   function Listener({ name, user, topic, last }) {
     // `known` is the latest message that the component has, from a load or from the topic.
-    const view = useMemo(() => ({ name, topic, loads: 0, known: 0, heard: 0, breaks: world.breaks }), [name, topic]);
+    const view = useMemo(() => ({ name, topic, loads: 0, known: 0, heard: 0 }), [name, topic]);
     useEffect(() => {
       world.views.add(view);
       return () => void world.views.delete(view);
@@ -41,7 +41,7 @@ function componentsOf({ useEffect, useMemo, usePresence, useState, useTopic }, w
       view.known = world.sent[topic];
       // After a gap, the server sends the last messages again.
       if (last) view.heard = 0;
-      check(view.loads === 1 || world.breaks > view.breaks, `${name} reloads without a reason`);
+      check(view.loads <= 1 + world.breaks, `${name} reloads more often than the link or the history has failed`);
     };
     const note = (payload) => {
       const { n } = payload;

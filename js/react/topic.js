@@ -45,7 +45,11 @@ export function useTopic(topic, options = {}) {
     if (!channel) return undefined;
     /** @type {string[]} */
     const events = JSON.parse(eventsText);
-    const refs = events.map((event) => channel.on(event, (payload) => latest(subscription)?.on?.[event]?.(payload)));
+    const handle = (/** @type {string} */ event, /** @type {unknown} */ payload) => {
+      // An event before the reply to the join was meant for an earlier join of the topic.
+      if (channel.isJoined()) latest(subscription)?.on?.[event]?.(payload);
+    };
+    const refs = events.map((event) => channel.on(event, (payload) => handle(event, payload)));
     return () => {
       for (const [index, event] of events.entries()) channel.off(event, refs[index]);
     };
