@@ -5,63 +5,12 @@ import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { referenceAppForFile } from "../kit/program.js";
+import { Tab } from "../kit/tab.js";
 import { limit } from "../kit/wait.js";
 
 const server = await referenceAppForFile();
 const browser = await chromiumForFile({ ignoreDefaultArgs: ["--disable-back-forward-cache"] });
 const devtools = await browser.newBrowserCDPSession();
-
-/** A tab that can be hidden. Pages that Playwright opens always count as visible. */
-class Tab {
-  #session;
-  #calls = 0;
-
-  static async open(url) {
-    const tab = new Tab();
-    tab.target = await devtools.send("Target.createTarget", { url: "about:blank" });
-    tab.#session = (await devtools.send("Target.attachToTarget", { ...tab.target, flatten: false })).sessionId;
-    await tab.send("Page.enable");
-    await tab.go("Page.navigate", { url });
-    return tab;
-  }
-
-  /** Calls a method of the developer tools, and returns its result. */
-  async send(method, params) {
-    const id = ++this.#calls;
-    const answer = this.#hear((message) => message.id === id);
-    await devtools.send("Target.sendMessageToTarget", { sessionId: this.#session, message: JSON.stringify({ id, method, params }) });
-    const { error, result } = await answer;
-    assert.equal(error, undefined);
-    return result;
-  }
-
-  /** The same for methods that open another page. Waits for the event that reports it. */
-  async go(method, params, event = "Page.loadEventFired") {
-    const there = this.#hear((message) => message.method === event);
-    await this.send(method, params);
-    await there;
-  }
-
-  /** Returns the first message from the tab that `isWanted` accepts. */
-  #hear(isWanted) {
-    return new Promise((resolve) => {
-      const hear = ({ sessionId, message }) => {
-        if (sessionId !== this.#session || !isWanted(JSON.parse(message))) return;
-        devtools.off("Target.receivedMessageFromTarget", hear);
-        resolve(JSON.parse(message));
-      };
-      devtools.on("Target.receivedMessageFromTarget", hear);
-    });
-  }
-
-  /** Runs the function in the page and returns what it resolves to. */
-  async evaluate(act, argument) {
-    const expression = `(${act})(${JSON.stringify(argument)})`;
-    const { result, exceptionDetails } = await this.send("Runtime.evaluate", { expression, awaitPromise: true, returnByValue: true });
-    assert.equal(exceptionDetails, undefined);
-    return result.value;
-  }
-}
 
 /** Runs in the page: connects a socket and waits until it is open. */
 async function connect({ name, options }) {
@@ -89,12 +38,12 @@ async function happened({ name, count }) {
   return happened;
 }
 
-test("cl_j17_a_hidden_page_waits_and_a_seen_one_reconnects_at_once", limit, async () => {
-  const tab = await Tab.open(`http://${server.address}/health`);
-  await tab.evaluate(connect, { name: "patient" });
-  await tab.evaluate(connect, { name: "restless", options: { reconnectWhenHidden: true } });
+test("cl_j17_a_hidden_page_reconnects_unless_it_has_opted_out", limit, async () => {
+  const tab = await Tab.open(devtools, `http://${server.address}/health`);
+  await tab.evaluate(connect, { name: "patient", options: { reconnectWhenHidden: false } });
+  await tab.evaluate(connect, { name: "restless" });
   const hidden = tab.evaluate(() => new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true })));
-  await Tab.open("about:blank");
+  await Tab.open(devtools, "about:blank");
   await hidden;
   for (const name of ["patient", "restless"]) {
     await fetch(`http://${server.address}/admin/disconnect?id=user_socket:${name}`, { method: "POST" });
@@ -102,12 +51,12 @@ test("cl_j17_a_hidden_page_waits_and_a_seen_one_reconnects_at_once", limit, asyn
   // The connection that was lost last is open again. The other one would be, too, if its client had tried.
   assert.deepEqual(await tab.evaluate(happened, { name: "restless", count: 3 }), ["open", "close", "open"]);
   assert.deepEqual(await tab.evaluate(happened, { name: "patient", count: 2 }), ["open", "close"]);
-  await devtools.send("Target.activateTarget", tab.target);
+  await devtools.send("Target.activateTarget", { targetId: tab.targetId });
   assert.deepEqual(await tab.evaluate(happened, { name: "patient", count: 3 }), ["open", "close", "open"]);
 });
 
 test("cl_j17_a_page_that_is_left_and_found_again_is_connected", limit, async () => {
-  const tab = await Tab.open(`http://${server.address}/health`);
+  const tab = await Tab.open(devtools, `http://${server.address}/health`);
   await tab.evaluate(connect, { name: "left" });
   const { currentIndex, entries } = await tab.send("Page.getNavigationHistory");
   await tab.go("Page.navigate", { url: "about:blank" });

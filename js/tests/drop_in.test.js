@@ -72,7 +72,7 @@ test("endPoint ends with /websocket, and can be set with or without that", () =>
   const socket = fakeSocket();
   assert.equal(socket.endPoint, "ws://server/socket/websocket");
   for (socket.endPoint of ["ws://other/socket", "ws://other/socket/websocket"]) {
-    assert.equal(socket.endPointURL(), "ws://other/socket/websocket?vsn=2.0.0");
+    assert.equal(socket.endPointURL(), "ws://other/socket/websocket?vsn=2.0.0&phx_history=1");
   }
 });
 

@@ -48,7 +48,7 @@ class Follower {
   /** @type {Set<string>} the topics for which the page has got a `phx_history` */
   begun = new Set();
   retryMs = 0;
-  state = new TokenState();
+  _state = new TokenState();
   /** @type {"request" | "delay" | undefined} what the user has interrupted by leaving the page, until the page is back */
   suspended;
 
@@ -77,7 +77,8 @@ class Follower {
 
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
   async read(signal) {
-    const { lastId, state, token } = this;
+    const { lastId, token } = this;
+    const state = this._state;
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
     const fresh = await (state.takeSkipCache() ? token(true) : token());
     if (!signal.aborted) state.handleFetched();
@@ -120,9 +121,9 @@ class Follower {
   /** @param {StreamEvent} message */
   handleEvent(message) {
     const { topic, event, payload } = message;
-    if (event === "phx_close" && payload?.reason) this.state.expire();
+    if (event === "phx_close" && payload?.reason) this._state.expire();
     // The stream goes on without a refused topic, so no status shows that the cached token lacks a permission.
-    if (event === "phx_reply" && payload?.response?.right) this.state.expire();
+    if (event === "phx_reply" && payload?.response?.right) this._state.expire();
     if (event === "phx_history") {
       // The first event's id already has all positions, so after an early cut the server no longer reports `new`.
       const isNew = !this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url);
@@ -145,7 +146,7 @@ class Follower {
   }
 
   openLater() {
-    this.deadline.start(this.state.limit(this.retryMs), () => this.open(), () => false);
+    this.deadline.start(this._state.limit(this.retryMs), () => this.open(), () => false);
   }
 
   hangUp() {
@@ -156,7 +157,7 @@ class Follower {
   /** A page in the back/forward cache would keep its request, and so one of the browser's six connections to the host. */
   suspend() {
     this.suspended ??= this.request.signal.aborted ? "delay" : "request";
-    if (this.suspended === "request") this.state.handleInterruption();
+    if (this.suspended === "request") this._state.handleInterruption();
     this.hangUp();
   }
 

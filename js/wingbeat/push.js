@@ -215,7 +215,8 @@ export class Push {
   settle(status, response) {
     if (this.received) return;
     this.cancel();
-    const answer = (this.received = { status, response });
+    const answer = { status, response };
+    this.received = answer;
     this.endPromises(answer);
     for (const hook of this._hooks) callSafely(hook, answer);
     this._outbox().handleSettled();

@@ -317,7 +317,8 @@ export class Socket {
 
   /** The URL of the latest connection. Before the first connection, it lacks params that come from a function. */
   endPointURL() {
-    return endPointURL(this.endPoint, { ...(this._connector.params ?? this.params), vsn: this.vsn });
+    const params = { ...(this._connector.params ?? this.params), vsn: this.vsn };
+    return endPointURL(this.endPoint, this.history ? { ...params, phx_history: 1 } : params);
   }
 
   /** The scheme of the connection's URL: "ws" or "wss". */

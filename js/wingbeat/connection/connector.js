@@ -215,7 +215,7 @@ export class Connector {
     const source = { canRenew: token.canRenew(), hasAuthToken: Boolean(this._socket.authToken) };
     this._socket.transport = transport;
     token.handleDial(credentials);
-    const conn = this._login.dial(transport, this._socket.history ? `${url}&phx_history=1` : url, credentials, source);
+    const conn = this._login.dial(transport, url, credentials, source);
     if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
     this._hasOpened = false;
     conn.binaryType = this._socket.binaryType;

@@ -1,0 +1,101 @@
+// Tests `channel.setPresence`.
+
+import assert from "node:assert/strict";
+import { beforeEach, mock, test } from "node:test";
+import { setImmediate as settled } from "node:timers/promises";
+import { connected, joined, latest } from "./fake.js";
+
+const warn = mock.method(console, "warn");
+
+beforeEach(() => {
+  mock.timers.reset();
+  mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  warn.mock.resetCalls();
+});
+
+const states = () => latest().sent.filter((message) => message[3] === "phx_presence").map((message) => message[4].state);
+
+/** Replies to the latest message, after the client has had time to send it. @param {string} [status] @param {object} [response] */
+async function reply(status, response) {
+  await settled();
+  latest().reply(status, response);
+  await settled();
+}
+
+test("the newest state is sent once joined, and again after a reconnect", async () => {
+  const channel = connected().channel("room:1");
+  channel.setPresence({ ticket: 1 });
+  channel.join();
+  channel.setPresence({ ticket: 2 });
+  await reply();
+  await reply();
+  channel.setPresence({ ticket: 2 });
+  await settled();
+  assert.deepEqual([latest().sent[0][4], states()], [{}, [{ ticket: 2 }]]);
+  latest().drop();
+  mock.timers.tick(100);
+  latest().open();
+  await reply();
+  assert.deepEqual([latest().sent[0][4], states()], [{ phx_presence: { state: { ticket: 2 } } }, [{ ticket: 2 }]]);
+});
+
+test("a change in each frame stays below the server's rate, and the last one arrives", async () => {
+  const channel = joined(connected());
+  for (let frame = 0; frame < 500; frame++) {
+    channel.setPresence(frame);
+    await reply();
+    mock.timers.tick(10);
+    assert.ok(states().length <= 20 + frame / 10);
+  }
+  mock.timers.tick(125);
+  assert.equal(states().at(-1), 499);
+});
+
+test("a state is repeated after the rate limit, and any other rejection is logged", async () => {
+  joined(connected()).setPresence("a");
+  await reply("error", { reason: "rate_limited", retry_after_ms: 300 });
+  mock.timers.tick(300);
+  await reply("error", { reason: "missing the permission send" });
+  mock.timers.tick(1000);
+  assert.deepEqual([states(), warn.mock.callCount()], [["a", "a"], 1]);
+});
+
+test("a server that crashes on the event does not get it again", async () => {
+  joined(connected()).setPresence("a");
+  await settled();
+  latest().say("1", "1", "room:1", "phx_error", {});
+  mock.timers.tick(1000);
+  await reply();
+  assert.deepEqual([states(), warn.mock.callCount()], [["a"], 1]);
+});
+
+test("in a shared join, the last state of a channel that has not left applies", async () => {
+  const socket = connected();
+  const channels = ["a", "b", "c"].map((state) => {
+    const channel = socket.channel("room:1");
+    channel.setPresence(state);
+    channel.join();
+    return channel;
+  });
+  await reply();
+  for (const channel of channels.slice(1).reverse()) {
+    await reply();
+    channel.leave();
+  }
+  await reply();
+  channels[0]?.setPresence(undefined);
+  await settled();
+  assert.deepEqual(states(), ["c", "b", "a", null]);
+});
+
+test("the next user does not inherit the state", async () => {
+  const socket = connected({ authToken: () => "token" });
+  joined(socket).setPresence("a");
+  await reply();
+  socket.reauth();
+  await reply("error", { other_user: true });
+  mock.timers.tick(100);
+  latest().open();
+  await reply();
+  assert.deepEqual([latest().sent[0].slice(3), states()], [["phx_join", {}], []]);
+});

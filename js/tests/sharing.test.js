@@ -1,0 +1,215 @@
+// Tests channels that share a join. conformance/phoenix/sharing.test.js does so with a real server.
+
+import assert from "node:assert/strict";
+import { beforeEach, mock, test } from "node:test";
+import { setImmediate as settled } from "node:timers/promises";
+import { connected, joined, latest } from "./fake.js";
+
+/** @import { Socket } from "../wingbeat.js" */
+/** @import { ChannelOptions } from "../wingbeat/channel.js" */
+
+beforeEach(() => {
+  mock.timers.reset();
+  mock.timers.enable({ apis: ["setTimeout", "Date"] });
+});
+
+/**
+ * Joins `room:1`, and records all that the channel tells the page.
+ * @param {Socket} socket
+ * @param {any} [params]
+ * @param {ChannelOptions} [options]
+ */
+function mount(socket, params, options) {
+  const channel = socket.channel("room:1", params, options);
+  /** @type {unknown[]} */
+  const log = [];
+  channel.on("said", ({ n }) => log.push(n));
+  channel.onLoad((reason) => log.push(`load ${reason}`));
+  channel.onClose(() => log.push("closed"));
+  channel.join().receive("ok", () => log.push("ok")).receive("error", () => log.push("error"));
+  return { channel, log };
+}
+
+const joins = () => latest().sent.filter((message) => message[3] === "phx_join");
+/** @param {number} n */
+const say = (n) => latest().say(null, null, "room:1", "said", { n });
+/** Sends a broadcast whose position is its number. @param {number} n */
+const sayStored = (n) => latest().say(null, `@a.${n}.0`, "room:1", "said", { n });
+
+/** Accepts the latest join, and answers its request. @param {string} state @param {number} after */
+function accept(state, after, missed = 0) {
+  const [ref] = joins().at(-1);
+  latest().say(ref, ref, "room:1", "phx_reply", { status: "ok", response: {} });
+  latest().say(ref, null, "room:1", "phx_history", { state, missed, at: `@a.${after}.0`, self: "me" });
+}
+
+function handOver() {
+  latest().say(joins().at(-2)[0], null, "room:1", "phx_handover", {});
+}
+
+test("a second channel silences the first neither by joining nor by leaving", () => {
+  const socket = connected();
+  const badge = mount(socket);
+  latest().reply();
+  say(1);
+  const list = mount(socket);
+  latest().reply();
+  say(2);
+  handOver();
+  latest().reply();
+  latest().say(joins()[0][0], joins()[0][0], "room:1", "phx_close", {});
+  say(3);
+  assert.equal(list.channel.leave().received?.status, "ok");
+  say(4);
+  assert.deepEqual(badge.log, ["ok", "load join", 1, 2, 3, 4]);
+  assert.deepEqual(list.log, ["ok", "load join", 3, "closed"]);
+  badge.channel.leave();
+  latest().reply();
+  assert.deepEqual([latest().events, socket.channels], [["phx_join", "heartbeat", "phx_join", "phx_leave"], []]);
+});
+
+test("without a handover, the others get the new reply, and load again", () => {
+  const socket = connected();
+  const first = mount(socket);
+  latest().reply();
+  mount(socket);
+  latest().reply();
+  latest().reply();
+  assert.deepEqual(first.log, ["ok", "load join", "ok", "load rejoin"]);
+});
+
+test("the channels of one render cost one join", async () => {
+  for (const params of [{ a: 1 }, () => ({ a: 1 }), async () => ({ a: 1 })]) {
+    const socket = connected();
+    const render = () => Array.from({ length: 600 }, () => mount(socket, params));
+    const early = render();
+    await settled();
+    latest().reply();
+    const late = render();
+    await settled();
+    latest().reply();
+    latest().reply();
+    assert.deepEqual(latest().events, ["phx_join", "heartbeat", "phx_join"]);
+    assert.ok([...early, ...late].every(({ channel }) => channel.isJoined()));
+  }
+});
+
+test("params are compared by their values, without the token", () => {
+  for (const [params, isShared] of /** @type {[unknown, boolean][]} */ ([
+    [{ b: { d: [1, 2], c: null }, a: 1, token: "other", e: undefined }, true],
+    [() => ({ a: 1, b: { c: null, d: [1, 2] } }), true],
+    [{ a: "1", b: { c: null, d: [1, 2] } }, false],
+    [{ a: 1, b: { c: null, d: [2, 1] } }, false],
+    [{ a: 1, b: { c: null, d: [1, 2], token: "t" } }, false],
+  ])) {
+    const socket = connected();
+    const firsts = [1, 2].map(() => mount(socket, { a: 1, b: { c: null, d: [1, 2] }, token: "t" }));
+    mount(socket, params);
+    assert.deepEqual(firsts.map(({ channel }) => channel.wasReplaced), [!isShared, !isShared], JSON.stringify(params));
+  }
+});
+
+test("the invalid token of a latecomer does not lock the others out", () => {
+  const socket = connected();
+  const first = mount(socket, { token: "good" });
+  latest().reply();
+  mount(socket, { token: "bad" });
+  latest().reply();
+  latest().reply("error");
+  mock.timers.tick(1000);
+  latest().reply();
+  assert.deepEqual(joins().map((join) => join[4].token), ["good", "bad", "good"]);
+  assert.deepEqual(first.log, ["ok", "load join", "error", "ok", "load rejoin"]);
+});
+
+test("a repeated join waits for replies, and holds any number of pushes back", () => {
+  const socket = connected();
+  const channel = joined(socket);
+  const before = channel.push("before").receive("ok", () => {});
+  mount(socket);
+  for (let n = 0; n < 200; n++) channel.push("during");
+  mock.timers.tick(2000);
+  assert.deepEqual(latest().events, ["phx_join", "before"]);
+  for (const _ of ["before", "heartbeat", "phx_join"]) latest().reply();
+  assert.equal(before.received?.status, "ok");
+  assert.deepEqual(latest().events.slice(2), ["heartbeat", "phx_join", ...Array(200).fill("during")]);
+  assert.equal(latest().sent.at(-1)[0], joins()[1][0]);
+});
+
+test("a push that gets no reply delays a latecomer by a second, and a leave protects it", () => {
+  const socket = connected();
+  joined(socket).push("typing");
+  const { channel } = mount(socket);
+  mock.timers.tick(1000);
+  latest().reply();
+  latest().say("1", "1", "room:1", "phx_close", {});
+  latest().reply();
+  assert.deepEqual([latest().events.slice(1), channel.state], [["typing", "heartbeat", "phx_leave", "phx_join"], "joined"]);
+});
+
+test("a channel that leaves a shared join still sends its pushes, and gets their replies", () => {
+  const socket = connected();
+  mount(socket);
+  const { channel } = mount(socket);
+  const push = channel.push("save");
+  channel.leave();
+  latest().reply();
+  latest().reply();
+  assert.deepEqual([push.received?.status, channel.push("late").received?.response.reason], ["ok", "channel_closed"]);
+});
+
+test("one channel answers a question, and a kick closes all", () => {
+  const socket = connected();
+  const all = [1, 2, 3].map(() => mount(socket));
+  latest().reply();
+  for (const index of [1, 2]) all[index]?.channel.answer("q", () => index);
+  latest().say("1", null, "room:1", "phx_ask", { id: 7, event: "q" });
+  assert.deepEqual(latest().sent.slice(1).map((message) => message[4]), [{ id: 7, status: "ok", response: 1 }]);
+  latest().say("1", "1", "room:1", "phx_close", { reason: "kicked" });
+  assert.deepEqual([all.map(({ log }) => log.at(-1)), socket.channels], [["closed", "closed", "closed"], []]);
+});
+
+test("if a latecomer's last messages start too late for the others, a further join is for them", () => {
+  const socket = connected();
+  const first = mount(socket);
+  accept("new", 0);
+  sayStored(9);
+  const second = mount(socket, {}, { history: { last: 2 } });
+  latest().reply();
+  accept("new", 10, 2);
+  for (const n of [11, 12]) sayStored(n);
+  latest().reply();
+  assert.deepEqual(joins().map((join) => join[4]), [{}, { phx_history: { last: 2 } }, { phx_history: { at: "@a.9.0", self: "me" } }]);
+  accept("recovered", 9, 4);
+  for (const n of [10, 11, 12, 13, 14]) sayStored(n);
+  assert.deepEqual(first.log.filter((entry) => entry !== "ok"), ["load join", 9, 10, 11, 12, 13, 14]);
+  assert.deepEqual(second.log.filter((entry) => entry !== "ok"), ["load join", 11, 12, 13, 14]);
+});
+
+test("a channel that comes during an outage does not get what the others have missed", () => {
+  const socket = connected();
+  const first = mount(socket);
+  accept("new", 0);
+  latest().drop();
+  const second = mount(socket);
+  mock.timers.tick(100);
+  latest().open();
+  accept("recovered", 0, 2);
+  for (const n of [1, 2, 3]) sayStored(n);
+  assert.deepEqual([first.log, second.log], [["ok", "load join", "ok", 1, 2, 3], ["ok", "load join", 3]]);
+});
+
+test("a disconnect during a repeated join sends the held pushes first, and leaves no timer", (t) => {
+  const socket = connected();
+  const channel = joined(socket);
+  mount(socket);
+  channel.push("save");
+  socket.disconnect();
+  latest().reply();
+  latest().reply();
+  assert.deepEqual([latest().events.at(-1), socket.isConnected()], ["save", false]);
+  latest().drop(1005);
+  const start = t.mock.method(globalThis, "setTimeout");
+  mock.timers.tick(600_000);
+  assert.equal(start.mock.callCount(), 0);
+});
