@@ -2,7 +2,7 @@ openapi: 3.1.0
 info:
   title: Wingbeat HTTP API
   version: "1"
-  description: Broadcasts, removes clients, describes topics, and lists presences and users, on all nodes. Bodies are JSON in UTF-8.
+  description: Broadcasts, removes clients, describes topics and streamed answers, and lists presences and users, on all nodes. Bodies are JSON in UTF-8.
   license:
     name: MIT or Apache 2.0
     identifier: MIT OR Apache-2.0
@@ -154,6 +154,47 @@ paths:
             example: { id: "users:7", topic: "chat:lobby" }
       responses:
         "200": { $ref: "#/components/responses/Done" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/Compressed" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /api/answers:
+    post:
+      operationId: answers
+      summary: Returns the state of the streamed answer in each topic
+      description: >-
+        The node derives each state from the `piece` events in its own history (see the Piece schema), so it may briefly lag behind other nodes.
+        The call changes nothing, and counts as one call in the rate limit.
+        Only the standalone server has this route, and servers that call ApiOptions::with_answers.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topics]
+              additionalProperties: false
+              properties:
+                topics:
+                  type: [array, "null"]
+                  maxItems: 1000
+                  items: { $ref: "#/components/schemas/Topic" }
+            example: { topics: ["answer:7:chat"] }
+      responses:
+        "200":
+          description: The states, in the order of the topics.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [answers]
+                properties:
+                  answers:
+                    type: array
+                    items: { $ref: "#/components/schemas/AnswerState" }
         "400": { $ref: "#/components/responses/Invalid" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "408": { $ref: "#/components/responses/Timeout" }
@@ -353,6 +394,59 @@ components:
           items: { $ref: "#/components/schemas/Topic" }
         event: { $ref: "#/components/schemas/Event" }
         payload: { $ref: "#/components/schemas/Payload" }
+    AnswerId:
+      description: 12 hex digits of milliseconds since 1970, and 8 random ones. IDs are compared as strings, and a missing ID is the lowest.
+      type: string
+      pattern: ^[0-9a-f]{20}$
+    Reason:
+      description: Why an answer ended, in at most 256 bytes of UTF-8.
+      type: string
+      maxLength: 256
+    Piece:
+      description: >-
+        The payload of a `piece` event that belongs to a streamed answer. A field that is null counts as missing.
+        Any other payload is an ordinary message, which changes no state.
+      oneOf:
+        - title: Ask
+          type: object
+          required: [answer]
+          additionalProperties: false
+          properties:
+            answer: { $ref: "#/components/schemas/AnswerId" }
+            continues: { $ref: "#/components/schemas/AnswerId" }
+        - title: Write
+          description: Piece 0 repeats `continues`, and the last piece has `end`.
+          type: object
+          required: ["n", text]
+          dependentRequired: { reason: [end] }
+          additionalProperties: false
+          properties:
+            answer: { $ref: "#/components/schemas/AnswerId" }
+            attempt: { $ref: "#/components/schemas/AnswerId" }
+            continues: { $ref: "#/components/schemas/AnswerId" }
+            "n": { type: integer, minimum: 0, maximum: 9007199254740991 }
+            text: { type: string }
+            end: { enum: [ok, stopped, failed] }
+            reason: { $ref: "#/components/schemas/Reason" }
+        - title: Stop
+          type: object
+          required: [end]
+          additionalProperties: false
+          properties:
+            answer: { $ref: "#/components/schemas/AnswerId" }
+            end: { const: stopped }
+            reason: { $ref: "#/components/schemas/Reason" }
+    AnswerState:
+      description: The highest answer of a topic, and its highest attempt. Null if the topic has no history, or no pieces in it.
+      type: [object, "null"]
+      required: [answer, attempt, end, reason]
+      properties:
+        answer: { type: string, description: An AnswerId; empty if the pieces have none. }
+        attempt: { type: string, description: An AnswerId; empty until a piece has one. }
+        end:
+          description: Null while the answer is running. After 60 s without a piece, it is `failed` with the reason `lost`, until the next piece.
+          enum: [ok, stopped, failed, null]
+        reason: { type: [string, "null"] }
     TopicInfo:
       type: object
       required: [members, history]
@@ -369,7 +463,7 @@ components:
             messages: { type: integer, minimum: 0 }
             last_event: { type: [string, "null"] }
             last_at_ms: { type: [integer, "null"], description: Milliseconds since 1970. }
-            max_messages: { type: integer, minimum: 0 }
+            max_messages: { type: integer, minimum: 0, description: It does not apply to a topic with the pieces of an answer. }
             max_age_ms: { type: integer, minimum: 0 }
         unanswered:
           description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered. A node that has been silent for 35 s no longer counts as a node.
@@ -427,6 +521,8 @@ components:
                   required: [phx_ref]
                   properties:
                     phx_ref: { type: string }
+                    phx_state:
+                      description: The state that the client has set for itself. Unlike the other fields, it isn't signed, so treat it as user input.
         next:
           description: The `after` of the next page; null on the last one.
           type: [string, "null"]

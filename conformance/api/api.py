@@ -154,7 +154,13 @@ def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
         # The example of the file then lists somebody.
         next_of(join_lobby(url), "presence_state")
         seen = fuzz(url, routes, 50)
-    # The chat lacks these routes, and each revocation takes a second.
+    # The chat lacks the other routes.
+    with serve("--history", "answer:*", WINGBEAT_JWT_SECRET=KEY) as url:
+        ask = {"topic": "answer:7:chat", "event": "piece", "payload": {"answer": "0" * 20}}
+        assert curl(f"{url}/api/broadcast", "-H", AUTHORIZATION, body=ask)[1] == "200"
+        seen += fuzz(url, ["answers"], 30)
+    routes.append("answers")
+    # Each revocation takes a second.
     if "WINGBEAT_ALL" in os.environ:
         with serve("--history", "chat:*", WINGBEAT_JWT_SECRET=KEY) as url:
             seen += fuzz(url, ["revoke", "topic", "user"], 3)
