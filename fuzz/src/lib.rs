@@ -31,7 +31,7 @@ pub use rooms::rooms;
 pub use roundtrip::roundtrip;
 pub use serializer::serializer;
 pub use setting::setting;
-pub use wingbeat_channels::fuzzing::{api, envelope, event_id, log_control};
+pub use wingbeat_channels::fuzzing::{api, envelope, event_id, log_control, piece};
 pub use wingbeat_engine::fuzzing::packet;
 pub use wingbeat_jwt::fuzzing::jwt;
 pub use wingbeat_phoenix::fuzzing::scan;
@@ -62,6 +62,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("packet", packet),
     ("pem", pem),
     ("phoenix", phoenix),
+    ("piece", piece),
     ("postgres", postgres),
     ("proxies", proxies),
     ("redis_replies", redis_replies),

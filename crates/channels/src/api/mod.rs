@@ -153,7 +153,7 @@ pub(crate) fn mounts(
             ApiRoute::Online => options.has_online_list,
             ApiRoute::Topic => options.has_topic_info,
             ApiRoute::User => options.has_user_info,
-            ApiRoute::Answers => options.has_answers || options.has_topic_info,
+            ApiRoute::Answers => options.has_answers,
             _ => true,
         };
         if is_enabled {

@@ -4,8 +4,8 @@
 use serde_json::json;
 
 use crate::api::request::{
-    ApiMessage, InvalidField, batch, broadcast, disconnect, kick, parse_batch, parse_broadcast, revoke, scan_batch,
-    scan_broadcast,
+    ApiMessage, InvalidField, answers, batch, broadcast, disconnect, kick, parse_batch, parse_broadcast, revoke,
+    scan_batch, scan_broadcast,
 };
 
 const MAX_BYTES: usize = 512 << 10;
@@ -19,7 +19,8 @@ pub fn api(data: &[u8]) {
     }
     compare_scan_with_serde(&String::from_utf8_lossy(data));
     let single = broadcast(data, MAX_BYTES);
-    let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
+    let others =
+        [answers(data).map(|_| Vec::new()), disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
     let results: Vec<_> = [single, batch(data)].into_iter().chain(others).collect();
     assert!(results.iter().flatten().count() <= 1, "a body fits one route");
     for result in results {

@@ -46,6 +46,8 @@ mod state;
 mod summary;
 
 pub(crate) use answer::AnswerReport;
+#[cfg(feature = "__fuzzing")]
+pub(crate) use answer::Piece;
 pub(crate) use clock::now;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 pub(crate) use moment::Moment;

@@ -86,15 +86,16 @@ impl Piece {
         if attempt.is_some() || text.is_some() {
             return None;
         }
-        let answer = answer?;
         match ending {
             None => {
                 let action = PieceAction::Write { attempt: AnswerId::default(), ending: None };
-                Some(Self { answer, action, is_fresh_start: continues.is_none() })
+                Some(Self { answer: answer?, action, is_fresh_start: continues.is_none() })
             }
-            Some(ending) if ending.end == AnswerEnd::Stopped && continues.is_none() => {
-                Some(Self { answer, action: PieceAction::Stop(ending), is_fresh_start: false })
-            }
+            Some(ending) if ending.end == AnswerEnd::Stopped && continues.is_none() => Some(Self {
+                answer: answer.unwrap_or_default(),
+                action: PieceAction::Stop(ending),
+                is_fresh_start: false,
+            }),
             Some(_) => None,
         }
     }

@@ -17,7 +17,7 @@ use crate::delivery::LogPlace;
 use crate::history::answer::{AnswerReport, AnswerState, Piece};
 
 /// A topic with an answer may take the history's memory limit divided by this number. By default, that is 32 MiB. An
-/// hour of output in the format of the AI SDK takes about 21 MiB.
+/// hour of output in the format of the AI SDK takes about 17 MiB, at 50 tokens a second.
 const TOPIC_SHARE: usize = 2;
 
 /// The memory of an [`AnswerTopic`] with the longest reason, and of its items in the indexes, in bytes.
@@ -28,10 +28,15 @@ const ANSWER_BYTES: usize = 640;
 pub(super) struct Answers {
     /// The key is the topic's slot.
     topics: FnvHashMap<u32, AnswerTopic>,
-    /// The arrival of each topic's newest piece, with the topic's slot.
+    pub(super) finished: AnswerIndex,
+    pub(super) unfinished: AnswerIndex,
+}
+
+/// The slots of some topics, in two orders.
+#[derive(Debug, Default)]
+pub(super) struct AnswerIndex {
     by_arrival: BTreeSet<(Duration, u32)>,
-    /// The topics that have messages, in the order of their eviction.
-    by_start: BTreeSet<AnswerStart>,
+    by_start: BTreeSet<(LogPlace, u32)>,
 }
 
 #[derive(Debug)]
@@ -40,8 +45,7 @@ pub(super) struct AnswerTopic {
     pub(super) newest: NewestPiece,
     /// Whether the node has seen the first piece that pages need.
     has_seen_start: bool,
-    /// The topic's item in [`Answers::by_start`].
-    start: Option<AnswerStart>,
+    keys: IndexKeys,
     /// The topic's item leaves the heap of the ordinary topics when it comes to the top.
     is_in_heap: bool,
 }
@@ -53,12 +57,40 @@ pub(super) struct NewestPiece {
     pub(super) sent_at: SystemTime,
 }
 
-/// The oldest message of a topic with an answer. Those of finished answers sort first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct AnswerStart {
-    pub(super) is_unfinished: bool,
-    pub(super) place: LogPlace,
-    pub(super) slot: u32,
+/// Where a topic is listed in the indexes. The default lists it nowhere.
+#[derive(Clone, Copy, Debug, Default)]
+struct IndexKeys {
+    is_finished: bool,
+    /// When the newest piece arrived.
+    arrival: Option<Duration>,
+    /// The place of the oldest message.
+    start: Option<LogPlace>,
+}
+
+impl AnswerIndex {
+    /// The earliest arrival of a topic's newest piece, and the slot of that topic.
+    pub(super) fn quietest(&self) -> Option<(Duration, u32)> {
+        self.by_arrival.first().copied()
+    }
+
+    /// The place of the oldest message, and the slot of its topic.
+    pub(super) fn oldest(&self) -> Option<(LogPlace, u32)> {
+        self.by_start.first().copied()
+    }
+
+    fn insert(&mut self, slot: u32, keys: IndexKeys) {
+        self.by_arrival.extend(keys.arrival.map(|arrival| (arrival, slot)));
+        self.by_start.extend(keys.start.map(|start| (start, slot)));
+    }
+
+    fn remove(&mut self, slot: u32, keys: IndexKeys) {
+        if let Some(arrival) = keys.arrival {
+            self.by_arrival.remove(&(arrival, slot));
+        }
+        if let Some(start) = keys.start {
+            self.by_start.remove(&(start, slot));
+        }
+    }
 }
 
 impl NewestPiece {
@@ -82,18 +114,17 @@ impl Answers {
 
     /// The offset of the oldest message in these topics.
     pub(super) fn oldest_offset(&self) -> Option<u64> {
-        let first_unfinished = AnswerStart { is_unfinished: true, place: LogPlace::default(), slot: 0 };
-        let oldest = [self.by_start.first(), self.by_start.range(first_unfinished..).next()];
-        oldest.into_iter().flatten().map(|start| start.place.offset).min()
+        let starts = [self.finished.oldest(), self.unfinished.oldest()];
+        starts.into_iter().flatten().map(|(place, _)| place.offset).min()
     }
 
-    pub(super) fn next_to_evict(&self) -> Option<AnswerStart> {
-        self.by_start.first().copied()
+    /// As [`AnswerIndex::quietest`], for all topics.
+    fn quietest(&self) -> Option<(Duration, u32)> {
+        [self.finished.quietest(), self.unfinished.quietest()].into_iter().flatten().min()
     }
 
-    /// The slot of the topic whose newest piece is the oldest.
-    pub(super) fn quietest(&self) -> Option<u32> {
-        self.by_arrival.first().map(|(_, slot)| *slot)
+    fn index(&mut self, keys: IndexKeys) -> &mut AnswerIndex {
+        if keys.is_finished { &mut self.finished } else { &mut self.unfinished }
     }
 
     /// Call this when the item of `slot` is at the top of the heap. Returns whether it must leave the heap.
@@ -103,18 +134,17 @@ impl Answers {
         true
     }
 
-    /// Call this after each change of the messages in `slot`.
+    /// Call this after each change of the messages or the state in `slot`.
     pub(super) fn handle_change(&mut self, slot: u32, recent: &TopicHistory) {
         let Some(topic) = self.topics.get_mut(&slot) else { return };
-        let is_unfinished = !topic.state.is_finished();
-        let start = recent.get(0).map(|first| AnswerStart { is_unfinished, place: first.place(), slot });
-        if start == topic.start {
-            return;
-        }
-        if let Some(former) = std::mem::replace(&mut topic.start, start) {
-            self.by_start.remove(&former);
-        }
-        self.by_start.extend(start);
+        let keys = IndexKeys {
+            is_finished: topic.state.is_finished(),
+            arrival: Some(topic.newest.arrival),
+            start: recent.get(0).map(KeptRecord::place),
+        };
+        let former = std::mem::replace(&mut topic.keys, keys);
+        self.index(former).remove(slot, former);
+        self.index(keys).insert(slot, keys);
     }
 
     /// Returns whether the piece supersedes all earlier pieces of the topic.
@@ -124,24 +154,18 @@ impl Answers {
             state: AnswerState::default(),
             newest,
             has_seen_start: piece.is_fresh_start,
-            start: None,
+            keys: IndexKeys::default(),
             is_in_heap: true,
         });
         topic.has_seen_start |= supersedes;
         topic.state.handle_piece(piece, newest.arrival);
-
-        self.by_arrival.remove(&(topic.newest.arrival, slot));
         topic.newest = topic.newest.max(newest);
-        self.by_arrival.insert((topic.newest.arrival, slot));
         supersedes
     }
 
     fn remove(&mut self, slot: u32) -> Option<AnswerTopic> {
         let topic = self.topics.remove(&slot)?;
-        self.by_arrival.remove(&(topic.newest.arrival, slot));
-        if let Some(start) = topic.start {
-            self.by_start.remove(&start);
-        }
+        self.index(topic.keys).remove(slot, topic.keys);
         Some(topic)
     }
 }
@@ -196,7 +220,7 @@ impl HistoryMemory {
 
     /// Forgets each answer whose newest piece arrived before `time`.
     pub(super) fn expire_answers(&mut self, time: Duration) {
-        while let Some(&(arrival, slot)) = self.answers.by_arrival.first()
+        while let Some((arrival, slot)) = self.answers.quietest()
             && arrival < time
         {
             self.forget_answer(slot);

@@ -1,6 +1,6 @@
 //! Decides which messages a full history drops before their age limit:
 //!
-//! 1. finished answers, each as a whole, because the backend has stored them;
+//! 1. finished answers, each as a whole and in the order of their ends, because the backend has stored them;
 //! 2. the oldest messages, where an unfinished answer loses all but its [last seconds](OPEN_PAGE_LAG) at once;
 //! 3. the states of unfinished answers. They go last, because Stop depends on them.
 
@@ -9,7 +9,6 @@ use std::num::NonZero;
 use std::time::{Duration, SystemTime};
 
 use super::HistoryMemory;
-use super::answers::AnswerStart;
 use crate::delivery::LogPlace;
 
 /// How far an open page may be behind its answer, for example because it reconnects. Once the start of an answer is
@@ -57,24 +56,24 @@ impl HistoryMemory {
         if self.answers.is_empty() {
             return self.evict_ordinary();
         }
-        let next = self.answers.next_to_evict();
-        if let Some(AnswerStart { is_unfinished: false, slot, .. }) = next {
+        if let Some((_, slot)) = self.answers.finished.quietest() {
             self.evict_answer(slot);
             return true;
         }
 
+        let next = self.answers.unfinished.oldest();
         let has_only_states = next.is_none() && self.oldest.is_empty();
         let has_too_many_states = self.answers.bytes() > self.limits.max_bytes / STATES_SHARE;
         if (has_only_states || has_too_many_states)
-            && let Some(slot) = self.answers.quietest()
+            && let Some((_, slot)) = self.answers.unfinished.quietest()
         {
             self.evict_answer(slot);
             return true;
         }
 
         match next {
-            Some(start) if self.oldest.peek().is_none_or(|Reverse(ordinary)| start.place < ordinary.place()) => {
-                self.evict_start(start);
+            Some((place, slot)) if self.oldest.peek().is_none_or(|Reverse(ordinary)| place < ordinary.place()) => {
+                self.evict_start(slot, place);
                 true
             }
             _ => self.evict_ordinary(),
@@ -100,8 +99,8 @@ impl HistoryMemory {
         self.forget_answer(slot);
     }
 
-    /// Evicts the oldest message of an unfinished answer, and all others that no open page needs.
-    fn evict_start(&mut self, AnswerStart { place, slot, .. }: AnswerStart) {
+    /// Evicts the oldest message of an unfinished answer, which is at `place`, and all others that no open page needs.
+    fn evict_start(&mut self, slot: u32, place: LogPlace) {
         let newest_arrival = self.answers.get(slot).map_or(Duration::ZERO, |answer| answer.newest.arrival);
         let needed_from = newest_arrival.saturating_sub(OPEN_PAGE_LAG);
         let last_unneeded = self.topics[slot as usize].last_while(|record| record.arrival() < needed_from);

@@ -8,6 +8,7 @@
 //! `HISTORY_SCHEDULES=n` runs n schedules. Each [`HistoryFault`] breaks one rule on purpose, and the simulation must
 //! notice it. The patches `xtask/planted/history-*` do the same within the state machines.
 
+mod answers;
 mod broker;
 mod client;
 mod crashes;

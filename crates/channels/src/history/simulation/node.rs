@@ -145,6 +145,17 @@ impl HistoryNode {
             .expect("there is space");
     }
 
+    /// Broadcasts a message that no client checks.
+    pub(super) fn publish(&mut self, topic: &Topic, event: &str, payload: Payload, world: &HistoryWorld) {
+        if !self.has_broker {
+            let history = self.feed.patterns().find(topic).expect("it has one");
+            return self.feed.append(KeptBroadcast { history, topic, event, payload }, None, world.moment(), |_| {});
+        }
+        let envelope = Envelope::encode("", topic, event, payload.borrow(), usize::MAX).expect("it is small");
+        let message = (self.feed.prepare(envelope, None, world.moment()), SentMessage::Unchecked);
+        self.log.outbox().lock().push_together([message], None, world.now).expect("there is space");
+    }
+
     /// Lets the other nodes take a while to announce themselves.
     pub(super) fn with_late_answers(self, world: &mut HistoryWorld) -> Self {
         Self { answered_at: world.now + world.random.upto(Duration::from_secs(2)), ..self }
