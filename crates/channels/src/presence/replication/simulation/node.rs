@@ -80,7 +80,7 @@ impl PresenceNode {
 
     pub(super) fn untrack(&mut self, index: usize, settings: &NodeSettings, now: Duration) {
         let (topic, owner, key, phx_ref) = self.own.swap_remove(index);
-        self.shard.untrack(&topic, owner, &key, false, settings.moment(now));
+        self.shard.untrack(&topic, owner, &key, None, settings.moment(now));
         self.told.remove(&phx_ref);
         self.handle_change(&topic, settings, now);
     }
