@@ -21,6 +21,7 @@ const CONNECTION = { node: "a", transport: "websocket", connected_at: 1, expires
 const RESPONSES = {
   "/api/broadcast": () => ({ sent: 1 }),
   "/api/batch": (text) => ({ sent: count(text, '"event"') }),
+  "/api/answers": (text) => ({ answers: JSON.parse(text).topics.map(() => null) }),
   "/api/presence": (text) => {
     const entries = users(membersOf(text), (id) => [id, { metas: [{ phx_ref: id, ...INFO }] }]);
     return { presences: Object.fromEntries(entries), next: null };

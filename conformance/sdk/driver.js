@@ -67,29 +67,37 @@ export class Driver {
       call: (name, ...args) => this.#send({ command: "call", api, name, args }),
       /** What a log or a debugger shows of the object. */
       describe: () => this.#send({ command: "describe", api }),
-      /** @param {string} topic */
-      stream: (topic) => this.#stream(api, topic),
+      /** @param {unknown} ticket @param {{ onEnd?: "record" | "raise" }} [options] */
+      stream: (ticket, options) => this.#stream(api, ticket, options?.onEnd),
     };
   }
 
   /**
    * Starts a stream. Its iterator blocks until it gets a step, and each step resolves when the iterator has taken it.
    * @param {string} api
-   * @param {string} topic
+   * @param {unknown} ticket
+   * @param {string} [onEnd]
    */
-  #stream(api, topic) {
-    const result = this.#send({ command: "stream", api, topic });
+  #stream(api, ticket, onEnd) {
+    const stream = randomUUID();
+    const result = this.#send({ command: "stream", api, stream, ticket, onEnd });
     // The test awaits the result later.
     result.catch(() => {});
     /** @param {string} step @param {unknown} [chunk] */
-    const feed = (step, chunk) => this.#send({ command: "feed", topic, step, chunk });
+    const feed = (step, chunk) => this.#send({ command: "feed", stream, step, chunk });
     return {
       result,
       yield: (/** @type {unknown} */ chunk) => feed("yield", chunk),
+      /** Yields dots until the iterator is closed. */
+      babble: () => feed("babble"),
       raise: (/** @type {string} */ message) => feed("raise", message),
+      /** Raises `AnswerFailed`. */
+      fail: (/** @type {string} */ reason) => feed("fail", reason),
       end: () => feed("end"),
-      /** Stops the answer in the way of the language: an AbortError, a cancelled task, or the iterator's end. */
-      stop: () => feed("stop"),
+      /** Ends the work as a timeout does in the language: with an `AbortError`, or a canceled task. */
+      cancel: () => feed("cancel"),
+      /** What has happened so far: `started` and `closed` for the iterator, and the ending that `onEnd` got. */
+      log: () => this.#send({ command: "log", stream }),
     };
   }
 

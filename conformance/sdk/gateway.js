@@ -63,6 +63,10 @@ export class Gateway {
   script = [];
   /** The answer when the script is empty. @type {Answer} */
   otherwise = forward;
+  /** The reads of answers' states. They stay out of `requests` and `script`, because workers poll. @type {Exchange[]} */
+  polls = [];
+  /** @type {Answer} */
+  onPoll = forward;
   #events = new EventEmitter().setMaxListeners(0);
 
   /** @param {import("node:test").TestContext} t @param {{ url: string }} server */
@@ -82,6 +86,12 @@ export class Gateway {
   /** Waits until this many requests have come. @param {number} count */
   async untilRequests(count) {
     while (this.requests.length < count) await once(this.#events, "request");
+  }
+
+  /** Waits until a worker has handled the response to a poll that starts after this call. */
+  async untilPolled() {
+    const count = this.polls.length + 2;
+    while (this.polls.length < count) await once(this.#events, "request");
   }
 
   /**
@@ -106,8 +116,9 @@ export class Gateway {
         return { status: answer.statusCode, headers: answer.headers, body: await buffer(answer) };
       },
     };
-    this.requests.push(exchange);
+    const isPoll = url.endsWith("/api/answers");
+    (isPoll ? this.polls : this.requests).push(exchange);
     this.#events.emit("request");
-    await (this.script.shift() ?? this.otherwise)(exchange);
+    await (isPoll ? this.onPoll : (this.script.shift() ?? this.otherwise))(exchange);
   }
 }

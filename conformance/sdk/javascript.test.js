@@ -2,18 +2,19 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { inspect, promisify } from "node:util";
 
 import { Api as WebApi } from "../../js/backend.js";
-import { Api, signToken, WingbeatError } from "../../js/backend-node.js";
+import { AnswerFailed, Api, signToken, WingbeatError } from "../../js/backend-node.js";
 import { limit } from "../kit/wait.js";
 import { API_KEY, SECRET, serve } from "../standalone/server.js";
 import { Gateway, page } from "./gateway.js";
 
 async function setUp(t) {
-  const gateway = await Gateway.start(t, await serve(t, "--allow inbox:{sub}"));
+  const gateway = await Gateway.start(t, await serve(t, "--allow inbox:{sub} --history answer:*"));
   return { gateway, api: new Api(new URL(gateway.url), API_KEY, { timeoutMs: 60_000 }) };
 }
 
@@ -22,7 +23,7 @@ test("stream takes each kind of iterable", limit, async (t) => {
   const sources = [["a", "ë"], new Response("aë").body, Readable.from([Buffer.from("a"), "ë"]), ["a", "ë"].values()];
   for (const source of sources) {
     await api.stream("answer:1", source);
-    const pieces = gateway.requests.splice(0).map(({ json }) => json.payload);
+    const pieces = gateway.requests.splice(0).flatMap(({ json }) => json.messages.map(({ payload }) => payload));
     assert.deepEqual([pieces.map(({ text }) => text).join(""), pieces.at(-1).end], ["aë", "ok"]);
   }
 });
@@ -30,7 +31,68 @@ test("stream takes each kind of iterable", limit, async (t) => {
 test("stream fails the answer if it gets no iterable, such as a promise", limit, async (t) => {
   const { gateway, api } = await setUp(t);
   await assert.rejects(api.stream("answer:1", Promise.resolve(["a"])), TypeError);
-  assert.equal(gateway.requests.at(-1).json.payload.end, "failed");
+  assert.equal(gateway.requests.at(-1).json.messages.at(-1).payload.end, "failed");
+});
+
+test("an abort or a timeout of the model's request fails the answer", limit, async (t) => {
+  const { api } = await setUp(t);
+  for (const name of ["AbortError", "TimeoutError"]) {
+    const error = new DOMException("the time is over", name);
+    const body = new ReadableStream({ pull: (controller) => controller.error(error) });
+    const endings = [];
+    await assert.rejects(api.stream("answer:1", body, { onEnd: (ending) => endings.push(ending) }), error);
+    assert.deepEqual(endings, [{ end: "failed", reason: "cancelled" }]);
+  }
+});
+
+test("Stop closes each kind of source that is waiting for a chunk", limit, async (t) => {
+  const { api } = await setUp(t);
+  const sources = [
+    (onRead, onClose) => new ReadableStream({ pull: onRead, cancel: onClose }, { highWaterMark: 0 }),
+    (onRead, onClose) => new Readable({ read: onRead }).on("close", onClose),
+    // This function ignores its signal.
+    (onRead, onClose) => () => new ReadableStream({ pull: onRead, cancel: onClose }, { highWaterMark: 0 }),
+  ];
+  for (const source of sources) {
+    const ticket = await api.beginAnswer("answer:1");
+    let chunks;
+    const closed = new Promise((resolve) => {
+      chunks = source(() => void api.stopAnswer(ticket), resolve);
+    });
+    assert.deepEqual(await api.stream(ticket, chunks), { end: "stopped", reason: "user" });
+    await closed;
+  }
+});
+
+test("after Stop, an SDK finishes before onEnd, and its error is no failure", limit, async (t) => {
+  const { api } = await setUp(t);
+  const ticket = await api.beginAnswer("answer:1");
+  const steps = [];
+  async function* sdk(signal) {
+    await Promise.all([api.stopAnswer(ticket), once(signal, "abort")]);
+    yield "the SDK's abort event";
+    steps.push("onFinish");
+    throw new AnswerFailed("model");
+  }
+  await api.stream(ticket, sdk, { onEnd: ({ end }) => steps.push(end) });
+  assert.deepEqual(steps, ["onFinish", "stopped"]);
+});
+
+test("a body that nobody needs is canceled", limit, async (t) => {
+  const { api } = await setUp(t);
+  const ticket = await api.beginAnswer("answer:1");
+  await api.stopAnswer(ticket);
+  const cancel = t.mock.fn();
+  await api.stream(ticket, new ReadableStream({ cancel }));
+  assert.equal(cancel.mock.callCount(), 1);
+});
+
+test("with the web APIs, answers share no request, which an edge runtime would forbid", limit, async (t) => {
+  const { gateway } = await setUp(t);
+  const api = new WebApi(gateway.url, API_KEY, { timeoutMs: 60_000 });
+  await Promise.all([1, 2, 3].map((n) => api.stream(`answer:${n}`, ["a"])));
+  assert.deepEqual(gateway.polls.map(({ json }) => json.topics.length), [1, 1, 1]);
+  for (const { json } of gateway.requests) assert.equal(new Set(json.messages.map(({ topic }) => topic)).size, 1);
 });
 
 test("an id is never rounded, and a payload never emptied", limit, async (t) => {
@@ -91,6 +153,7 @@ test("a process exits while its connections are idle", limit, async (t) => {
   const code = `import { Api } from "${new URL("../../js/backend-node.js", import.meta.url)}";
     const api = new Api("${gateway.url}", "${API_KEY}", { timeoutMs: 60_000 });
     await Promise.all(Array.from({ length: 100 }, () => api.broadcast("inbox:7", "news")));
+    await api.stream("answer:1", ["a"], { onEnd() {} });
     setImmediate(() => console.log(process.getActiveResourcesInfo().filter((name) => /TCP|Timeout/.test(name))));`;
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", code]);
   assert.equal(stdout, "[]\n");

@@ -46,10 +46,17 @@ export async function setUp(t, driver, server) {
     return client.all(topic, event);
   }
 
+  /** Returns a function that lists the pieces sent to a topic from now on. @param {string} topic */
+  async function recordPieces(topic) {
+    const client = await member([topic]);
+    return () => received(client, topic, "piece");
+  }
+
   const api = await driver.open(gateway.url);
   /** All that `api` has sent. @returns {Promise<unknown[]>} */
   const sent = async () => gateway.requests.map(({ url, body }) => `${url} ${body}`);
-  return { t, driver, server, gateway, api, sent, user, topic: `room:${user}`, connect, member, received };
+  const topics = { topic: `room:${user}`, chat: `kept:${user}` };
+  return { t, driver, server, gateway, api, sent, user, ...topics, connect, member, received, recordPieces };
 }
 
 /** Returns the same cases with the package's fake in place of its `Api`. @param {Cases} cases @returns {Cases} */
@@ -59,7 +66,12 @@ export function withFake(cases) {
     async function runWithFake(scene) {
       const api = await scene.driver.openFake();
       const sent = async () => [...(await api.control("messages")), ...(await api.control("calls"))];
-      await run({ ...scene, api, sent });
+      const recordPieces = async (/** @type {string} */ topic) => async () => {
+        /** @type {{ topic: string, payload: any }[]} */
+        const messages = await api.control("messages");
+        return messages.filter((message) => message.topic === topic).map(({ payload }) => payload);
+      };
+      await run({ ...scene, api, sent, recordPieces });
     }
     return [`the fake: ${rule}`, runWithFake];
   });

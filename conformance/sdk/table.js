@@ -4,6 +4,7 @@ import { test } from "node:test";
 
 import { limit } from "../kit/wait.js";
 import { serve } from "../standalone/server.js";
+import { ANSWERS, INTERRUPTIONS } from "./cases/answers.js";
 import { ARGUMENTS } from "./cases/arguments.js";
 import { CALLS } from "./cases/calls.js";
 import { CHECKS } from "./cases/checks.js";
@@ -11,6 +12,8 @@ import { CONCURRENCY, ORDER } from "./cases/concurrency.js";
 import { CONNECTIONS, OWN_CONNECTIONS } from "./cases/connections.js";
 import { FAKE } from "./cases/fake.js";
 import { OUTAGES } from "./cases/outages.js";
+import { PACE, SHARING } from "./cases/pace.js";
+import { RACES } from "./cases/races.js";
 import { RETRIES } from "./cases/retries.js";
 import { STREAMS } from "./cases/streams.js";
 import { TOKENS } from "./cases/tokens.js";
@@ -25,6 +28,12 @@ export function testTable(tested) {
   // The cases that wait longest come first.
   testCases(tested, {
     ...STREAMS,
+    ...RACES,
+    ...ANSWERS,
+    ...withFake(ANSWERS),
+    ...(tested.isSynchronous ? {} : { ...INTERRUPTIONS, ...withFake(INTERRUPTIONS) }),
+    ...PACE,
+    ...(tested.usesFetch ? {} : SHARING),
     ...OUTAGES,
     ...CONNECTIONS,
     ...(tested.usesFetch ? {} : OWN_CONNECTIONS),

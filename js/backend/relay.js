@@ -10,7 +10,10 @@ import { Pieces } from "./pieces.js";
 import { openSource } from "./source.js";
 
 /** A worker goes on without the state after this long, so a slow or unreachable server never holds up the model. */
-const MAX_CHECK_MS = 250;
+const FIRST_CHECK_MS = 250;
+
+/** The check before `onEnd` holds up no text, and keeps a worker that was frozen from storing over its retry. */
+const LAST_CHECK_MS = 1000;
 
 /** How long an interrupted iterator may take to end. An SDK reports its partial message in this time. */
 const GRACE_MS = 1000;
@@ -57,7 +60,7 @@ export class Relay {
    */
   async run(chunks, onEnd) {
     const { sender, poller } = this.#carriers;
-    const needless = this.#start(await this.#readState());
+    const needless = this.#start(await within(FIRST_CHECK_MS, poller.read(this.topic)));
     if (needless) {
       if (typeof chunks !== "function") await within(GRACE_MS, openSource(chunks).close());
       return needless;
@@ -65,8 +68,7 @@ export class Relay {
     const stream = sender.open(this.topic, this.#pieces);
     poller.watch(this);
     let thrown = await this.#catch(this.#readUntilInterrupted(chunks, stream));
-    // A worker that was frozen must not store its text over that of its retry.
-    if (onEnd) this.handleState(await this.#readState());
+    if (onEnd) this.handleState(await within(LAST_CHECK_MS, poller.read(this.topic)));
     poller.unwatch(this);
     if (onEnd && !this.#isReplaced) thrown = (await this.#catch(this.#reportEnding(onEnd))) ?? thrown;
 
@@ -194,9 +196,5 @@ export class Relay {
   /** The iterator or `onEnd` has thrown. An answer that could not be stored is not complete. @param {unknown} error */
   #handleError(error) {
     if (!this.#ending || this.#ending.end === "ok") this.#ending = { end: "failed", reason: failureReason(error) };
-  }
-
-  #readState() {
-    return within(MAX_CHECK_MS, this.#carriers.poller.read(this.topic));
   }
 }

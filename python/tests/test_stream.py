@@ -217,7 +217,7 @@ def test_a_refused_answer_harms_no_other(server, api_proxy, read, status):
     for topic in ["t:1", "t:3", "t:5"]:
         assert read(topic).answer() == (texts[topic], "ok")
     [last] = read("t:large").pieces()
-    assert (last["text"], last["end"]) == ("", "ok")
+    assert last["end"] == "ok"
     assert last["n"] > 0
 
 
@@ -229,7 +229,7 @@ def test_an_answer_outlasts_an_outage_that_is_longer_than_the_timeout(server, ap
             next_batch(api_proxy)
         yield "b"
         api_proxy.intercept = lambda _: None
-        read("t:1").until("ab")
+        read("t:1").until("b")
 
     api_proxy.intercept = lambda _: response(502)
     with contextlib.suppress(WingbeatError):  # On a busy machine, the last piece may miss so short a timeout.
@@ -250,3 +250,87 @@ def test_a_long_retry_after_does_not_hold_up_the_error(server, api_proxy):
     with pytest.raises(WingbeatError):
         Api(api_proxy.url, server.key, timeout=0.5).stream("t:1", ["a"])
     assert len(batches(api_proxy)) <= 1
+
+
+def run_cut_short(server, read, cut, chunks=None):
+    """Streams a model that stalls after one word, and returns what `on_end` got."""
+
+    async def stalling():
+        yield "a"
+        await asyncio.Future()
+
+    async def on_end(ending):
+        await asyncio.sleep(0)
+        endings.append(ending)
+
+    async def main():
+        api = AsyncApi(server.url, server.key, timeout=60)
+        has_word = asyncio.to_thread(read("t:1").until, "a")
+        await cut(api.stream("t:1", chunks or stalling(), on_end=on_end), has_word)
+
+    endings = []
+    asyncio.run(main())
+    assert read("t:1").answer() == ("a", "failed")
+    return endings
+
+
+async def with_timeout(streaming, has_word):
+    async def expire():
+        await has_word
+        limit.reschedule(0)
+
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(None) as limit:
+            expiring = asyncio.create_task(expire())
+            await streaming
+    await expiring
+
+
+async def with_task_group(streaming, has_word):
+    with pytest.raises(ExceptionGroup):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(streaming)
+            await has_word
+            raise OSError("the database is gone")
+
+
+async def with_end_of_loop(streaming, has_word):
+    task = asyncio.create_task(streaming)
+    await has_word
+    assert not task.done()
+
+
+@pytest.mark.parametrize("cut", [with_timeout, with_task_group, with_end_of_loop])
+@pytest.mark.parametrize("iterator", ["stalls", "swallows the cancellation"])
+def test_each_kind_of_cancellation_fails_the_answer_after_on_end(server, read, cut, iterator):
+    async def swallowing():
+        yield "a"
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Future()
+
+    chunks = None if iterator == "stalls" else swallowing()
+    assert run_cut_short(server, read, cut, chunks) == [{"end": "failed", "reason": "cancelled"}]
+
+
+def test_stop_leaves_the_callers_task_uncanceled(server):
+    async def chunks():
+        yield "a"
+        await api.stop_answer(ticket)
+        await asyncio.Future()
+
+    async def main():
+        assert await api.stream(ticket, chunks()) == {"end": "stopped", "reason": "user"}
+        assert not asyncio.current_task().cancelling()
+
+    api = AsyncApi(server.url, server.key, timeout=60)
+    ticket = asyncio.run(api.begin_answer("t:1"))
+    asyncio.run(main())
+
+
+def test_an_async_on_end_needs_the_async_client(api, read):
+    async def save(ending):
+        pass
+
+    with pytest.raises(TypeError, match="AsyncApi"):
+        api.stream("t:1", ["a"], on_end=save)
+    assert read("t:1").answer() == ("a", "failed")

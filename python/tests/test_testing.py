@@ -63,3 +63,17 @@ def test_closing_fails_a_running_answer():
     fake = FakeApi()
     assert "closed" in str(failure(fake.stream, "t:1", chunks()))
     assert fake.streamed("t:1") == "a"
+
+
+def test_a_test_can_stop_an_answer_from_its_own_iterator():
+    def chunks():
+        yield "a"
+        fake.stop_answer("t:1")
+        while True:
+            yield ""
+
+    fake = FakeApi()
+    endings = []
+    fake.stream(fake.begin_answer("t:1"), chunks(), on_end=endings.append)
+    assert endings == [fake.ending("t:1")] == [{"end": "stopped", "reason": "user"}]
+    assert fake.streamed("t:1") == "a"

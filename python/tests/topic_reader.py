@@ -27,8 +27,8 @@ class TopicReader:
                 return payload
 
     def until(self, text):
-        """Reads pieces until one has this text."""
-        while self.next("piece")["text"] != text:
+        """Reads pieces until one ends with this text."""
+        while not self.next("piece")["text"].endswith(text):
             pass
 
     def pieces(self):

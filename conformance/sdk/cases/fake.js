@@ -1,8 +1,11 @@
 // What only the fake has: it records calls, and fails on request.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 
 import { special } from "../driver.js";
+
+const STATES = JSON.parse(readFileSync(new URL("../answer-states.json", import.meta.url), "utf8"));
 
 /** @type {import("../scene.js").Cases} */
 export const FAKE = {
@@ -68,6 +71,43 @@ export const FAKE = {
       await stream.result;
     }
     assert.equal(await fake.control("streamed", { topic }), "a🐦b");
+  },
+
+  async "the fake derives the state of an answer by the server's rule"({ driver }) {
+    const fake = await driver.openFake();
+    for (const { name: topic, steps, state } of STATES.cases) {
+      // The fake has no clock.
+      if (steps.some((/** @type {any} */ step) => step.wait_seconds)) continue;
+      for (const step of steps) await fake.call("broadcast", topic, "piece", step);
+      const ending = state?.end ? { end: state.end, reason: state.reason } : null;
+      assert.deepEqual(await fake.control("ending", { topic }), ending, topic);
+      const ticket = state?.answer && !state.end ? { topic, answer: state.answer } : null;
+      assert.deepEqual(await fake.call("findAnswer", topic), ticket, topic);
+    }
+  },
+
+  async "the fake ignores a payload that is not a piece"({ driver }) {
+    const fake = await driver.openFake();
+    for (const [index, payload] of STATES.not_pieces.entries()) {
+      const topic = `other:${index}`;
+      await fake.call("broadcast", topic, "piece", payload);
+      const seen = [await fake.control("ending", { topic }), await fake.call("findAnswer", topic)];
+      assert.deepEqual([...seen, await fake.control("streamed", { topic })], [null, null, ""], JSON.stringify(payload));
+    }
+  },
+
+  async "the fake shows the text and the ending of the latest attempt"({ driver, topic }) {
+    const fake = await driver.openFake();
+    const ticket = await fake.call("beginAnswer", topic);
+    for (const text of ["first", "second"]) {
+      const stream = fake.stream(ticket);
+      await stream.yield(text);
+      assert.equal(await fake.control("ending", { topic }), null);
+      await stream.fail(text);
+      await assert.rejects(stream.result);
+      assert.equal(await fake.control("streamed", { topic }), text);
+      assert.deepEqual(await fake.control("ending", { topic }), { end: "failed", reason: text });
+    }
   },
 
   async "the fake passes on the error of a stream's iterator"({ driver, topic }) {

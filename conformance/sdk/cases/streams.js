@@ -15,10 +15,12 @@ async function answer(client, topic) {
   const last = await client.first(topic, "piece", ({ end }) => end);
   const texts = [];
   for (const piece of client.all(topic, "piece")) {
-    assert.deepEqual(Object.keys(piece).sort(), piece.n === last.n ? ["end", "n", "text"] : ["n", "text"]);
-    assert.ok(Buffer.byteLength(piece.text) <= MAX_PIECE_BYTES);
-    assert.ok(piece.text.isWellFormed());
-    if (piece.n === texts.length) texts.push(piece.text);
+    const { answer, attempt, n, text, ...ending } = piece;
+    assert.deepEqual([answer, attempt], [last.answer, last.attempt]);
+    if (n !== last.n) assert.deepEqual(ending, {});
+    assert.ok(Buffer.byteLength(text) <= MAX_PIECE_BYTES);
+    assert.ok(text.isWellFormed());
+    if (n === texts.length) texts.push(text);
   }
   return texts.length === last.n + 1 ? { text: texts.join(""), end: last.end } : "incomplete";
 }
@@ -27,7 +29,8 @@ async function answer(client, topic) {
 async function start({ api, member, topic }) {
   const client = await member([topic]);
   const stream = api.stream(topic);
-  assert.deepEqual(await client.first(topic, "piece"), { n: 0, text: "" });
+  const { n, text } = await client.first(topic, "piece");
+  assert.deepEqual({ n, text }, { n: 0, text: "" });
   return {
     ...stream,
     answer: () => answer(client, topic),
@@ -40,8 +43,8 @@ export const STREAMS = {
   async "while the iterator blocks, its text arrives, and then empty pieces"(scene) {
     const stream = await start(scene);
     await stream.yield("Hello");
-    const { n } = await stream.piece(({ text }) => text === "Hello");
-    assert.deepEqual(await stream.piece((piece) => piece.n > n), { n: n + 1, text: "" });
+    const hello = await stream.piece(({ text }) => text === "Hello");
+    assert.deepEqual(await stream.piece(({ n }) => n > hello.n), { ...hello, n: hello.n + 1, text: "" });
     await stream.yield(", world");
     await stream.end();
     await stream.result;
@@ -59,11 +62,17 @@ export const STREAMS = {
     const stream = await start(scene);
     const began = performance.now();
     const words = Array.from({ length: 300 }, (_, n) => `${n} `);
-    for (const word of words) await stream.yield(word);
+    let pauses = 0;
+    for (const word of words) {
+      const fedAt = performance.now();
+      await stream.yield(word);
+      if (performance.now() - fedAt >= 50) pauses += 1;
+    }
     await stream.end();
     await stream.result;
     assert.deepEqual(await stream.answer(), { text: words.join(""), end: "ok" });
-    assert.ok(scene.gateway.requests.length <= 4 + (performance.now() - began) / 90);
+    // Each interval has a piece. Up to three more follow the start, and each pause of a busy machine.
+    assert.ok(scene.gateway.requests.length <= 4 + 3 * (1 + pauses) + (performance.now() - began) / 90);
     assert.ok(scene.gateway.requests.every(({ headers }) => !headers["idempotency-key"]));
   },
 
@@ -101,14 +110,6 @@ export const STREAMS = {
     await stream.yield({ type: "text-delta" });
     await assert.rejects(stream.result, { kind: "argument" });
     assert.deepEqual(await stream.answer(), { text: "", end: "failed" });
-  },
-
-  async "a stopped answer ends with ok"(scene) {
-    const stream = await start(scene);
-    await stream.yield("Hello");
-    await stream.stop();
-    await stream.result;
-    assert.deepEqual(await stream.answer(), { text: "Hello", end: "ok" });
   },
 
   async "concurrent streams stay apart, and a rejected one harms no other"({ api, gateway, member, topic }) {
@@ -217,5 +218,16 @@ export const STREAMS = {
     await stream.end();
     await assert.rejects(stream.result, { kind: "wingbeat", status: 403 });
     assert.equal(await stream.answer(), "incomplete");
+  },
+
+  async "a source that is faster than a healthy server waits, instead of filling the buffer"(scene) {
+    const stream = scene.api.stream(scene.topic);
+    scene.gateway.otherwise = ({ response }) => void setTimeout(() => response.end("{}"), 5);
+    await stream.yield(special.repeat("x", 17 << 20));
+    await stream.yield("y");
+    await stream.end();
+    assert.deepEqual(await stream.result, { end: "ok", reason: null });
+    const messages = scene.gateway.requests.flatMap(({ json }) => json.messages);
+    assert.equal(messages.reduce((sum, { payload }) => sum + payload.text.length, 0), (17 << 20) + 1);
   },
 };

@@ -5,19 +5,23 @@ import { Buffer } from "node:buffer";
 import { EventEmitter, on } from "node:events";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
 import { inspect } from "node:util";
 
 import * as web from "../../../js/backend.js";
 import { FakeApi } from "../../../js/backend/testing.js";
 import * as node from "../../../js/backend-node.js";
 
-const { Api, signToken, WingbeatError } = process.execArgv.includes("--conditions=workerd") ? web : node;
+const { AnswerFailed, Api, signToken, WingbeatError } = process.execArgv.includes("--conditions=workerd") ? web : node;
 
 /** @type {Map<string, any>} */
 const apis = new Map();
 
-/** Emits each step of an iterator under the topic of its stream. */
+/** Emits each step of an iterator under the ID of its stream. */
 const steps = new EventEmitter().setMaxListeners(0);
+
+/** @type {Map<string, unknown[]>} by stream */
+const logs = new Map();
 
 /** @type {Record<string, (value: any) => unknown>} the values that JSON lacks */
 const SPECIAL = {
@@ -29,15 +33,44 @@ const SPECIAL = {
   repeat: ([text, count]) => text.repeat(count),
 };
 
-/** @param {AsyncIterable<any[]>} queue */
-async function* chunks(queue) {
-  for await (const [{ step, chunk }, taken] of queue) {
-    taken();
-    if (step === "end") return;
-    if (step === "stop") throw new DOMException("the user has stopped the answer", "AbortError");
-    if (step === "raise") throw new Error(chunk);
-    yield chunk;
+/** @param {AsyncIterable<any[]>} queue @param {unknown[]} log @param {AbortSignal} signal */
+async function* chunks(queue, log, signal) {
+  log.push("started");
+  try {
+    for await (const [{ step, chunk }, taken] of queue) {
+      taken();
+      if (step === "end") return;
+      if (step === "cancel") throw new DOMException("canceled", "AbortError");
+      if (step === "raise") throw new Error(chunk);
+      if (step === "fail") throw new AnswerFailed(chunk);
+      while (step === "babble") yield await pause(20, ".", { signal });
+      yield chunk;
+    }
+  } finally {
+    log.push("closed");
   }
+}
+
+/** @param {any} command */
+function stream({ api, stream: id, ticket, onEnd: mode }) {
+  /** @type {unknown[]} */
+  const log = [];
+  logs.set(id, log);
+  // Steps may come before the package starts the iterator.
+  const waiting = new AbortController();
+  const queue = on(steps, id, { signal: waiting.signal });
+  /** @param {AbortSignal} signal */
+  function start(signal) {
+    signal.addEventListener("abort", () => waiting.abort());
+    return chunks(queue, log, signal);
+  }
+  /** @param {unknown} ending */
+  async function onEnd(ending) {
+    await pause(20);
+    log.push(ending);
+    if (mode === "raise") throw new Error("the database is gone");
+  }
+  return apis.get(api).stream(ticket, start, mode ? { onEnd } : {});
 }
 
 /** @type {Record<string, (fake: FakeApi, command: any) => unknown>} */
@@ -45,6 +78,7 @@ const FAKE_ACTIONS = {
   messages: (fake) => fake.messages,
   calls: (fake) => fake.calls,
   streamed: (fake, { topic }) => fake.streamed(topic),
+  ending: (fake, { topic }) => fake.ending(topic),
   reset: (fake) => fake.reset(),
   fail: (fake, { error, times }) => fake.fail(error && new WingbeatError("the test's reason", error), times),
   setPresences: (fake, { topic, presences }) => void Object.assign(fake.presences, { [topic]: presences }),
@@ -58,8 +92,9 @@ const COMMANDS = {
   describe: ({ api }) => inspect(apis.get(api), { depth: 10, showHidden: true }) + JSON.stringify(apis.get(api)),
   call: ({ api, name, args }) => apis.get(api)[name](...args),
   sign: ({ secret, user, options }) => signToken(secret, user, options),
-  stream: ({ api, topic }) => apis.get(api).stream(topic, chunks(on(steps, topic))),
-  feed: (command) => new Promise((taken) => steps.emit(command.topic, command, taken)),
+  stream,
+  feed: (command) => new Promise((taken) => steps.emit(command.stream, command, taken)),
+  log: (command) => logs.get(command.stream),
 };
 
 /** @param {any} error */

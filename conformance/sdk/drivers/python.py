@@ -5,9 +5,11 @@ import json
 import os
 import re
 import sys
+import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 import wingbeat
@@ -38,30 +40,70 @@ class Steps:
         self.queue: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
         self.loop = asyncio.get_running_loop()
         self.task = asyncio.current_task()
+        self.log: list[Any] = []
+        self.is_babbling = False
 
     async def take(self) -> Any:
-        """Returns the next chunk, or `StopIteration` at the end."""
+        """Returns the next chunk, `StopIteration` at the end, or `CancelledError`."""
+        if self.is_babbling:
+            return await asyncio.sleep(0.02, ".")
         command = await self.queue.get()
         self.queue.task_done()
-        if command["step"] == "raise":
-            raise RuntimeError(command["chunk"])
-        if command["step"] == "stop" and IS_ASYNC and self.task:
-            self.task.cancel()
-            await asyncio.Event().wait()
-        return command.get("chunk") if command["step"] == "yield" else StopIteration
+        match command["step"]:
+            case "raise":
+                raise RuntimeError(command["chunk"])
+            case "fail":
+                raise wingbeat.AnswerFailed(command["chunk"])
+            case "cancel" if IS_ASYNC and self.task:
+                self.task.cancel()
+                await asyncio.Event().wait()
+            case "cancel":
+                return asyncio.CancelledError
+            case "babble":
+                self.is_babbling = True
+                return "."
+            case "yield":
+                return command.get("chunk")
+        return StopIteration
 
     async def __aiter__(self) -> AsyncIterator[Any]:
-        while (chunk := await self.take()) is not StopIteration:
-            yield chunk
+        self.log.append("started")
+        try:
+            while (chunk := await self.take()) is not StopIteration:
+                yield chunk
+        finally:
+            self.log.append("closed")
 
     def blocking(self) -> Iterator[Any]:
-        while (chunk := asyncio.run_coroutine_threadsafe(self.take(), self.loop).result()) is not StopIteration:
-            yield chunk
+        self.log.append("started")
+        try:
+            while (chunk := asyncio.run_coroutine_threadsafe(self.take(), self.loop).result()) is not StopIteration:
+                if chunk is asyncio.CancelledError:
+                    raise chunk
+                yield chunk
+        finally:
+            self.log.append("closed")
 
 
-async def call(api: str, name: str, *args: Any) -> Any:
+async def stream(command: dict[str, Any]) -> Any:
+    def on_end(ending: wingbeat.Ending) -> None:
+        time.sleep(0.02)
+        steps.log.append(ending)
+        if command["onEnd"] == "raise":
+            raise RuntimeError("the database is gone")
+
+    steps = streams[command["stream"]] = Steps()
+    options = {"on_end": partial(asyncio.to_thread, on_end) if IS_ASYNC else on_end} if "onEnd" in command else {}
+    try:
+        chunks = steps if IS_ASYNC else steps.blocking()
+        return await call(command["api"], "stream", command["ticket"], chunks, **options)
+    except asyncio.CancelledError:
+        raise RuntimeError("canceled") from None
+
+
+async def call(api: str, name: str, *args: Any, **options: Any) -> Any:
     method = getattr(apis[api], re.sub("[A-Z]", lambda capital: f"_{capital[0].lower()}", name))
-    return await (method(*args) if IS_ASYNC else asyncio.to_thread(method, *args))
+    return await (method(*args, **options) if IS_ASYNC else asyncio.to_thread(method, *args, **options))
 
 
 def use_fake(fake: wingbeat.testing.FakeApi, command: dict[str, Any]) -> Any:
@@ -72,6 +114,8 @@ def use_fake(fake: wingbeat.testing.FakeApi, command: dict[str, Any]) -> Any:
             return fake.calls
         case "streamed":
             return fake.streamed(command["topic"])
+        case "ending":
+            return fake.ending(command["topic"])
         case "reset":
             fake.reset()
         case "fail":
@@ -96,19 +140,19 @@ async def carry_out(command: dict[str, Any]) -> Any:
         case "describe":
             api = apis[command["api"]]
             return f"{api!r} {api} {getattr(api, '__dict__', '')}"
+        case "call" if command["name"] == "beginAnswer" and len(command["args"]) == 2:
+            return await call(command["api"], "beginAnswer", command["args"][0], **command["args"][1])
         case "call":
             return await call(command["api"], command["name"], *command["args"])
         case "sign":
             options = {TOKEN_OPTIONS.get(name, name): value for name, value in command["options"].items()}
             return wingbeat.sign_token(command["secret"], command["user"], **options)
         case "stream":
-            steps = streams[command["topic"]] = Steps()
-            try:
-                await call(command["api"], "stream", command["topic"], steps if IS_ASYNC else steps.blocking())
-            except asyncio.CancelledError:
-                return None
+            return await stream(command)
+        case "log":
+            return streams[command["stream"]].log
         case "feed":
-            queue = streams[command["topic"]].queue
+            queue = streams[command["stream"]].queue
             queue.put_nowait(command)
             await queue.join()
     return None

@@ -103,6 +103,10 @@ test("the fake works with fake timers", async (t) => {
   assert.equal(api.messages.length, 100);
   await api.stream("answer:1", ["a".repeat(100_000), "b"]);
   assert.equal(api.streamed("answer:1").length, 100_001);
+
+  const ticket = await api.beginAnswer("answer:1");
+  const stalled = new ReadableStream({ pull: () => api.stopAnswer("answer:1") }, { highWaterMark: 0 });
+  assert.deepEqual(await api.stream(ticket, stalled, { onEnd() {} }), { end: "stopped", reason: "user" });
 });
 
 test("a token that no server would accept is an error", async () => {

@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 
 from wingbeat._answer import Chunk
 from wingbeat._lifecycle import Ending, State
-from wingbeat._relay import MAX_CHECK_SECONDS, StatePoller, StreamSender, close_iterator
+from wingbeat._relay import FIRST_CHECK_SECONDS, LAST_CHECK_SECONDS, StatePoller, StreamSender, close_iterator
 from wingbeat._stream import Stream
 
 Chunks: TypeAlias = AsyncIterable[Chunk] | Iterable[Chunk]
@@ -54,7 +54,7 @@ class AsyncRelay:
     async def _work(self, chunks: Chunks, on_end: Callable[[Ending], object] | None) -> None:
         stream = self._stream
         try:
-            if stream.start(await self._read_state()):
+            if stream.start(await self._read_state(FIRST_CHECK_SECONDS)):
                 await self._attempt(chunks, on_end)
             else:
                 await _close(chunks)
@@ -107,17 +107,16 @@ class AsyncRelay:
         await _close(iterator)
 
     async def _report_ending(self, on_end: Callable[[Ending], object]) -> None:
-        # A worker that was frozen must not store its text over that of its retry.
-        self._stream.handle_state(await self._read_state())
+        self._stream.handle_state(await self._read_state(LAST_CHECK_SECONDS))
         ending = self._stream.conclude()
         if ending and inspect.isawaitable(result := on_end(ending)):
             await result
 
-    async def _read_state(self) -> State | None:
+    async def _read_state(self, seconds: float) -> State | None:
         state = self._poller.read(self._stream.topic)
         arrival = asyncio.wrap_future(state)
         try:
-            await asyncio.wait([arrival], timeout=MAX_CHECK_SECONDS)
+            await asyncio.wait([arrival], timeout=seconds)
         except asyncio.CancelledError:
             # The event loop is ending. Pages must still learn that.
             self._stream.handle_cancel()

@@ -81,10 +81,11 @@ class Poller:
         try:
             for topics in _requests([topic for topic, _ in reads] + [stream.topic for stream in streams]):
                 states.update(zip(topics, self._fetch(topics), strict=True))
-        except WingbeatError as error:
+        except Exception as error:  # noqa: BLE001 - Without this thread, no later Stop would work.
+            retry_after = error.retry_after if isinstance(error, WingbeatError) else None
             # New answers keep reading during an outage, which must not put off the poll of the others forever.
             if streams:
-                retry_at = now() + _PAUSE_AFTER_FAILURE_SECONDS + background_delay(error.retry_after)
+                retry_at = now() + _PAUSE_AFTER_FAILURE_SECONDS + background_delay(retry_after)
         for topic, state in reads:
             state.set_result(states.get(topic))
         for stream in streams:

@@ -12,7 +12,9 @@ from wingbeat._lifecycle import Ending, State
 from wingbeat._stream import Stream
 
 # A worker goes on without the state after this long, so a slow or unreachable server never holds up the model.
-MAX_CHECK_SECONDS = 0.25
+FIRST_CHECK_SECONDS = 0.25
+# The check before `on_end` holds up no text, and keeps a worker that was frozen from storing over its retry.
+LAST_CHECK_SECONDS = 1
 
 
 class StreamSender(Protocol):
@@ -41,7 +43,7 @@ class Relay:
         stream = self._stream
         self._sender.open(stream)
         try:
-            if stream.start(self._read_state()):
+            if stream.start(self._read_state(FIRST_CHECK_SECONDS)):
                 self._attempt(chunks, on_end)
             else:
                 close_iterator(chunks)
@@ -82,16 +84,15 @@ class Relay:
         close_iterator(iterator)
 
     def _report_ending(self, on_end: Callable[[Ending], object]) -> None:
-        # A worker that was frozen must not store its text over that of its retry.
-        self._stream.handle_state(self._read_state())
+        self._stream.handle_state(self._read_state(LAST_CHECK_SECONDS))
         ending = self._stream.conclude()
         if ending and inspect.iscoroutine(result := on_end(ending)):
             result.close()
             raise wrong_type("on_end", "an ordinary function (an async one needs AsyncApi)", result)
 
-    def _read_state(self) -> State | None:
+    def _read_state(self, seconds: float) -> State | None:
         try:
-            return self._poller.read(self._stream.topic).result(MAX_CHECK_SECONDS)
+            return self._poller.read(self._stream.topic).result(seconds)
         except TimeoutError:
             return None
 
