@@ -34,7 +34,11 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     modules.current_dir(workspace.root.join("js/tests"));
     let mut table = node_test(workspace, "sdk");
     table.args(["javascript.test.js", "packages.test.js"]).env("WINGBEAT_BINARY", &binary);
-    together([workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?])
+    let mut outcomes =
+        [workspace.try_run(&mut pytest)?, workspace.try_run(&mut modules)?, workspace.try_run(&mut table)?];
+    // The report shows only the end of the output, so failures come last.
+    outcomes.sort_by_key(|(has_passed, _)| !*has_passed);
+    together(outcomes)
 }
 
 /// Installs both packages outside the checkout, and runs the table of cases on Deno, on Bun and with the web APIs.
@@ -48,11 +52,12 @@ pub(crate) fn example_types(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(with_server(workspace, "answers")?.arg("types.test.js"))?))
 }
 
-/// Measures many answers that one Python process streams. Returns whether the benchmark succeeded.
+/// Measures the answers that both packages stream. Returns whether they kept their bounds.
 pub(crate) fn bench_answers(workspace: &Workspace, binary: &Path, options: &[String]) -> Result<bool, Failure> {
-    install::tools(workspace, &[Tool::Python(FOLDER)])?;
-    let mut run = python(workspace);
-    run.args(["-B", "bench/answers/run.py"]).args(options).env("WINGBEAT_BINARY", binary);
+    let redis = Tool::System { package: "redis-server", file: "redis-server" };
+    install::tools(workspace, &[Tool::Python(FOLDER), Tool::Npm("bench/answers"), redis])?;
+    let mut run = workspace.command("node");
+    run.arg(workspace.root.join("bench/answers/run.js")).args(options).env("WINGBEAT_BINARY", binary);
     Ok(run.status()?.success())
 }
 

@@ -1,0 +1,54 @@
+// A scripted model, and the loop that both backends in Node.js share. `backend.py` has the same in Python.
+
+import { createInterface } from "node:readline";
+
+/**
+ * The answers that a backend streams in one measurement.
+ * @typedef {object} Job
+ * @property {string[]} topics one for each answer
+ * @property {number} rampMs the answers start evenly over this time
+ * @property {number} thinkMs the pause between the SDK's first event and the first word
+ * @property {number} words in each answer
+ * @property {number} gapMs between two words
+ * @property {number} [imageBytes] the size of an image that comes with each word
+ * @property {string} [probeTopic] gets an ordinary broadcast every 50 ms
+ */
+
+/** All processes of a machine share this clock. */
+export const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
+
+/** An event as the AI SDK streams it. The time takes the place of the word. */
+const word = () => `data: {"type":"text-delta","id":"0123456789abcdef","delta":"${Math.round(nowMs() * 100)}"}\n\n`;
+
+/** @param {Job} job @returns {ReadableStream<string>} */
+export function model({ thinkMs, words, gapMs, imageBytes }) {
+  const image = imageBytes ? `data: ${"x".repeat(imageBytes)}\n\n` : "";
+  return new ReadableStream({
+    start(controller) {
+      controller.enqueue('data: {"type":"start"}\n\n');
+      let left = words;
+      setTimeout(() => {
+        const timer = setInterval(write, gapMs);
+        function write() {
+          controller.enqueue(image + word());
+          left -= 1;
+          if (left > 0) return;
+          clearInterval(timer);
+          controller.close();
+        }
+        controller.enqueue('data: {"type":"text-start"}\n\n');
+        write();
+      }, thinkMs);
+    },
+  });
+}
+
+/** Runs each job from the standard input, and prints its CPU time. @param {(job: Job) => Promise<unknown>} run */
+export async function serveJobs(run) {
+  for await (const line of createInterface({ input: process.stdin })) {
+    const before = process.cpuUsage();
+    await run(JSON.parse(line));
+    const { user, system } = process.cpuUsage(before);
+    console.log(JSON.stringify({ cpuMs: (user + system) / 1000 }));
+  }
+}

@@ -1,0 +1,150 @@
+// Measures what streaming through Wingbeat adds to a model's answer, in both languages, and checks the bounds.
+//
+//   WINGBEAT_BINARY=target/release/wingbeat node bench/answers/run.js [word] [chunk] [cpu] [crowd]
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { fileURLToPath } from "node:url";
+
+import { pathOf } from "../../conformance/kit/installed.js";
+import { holdPort } from "../../conformance/kit/port.js";
+import { Program, variable } from "../../conformance/kit/program.js";
+import { PYTHON } from "../../conformance/sdk/packages.js";
+import { fetchAnswers, joinTopics } from "./pages.js";
+
+const KEY = "the-api-key-of-the-benchmark";
+const MAX_FIRST_WORD_MS = 10;
+const MAX_LARGE_CHUNK_MS = 200;
+const MAX_CPU_SHARE = 0.5;
+const MAX_BROADCAST_MS = 250;
+
+/** @typedef {Omit<import("./model.js").Job, "topics"> & { answers: number }} Load */
+/** @typedef {{ cpuMs: number, delays: number[], probes: number[] }} Result */
+
+/** @param {string} name */
+const script = (name) => fileURLToPath(new URL(name, import.meta.url));
+
+const PACKAGES = { "Node.js": [process.execPath, script("backend.js")], Python: [PYTHON, "-B", script("backend.py")] };
+
+/** Lets connections open and the compiler optimize. @type {Load} */
+const WARM_UP = { answers: 100, rampMs: 500, thinkMs: 0, words: 75, gapMs: 20 };
+
+/** Each prints its rows. @type {Record<string, () => Promise<void>>} */
+const MEASUREMENTS = {
+  async word() {
+    for (const [name, command] of Object.entries(PACKAGES)) {
+      const { delays } = await withWingbeat(command, { answers: 50, rampMs: 2650, thinkMs: 250, words: 2, gapMs: 20 }, 1);
+      report(`first word, median, ${name}`, quantile(delays, 0.5), "ms", MAX_FIRST_WORD_MS);
+    }
+  },
+
+  async chunk() {
+    const load = { answers: 9, rampMs: 3600, thinkMs: 150, words: 1, gapMs: 20, imageBytes: 1 << 20 };
+    for (const [name, command] of Object.entries(PACKAGES)) {
+      const { delays } = await withWingbeat(command, load);
+      report(`chunk of 1 MiB, median, ${name}`, quantile(delays, 0.5), "ms", MAX_LARGE_CHUNK_MS);
+    }
+  },
+
+  async cpu() {
+    for (const answers of [100, 1000]) {
+      const load = { answers, rampMs: 1000, thinkMs: 250, words: 500, gapMs: 20 };
+      const results = {
+        "resumable-stream": await withResumableStream(load),
+        "Node.js": await withWingbeat(PACKAGES["Node.js"], load),
+        Python: await withWingbeat(PACKAGES.Python, load),
+      };
+      for (const [name, { cpuMs, delays }] of Object.entries(results)) {
+        report(`${answers} answers, CPU time, ${name}`, cpuMs, "ms");
+        report(`${answers} answers, median delay, ${name}`, quantile(delays, 0.5), "ms");
+      }
+      const share = results["Node.js"].cpuMs / results["resumable-stream"].cpuMs;
+      report(`${answers} answers, CPU time, Node.js / resumable-stream`, share, "", MAX_CPU_SHARE);
+    }
+  },
+
+  async crowd() {
+    // At this pace, each word follows a pause and is urgent, so the packages have to slow down.
+    const load = { answers: 3000, rampMs: 5000, thinkMs: 250, words: 100, gapMs: 110, probeTopic: "probe" };
+    for (const [name, command] of Object.entries(PACKAGES)) {
+      const { delays, probes } = await withWingbeat(command, load);
+      report(`3000 answers, median delay, ${name}`, quantile(delays, 0.5), "ms");
+      report(`3000 answers, slowest other broadcast, ${name}`, quantile(probes, 1), "ms", MAX_BROADCAST_MS);
+    }
+  },
+};
+
+/**
+ * Streams a load through a new server with default options.
+ * @param {string[]} command
+ * @param {Load} load
+ * @param {number} [wordsPerAnswer] how many of each answer's delays count
+ */
+async function withWingbeat(command, load, wordsPerAnswer) {
+  const flags = ["--listen", "127.0.0.1:0", "--public", "answer:*", "--public", "probe", "--history", "answer:*"];
+  const env = { WINGBEAT_API_KEY: KEY, RUST_LOG: "warn" };
+  const server = await Program.start([variable("WINGBEAT_BINARY"), "serve", ...flags], { env });
+  const backend = new Program([...command, server.url, KEY]);
+  try {
+    return await measure(backend, load, (job) => joinTopics(server.address, job), wordsPerAnswer);
+  } finally {
+    await Promise.all([backend.stop(), server.stop()]);
+  }
+}
+
+/** @param {Load} load */
+async function withResumableStream(load) {
+  const port = await holdPort();
+  const redis = new Program([pathOf("redis-server"), "--bind", "127.0.0.1", "--port", `${port}`, "--save", ""]);
+  await redis.untilAccepts(port);
+  const backend = await Program.start([process.execPath, script("resumable.js"), `redis://127.0.0.1:${port}`]);
+  try {
+    return await measure(backend, load, async (job) => ({ done: fetchAnswers(backend.url, job), probes: [] }));
+  } finally {
+    await backend.stop();
+    await redis.stop();
+  }
+}
+
+/**
+ * @param {Program} backend
+ * @param {Load} load
+ * @param {(job: import("./model.js").Job) => Promise<{ done: Promise<number[][]>, probes: number[] }>} openPages
+ * @param {number} [wordsPerAnswer]
+ * @returns {Promise<Result>}
+ */
+async function measure(backend, load, openPages, wordsPerAnswer) {
+  /** @param {Load} load */
+  async function run(load) {
+    const job = { ...load, topics: Array.from({ length: load.answers }, () => `answer:${randomUUID()}`) };
+    const { done, probes } = await openPages(job);
+    backend.child.stdin.write(`${JSON.stringify(job)}\n`);
+    const crashed = backend.exited.then(() => assert.fail("the backend has ended"));
+    const [[line], answers] = await Promise.race([Promise.all([once(backend, "stdout"), done]), crashed]);
+    for (const delays of answers) assert.equal(delays.length, load.words, "a word is missing");
+    return { ...JSON.parse(line), delays: answers.flatMap((delays) => delays.slice(0, wordsPerAnswer)), probes };
+  }
+  await run(WARM_UP);
+  return run(load);
+}
+
+/** @param {number[]} values @param {number} share */
+function quantile(values, share) {
+  return Float64Array.from(values).sort()[Math.round(share * (values.length - 1))] ?? Number.NaN;
+}
+
+/** @param {string} name @param {number} value @param {string} unit @param {number} [bound] */
+function report(name, value, unit, bound) {
+  const isKept = bound === undefined || value <= bound;
+  const verdict = bound === undefined ? "" : `${isKept ? "within" : "EXCEEDS"} ${bound}`;
+  console.log(`${name.padEnd(52)} ${value.toFixed(unit ? 1 : 2).padStart(9)} ${unit.padEnd(2)}  ${verdict}`.trimEnd());
+  if (!isKept) process.exitCode = 1;
+}
+
+const known = Object.keys(MEASUREMENTS);
+const names = process.argv.length > 2 ? process.argv.slice(2) : known;
+const unknown = names.find((name) => !known.includes(name));
+if (unknown) throw new Error(`expected one of ${known.join(", ")}, found ${unknown}`);
+for (const name of names) await MEASUREMENTS[name]?.();
+process.exit();
