@@ -51,11 +51,16 @@ export function parsePiece(payload) {
   return action && { answer: "", attempt: "", ...fields, action };
 }
 
+/** Whether a piece shows that its answer needs no earlier ones. @param {Piece} piece */
+export function startsAfresh({ action, n, continues }) {
+  return (action === "ask" || n === 0) && !continues;
+}
+
 /** @param {Partial<Piece>} fields @returns {Piece["action"] | undefined} */
 function actionOf({ answer, attempt, n, text, continues, end, reason }) {
   if (reason !== undefined && !end) return undefined;
   if (n !== undefined && text !== undefined) return "write";
-  if (n !== undefined || text !== undefined || attempt || !answer) return undefined;
-  if (!end) return "ask";
+  if (n !== undefined || text !== undefined || attempt) return undefined;
+  if (!end) return answer ? "ask" : undefined;
   return end === "stopped" && !continues ? "stop" : undefined;
 }

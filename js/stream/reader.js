@@ -48,8 +48,9 @@ export class Reader {
     if (!answer || (!hasCaughtUp && !this.#attempt)) return;
     const wanted = this.#options.answer ?? answer.id;
     if (answer.id < wanted) return;
-    if (answer.id > wanted) return this.#fail("superseded", "a newer question has replaced it");
-    if (this.#attempt && this.#attempt !== answer.attempt) return this.#fail("superseded", "a newer attempt has replaced it");
+    if (answer.id > wanted || (this.#attempt && this.#attempt !== answer.attempt)) {
+      return this.#fail("superseded", "a newer question or attempt has replaced it", "superseded");
+    }
 
     if (!this.#attempt) this.#start(answer);
     const texts = this.#attempt?.texts.slice(this.#written - this.#attempt.dropped) ?? [];

@@ -1,7 +1,7 @@
 // The channel of one topic, which all readers and watchers of a socket share. It stays joined while it has any.
 
 import { streamError } from "./error.js";
-import { parsePiece } from "./piece.js";
+import { parsePiece, startsAfresh } from "./piece.js";
 import { Transcript } from "./transcript.js";
 
 /** @import { Channel, Socket } from "../wingbeat.js" */
@@ -141,9 +141,13 @@ export class Subscription {
   /** @param {string} event @param {unknown} payload @param {string | null} position */
   #handleBroadcast(event, payload, position) {
     const piece = event === "piece" ? parsePiece(payload) : undefined;
+    const earlier = this.transcript.current;
     const isAlive = piece !== undefined && this.transcript.add(piece);
     if (piece && piece.answer === this.transcript.current?.id) this.isForgotten = false;
     if (position) this.#countReplayed();
+    // A new question removes the earlier answers from the history, and with them the rest of a replay.
+    const hasReplaced = piece && earlier && piece.answer > earlier.id && startsAfresh(piece);
+    if (hasReplaced && this.#missed !== Infinity) this.#missed = 0;
     for (const subscriber of this.#subscribers) {
       if (isAlive) subscriber.handleLife();
       subscriber.update();

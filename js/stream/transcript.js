@@ -1,10 +1,12 @@
 // The state and the text of a topic's current answer. The highest answer wins, and within it the highest attempt, in
 // whatever order their pieces arrive. The server applies the same rule. This file does no IO.
 
+import { startsAfresh } from "./piece.js";
+
 /** @import { End, Piece } from "./piece.js" */
 
-/** How much text a topic keeps for later readers, in UTF-16 code units. A history keeps at most as much by default. */
-const MAX_KEPT_LENGTH = 16 * 1024 * 1024;
+/** How much text a topic keeps for later readers, in UTF-16 code units. By default, a history keeps no more for a topic. */
+const MAX_KEPT_LENGTH = 32 * 1024 * 1024;
 /** How many earlier answers a topic keeps for an answer that continues them. */
 const MAX_EARLIER_ANSWERS = 1000;
 
@@ -111,8 +113,7 @@ export class Transcript {
     this.#keptLength += answer.add(piece);
     if (answer !== this.current) return false;
 
-    const isStart = piece.action === "ask" || piece.n === 0;
-    if (isStart && !answer.continues) this.#dropEarlierAnswers(answer);
+    if (startsAfresh(piece) && !answer.continues) this.#dropEarlierAnswers(answer);
     return true;
   }
 

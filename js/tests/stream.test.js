@@ -187,7 +187,7 @@ test("a channel that the server closes, or another channel of the page replaces,
   assert.equal(kicked.outcome, "refused");
 
   const replaced = await joined();
-  replaced.socket.channel(TOPIC).join();
+  replaced.socket.channel(TOPIC, { other: true }).join();
   await pass(10_000);
   assert.equal(replaced.outcome, "refused");
 });
@@ -251,12 +251,12 @@ test("a body that nobody reads holds 16 MiB, and one that is read has no limit",
 test("a topic keeps a limited text for later resumes, which then wait for the end", async () => {
   const early = await joined();
   const text = "x".repeat(1024 * 1024);
-  for (let n = 0; n < 18; n++) await send([n, text]);
+  for (let n = 0; n < 34; n++) await send([n, text]);
   const late = await read(early.socket);
-  await send([18, text]);
+  await send([34, text]);
   assert.deepEqual([late.text, late.outcome], ["", "open"]);
-  await send([19, "", "ok"]);
-  assert.deepEqual([early.text.length, early.outcome], [19 * text.length, "whole"]);
+  await send([35, "", "ok"]);
+  assert.deepEqual([early.text.length, early.outcome], [35 * text.length, "whole"]);
   assert.deepEqual([late.text, late.outcome], ["", "incomplete"]);
 });
 

@@ -95,6 +95,13 @@ test("a replay that a lost connection interrupts counts only once it is finished
   assert.deepEqual(result(answer), ["two", "whole"]);
 });
 
+test("a question that removes the rest of a replay from the history ends that replay", async () => {
+  const answer = await read(undefined, POST, ticketOf(B));
+  await acceptJoin({ state: "new", at: "@0", missed: 1000 });
+  await broadcast(a(0, "old"), { answer: B }, b(0, "new", OK));
+  assert.deepEqual(result(answer), ["new", "whole"]);
+});
+
 test("a zombie adds no text and keeps no answer alive, even if its first piece comes last", async () => {
   const answer = await joined(undefined, POST, ticketOf(A));
   await broadcast(retry(0, "two"));
