@@ -87,7 +87,7 @@ test("cl_history_of_an_earlier_join_comes_again", () => {
   assert.deepEqual(heard, ["new", "recovered", 2]);
 });
 
-test("cl_who_does_not_ask_for_history_hears_all", () => {
+test("a channel takes no position before the server has sent one, and no message of an earlier join", () => {
   const channel = connected().channel("room:1", { a: 1 });
   /** @type {any[]} */
   const heard = [];
@@ -96,6 +96,6 @@ test("cl_who_does_not_ask_for_history_hears_all", () => {
   latest().say(null, "@a.1", "room:1", "said", {});
   latest().reply();
   latest().say(null, "@a.2", "room:1", "said", {});
-  assert.deepEqual(heard, ["@a.1", "@a.2"]);
+  assert.deepEqual(heard, ["@a.2"]);
   assert.deepEqual(rejoin(), { a: 1 });
 });

@@ -158,6 +158,20 @@ test("a channel that leaves a shared join still sends its pushes, and gets their
   assert.deepEqual([push.received?.status, channel.push("late").received?.response.reason], ["ok", "channel_closed"]);
 });
 
+test("a channel that changes a payload does not change it for the others", () => {
+  const socket = connected();
+  /** @type {number[]} */
+  const lengths = [];
+  const append = (/** @type {{items: number[]}} */ { items }) => lengths.push(items.push(0));
+  for (const channel of [socket.channel("room:1"), socket.channel("room:1")]) {
+    channel.on("listed", append);
+    channel.join().receive("ok", append);
+  }
+  latest().reply("ok", { items: [] });
+  latest().say(null, null, "room:1", "listed", { items: [] });
+  assert.deepEqual(lengths, [1, 1, 1, 1]);
+});
+
 test("one channel answers a question, and a kick closes all", () => {
   const socket = connected();
   const all = [1, 2, 3].map(() => mount(socket));
@@ -184,6 +198,20 @@ test("if a latecomer's last messages start too late for the others, a further jo
   for (const n of [10, 11, 12, 13, 14]) sayStored(n);
   assert.deepEqual(first.log.filter((entry) => entry !== "ok"), ["load join", 9, 10, 11, 12, 13, 14]);
   assert.deepEqual(second.log.filter((entry) => entry !== "ok"), ["load join", 11, 12, 13, 14]);
+});
+
+test("a gap during a repeated join is not taken for its answer", () => {
+  const socket = connected();
+  const first = mount(socket);
+  accept("new", 0);
+  mount(socket, {}, { history: { last: 1 } });
+  latest().reply();
+  latest().say(joins()[0][0], null, "room:1", "phx_history", { state: "gap", at: "@a.4.0" });
+  sayStored(5);
+  handOver();
+  accept("new", 4, 1);
+  for (const n of [5, 6]) sayStored(n);
+  assert.deepEqual(first.log, ["ok", "load join", "load gap", 5, 6]);
 });
 
 test("a channel that comes during an outage does not get what the others have missed", () => {

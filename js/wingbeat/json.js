@@ -1,4 +1,5 @@
-// Refuses values, such as a Map, whose content would be lost silently if they were encoded as JSON or as a URL query.
+// Checks and copies payloads. The checks reject values, such as a Map, whose content would be lost silently if they were
+// encoded as JSON or as a URL query.
 
 /** Classes without enumerable properties. `JSON.stringify` writes their objects as `{}`. */
 const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchParams|Headers|ReadableStream|RegExp|Map|Set|Promise)$/;
@@ -31,3 +32,18 @@ export function sendable(value) {
 
 /** As `JSON.stringify`, but throws if a part is not `sendable`. @param {unknown} value */
 export const stringify = (value) => JSON.stringify(value, (_, part) => sendable(part));
+
+/**
+ * A deep copy of a received payload. Objects of other classes, from an application's `decode`, are not copied.
+ * @param {any} value
+ * @returns {any}
+ * @internal
+ */
+export function copyOf(value) {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(copyOf);
+  if (classOf(value) === "ArrayBuffer") return value.slice(0);
+  // Test the length of the prototype chain, because each realm has its own `Object.prototype`.
+  const isPlain = !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype);
+  return isPlain ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copyOf(part)])) : value;
+}

@@ -14,16 +14,21 @@ export const isHidden = () => globalThis.document?.visibilityState === "hidden";
  */
 export function watchPage({ leave, see, hide, goOnline }) {
   if (!globalThis.document) return;
-  const watch = new AbortController();
-  const options = { signal: watch.signal };
   const look = () => (isHidden() ? hide?.() : see());
-  document.addEventListener("visibilitychange", look, options);
-  // After a page was frozen, `resume` may be the only event: https://issues.chromium.org/issues/547062449
-  document.addEventListener("resume", look, options);
-  window.addEventListener("pagehide", leave, options);
-  window.addEventListener("pageshow", see, options);
-  if (goOnline) window.addEventListener("online", goOnline, options);
-  return () => watch.abort();
+  /** @type {[EventTarget, string, () => void][]} */
+  const listeners = [
+    [document, "visibilitychange", look],
+    // After a page was frozen, `resume` may be the only event: https://issues.chromium.org/issues/547062449
+    [document, "resume", look],
+    [window, "pagehide", leave],
+    [window, "pageshow", see],
+    [window, "online", () => goOnline?.()],
+  ];
+  // Pass no `signal`, because jsdom rejects the `AbortSignal` of Node.js.
+  for (const [target, event, listener] of listeners) target.addEventListener(event, listener);
+  return () => {
+    for (const [target, event, listener] of listeners) target.removeEventListener(event, listener);
+  };
 }
 
 /**

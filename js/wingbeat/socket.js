@@ -428,7 +428,7 @@ export class Socket {
   /** @param {Message} message @internal */
   _handleMessage(message) {
     this._logMessage("receive", message);
-    const finishPing = this._heartbeat.handleReply(message.ref);
+    const finishPing = message.event === "phx_reply" && this._heartbeat.handleReply(message.ref);
     const isForSocket = message.topic === "phoenix";
     if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
     this.joins.handleMessage(message);

@@ -155,13 +155,14 @@ export class Heartbeat {
   handleFrame() {
     this._hasHeard = true;
     this._heardAt = Date.now();
+    if (this._probeEndsAt === Infinity) return;
     this._probe.cancel();
     this._probeEndsAt = Infinity;
   }
 
   /**
-   * @param {string | null} ref of any received message
-   * @returns the callback of the ping that the message answers, if any
+   * @param {string | null} ref of any reply
+   * @returns the callback of the ping that it answers, if any
    */
   handleReply(ref) {
     if (ref && ref === this._ref) {

@@ -109,8 +109,12 @@ export class Cursor {
    */
   handleState(answer) {
     const request = this._request;
+    if (!request?.kind) {
+      // This is a later gap. If a repeated join is on its way, that join has an outdated position.
+      if (request) request.isOwnPosition = false;
+      return this._startAt(answer, answer.state, Infinity);
+    }
     this._request = undefined;
-    if (!request) return this._startAt(answer, answer.state, Infinity);
     if (request.kind === "repeated" || request.kind === "handover") {
       return this._continue(answer, request.kind === "handover", request.isOwnPosition);
     }
@@ -130,9 +134,9 @@ export class Cursor {
    * @param {boolean} isJoined
    */
   advance(position, isJoined) {
-    if (!this._at && !this._option) return true;
-    // The server sends a message that arrives before the reply to a join again after that reply.
+    // A message before the reply to a join was meant for an earlier join. The server repeats it if this one needs it.
     if (!isJoined || this._isBehind) return false;
+    if (!this._at && !this._option) return true;
     const replay = this._replay;
     if (!replay) {
       this._at = position;

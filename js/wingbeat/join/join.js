@@ -355,10 +355,8 @@ export class Join {
 
   /** @param {any} response */
   _handleJoined(response) {
-    const isHandover = this._previous?.isHandedOver ?? false;
     const unanswered = this._previous ? this.outbox.unanswered() : [];
-    const members = this.members.all;
-    const kinds = members.map((member) => member.admit(isHandover));
+    const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
     this.state = "joined";
     this._previous = undefined;
     this._repetition.reset();
@@ -367,7 +365,7 @@ export class Join {
     this.outbox.flush();
     this.presence.handleJoined();
     for (const push of unanswered) push.giveUp();
-    for (const [index, member] of members.entries()) member.announce(kinds[index], response);
+    announce();
   }
 
   /** @param {Answer} answer */

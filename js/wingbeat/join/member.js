@@ -135,9 +135,9 @@ export class Member {
     return kind;
   }
 
-  /** Tells the application of an accepted join. @param {JoinKind | undefined} kind @param {any} response */
+  /** Tells the application of an accepted join. @param {JoinKind} kind @param {any} response */
   announce(kind, response) {
-    if (!kind || kind === "handover" || this._stage !== "joined") return;
+    if (this._stage !== "joined") return;
     // With a position, the `phx_history` event that follows says whether the channel has missed anything.
     const mustLoad = !this.cursor.position() || this.cursor.isOptedOut();
     this._settle({ status: "ok", response });

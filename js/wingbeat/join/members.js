@@ -1,6 +1,7 @@
-// The channels that share one join.
+// The channels that share one join. A callback may keep and change a payload, so each channel gets a copy of its own.
 
 import { throwLater } from "../callbacks.js";
+import { copyOf } from "../json.js";
 import { widestRequest } from "./cursor.js";
 
 /** @import { History } from "../channel.js" */
@@ -52,11 +53,26 @@ export class Members {
     return request;
   }
 
+  /**
+   * Marks the channels as joined. Returns a function that tells the application, once the join is ready for its calls.
+   * @param {any} response of the join's reply
+   * @param {boolean} isHandover whether the server has confirmed that no message was lost since the previous join
+   */
+  admit(response, isHandover) {
+    const admitted = this._all.map((member) => ({ member, kind: member.admit(isHandover) }));
+    return () => {
+      for (const { member, kind } of admitted) {
+        if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
+      }
+    };
+  }
+
   /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */
   deliver(message, recipients = this._all) {
+    const isShared = recipients.length > 1;
     for (const member of recipients) {
       try {
-        member.handleMessage(message);
+        member.handleMessage(isShared ? { ...message, payload: copyOf(message.payload) } : message);
       } catch (error) {
         throwLater(error);
       }
