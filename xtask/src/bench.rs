@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::install::Tool;
 use crate::steps::{BROKERS, COMPRESSION_PEERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install, sdk};
@@ -23,6 +24,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     }
     match name.as_str() {
         "answers" => answers(workspace, profile, options),
+        "browser-clients" => browser_clients(workspace),
         "packages" => sdk::bench_packages(workspace, options),
         "nodes" => nodes(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
@@ -49,6 +51,13 @@ fn answers(workspace: &Workspace, profile: &str, options: &[String]) -> Result<b
         return Ok(false);
     }
     sdk::bench_answers(workspace, &folder(workspace, profile).join("wingbeat"), options)
+}
+
+/// Compares the browser client's CPU time per message with that of similar libraries.
+fn browser_clients(workspace: &Workspace) -> Result<bool, Failure> {
+    const FOLDER: &str = "bench/browser-clients";
+    install::tools(workspace, &[Tool::Npm(FOLDER)])?;
+    Ok(workspace.command("node").arg(workspace.root.join(FOLDER).join("run.js")).status()?.success())
 }
 
 /// Measures several nodes and their message broker.

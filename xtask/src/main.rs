@@ -105,8 +105,8 @@ enum Command {
         /// The profile of our programs; `release` is that of `cargo install`.
         #[arg(long, default_value = workspace::PROFILE)]
         profile: String,
-        /// The benchmark and its arguments: answers, guard, nodes, packages, or one that `cargo xtask bench help`
-        /// lists.
+        /// The benchmark and its arguments: answers, browser-clients, guard, nodes, packages, or one that
+        /// `cargo xtask bench help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
