@@ -192,6 +192,12 @@ pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
+/// Tests hidden tabs. That needs the whole Chromium, because the headless shell has no tabs.
+pub(crate) fn hidden(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "hidden");
+    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?))?))
+}
+
 /// Tests the manifest, the alert rules and the dashboard in the folder `deploy`.
 pub(crate) fn deploy(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "deploy");

@@ -267,6 +267,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("browser", MeasuresTime, conformance::browser,
         "the rest of the chat, and the examples hello, board, assistant, editor and dashboard, in a real browser")
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),
+    Step::new("hidden", Waits, conformance::hidden,
+        "tabs that Chromium hides and throttles for ten minutes, and a restart of their server")
+        .needs(&[CHROMIUM, NPM]),
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
     Step::new("links", MeasuresTime, conformance::links,

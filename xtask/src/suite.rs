@@ -43,6 +43,7 @@ const OTHERS: &[Stage] = &[
         &["nodes", "feed", "tools-timed", "phones"],
         &["phoenix", "supabase", "browser", "wasm", "sse", "recipes"],
         &["links"],
+        &["hidden"],
     ],
     // These steps have upper bounds on real time, so nothing runs beside them.
     &[&["in-time", "timeouts", "distance", "bursts"]],
