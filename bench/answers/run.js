@@ -49,7 +49,7 @@ const MEASUREMENTS = {
 
   async cpu() {
     for (const answers of [100, 1000]) {
-      const load = { answers, rampMs: 1000, thinkMs: 250, words: 500, gapMs: 20 };
+      const load = { answers, rampMs: 1000, thinkMs: 250, words: 400, gapMs: 20 };
       const results = {
         "resumable-stream": await withResumableStream(load),
         "Node.js": await withWingbeat(PACKAGES["Node.js"], load),
@@ -83,7 +83,7 @@ const MEASUREMENTS = {
  */
 async function withWingbeat(command, load, wordsPerAnswer) {
   const flags = ["--listen", "127.0.0.1:0", "--public", "answer:*", "--public", "probe", "--history", "answer:*"];
-  const env = { WINGBEAT_API_KEY: KEY, RUST_LOG: "warn" };
+  const env = { WINGBEAT_API_KEY: KEY, RUST_LOG: "error" };
   const server = await Program.start([variable("WINGBEAT_BINARY"), "serve", ...flags], { env });
   const backend = new Program([...command, server.url, KEY]);
   try {

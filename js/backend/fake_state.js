@@ -23,8 +23,8 @@ export function isPiece(payload) {
   const names = Object.keys(payload).filter((name) => payload[name] !== null);
   if (!names.every((name) => FIELDS[name]?.(payload[name]))) return false;
   if (names.includes("n")) return names.includes("text") && (names.includes("end") || !names.includes("reason"));
-  const allowed = payload.end === "stopped" ? ["answer", "end", "reason"] : ["answer", "continues"];
-  return names.includes("answer") && names.every((name) => allowed.includes(name));
+  if (payload.end === "stopped") return names.every((name) => ["answer", "end", "reason"].includes(name));
+  return names.includes("answer") && names.every((name) => name === "answer" || name === "continues");
 }
 
 /** @param {any[]} pieces @returns {State | null} */

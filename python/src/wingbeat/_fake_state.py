@@ -49,7 +49,7 @@ def _is_piece(fields: dict[str, Any]) -> bool:
     if "n" in fields:
         return "text" in fields and ("end" in fields or "reason" not in fields)
     if fields.get("end") == "stopped":
-        return fields.keys() - {"reason"} == {"answer", "end"}
+        return fields.keys() <= {"answer", "end", "reason"}
     return fields.keys() - {"continues"} == {"answer"}
 
 
