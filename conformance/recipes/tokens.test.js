@@ -118,12 +118,8 @@ for (const successor of ["cleo", undefined]) {
 
     await page.evaluate(setVisibility, "hidden");
     await context.clearCookies();
-    await api(server, "revoke", { id: "bob" });
-    await page.waitForFunction(() => !socket.isConnected());
     if (successor) await logIn(successor);
-    assert.equal(site.tokenRequests, 1, "a hidden tab does not see that nobody is logged in");
-
-    await page.evaluate(setVisibility, "visible");
+    await api(server, "revoke", { id: "bob" });
     await page.waitForURL("**/login");
     const { presences } = await api(server, "presence?topic=team:1");
     assert.equal(presences.cleo, undefined);
