@@ -90,6 +90,8 @@ test("passes the tests of its sources", async () => {
   // These tests import internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
   await rm(join(home, "tests/refusal.test.js"));
+  // This test reads the sources.
+  await rm(join(home, "tests/structure.test.js"));
   // These tests import the kit, which the application lacks.
   await rm(join(home, "tests/two_users"), { recursive: true });
   await rm(join(home, "tests/backend"), { recursive: true });

@@ -11,7 +11,7 @@ import { JSDOM } from "jsdom";
 const MODULES = { 18: "react18/node_modules", 19: "../node_modules" };
 
 const { window } = new JSDOM();
-Object.assign(globalThis, { window, document: window.document, AbortController: window.AbortController });
+Object.assign(globalThis, { window, document: window.document });
 // Node.js has a `navigator` since version 21.
 globalThis.navigator ??= window.navigator;
 
