@@ -46,11 +46,12 @@ function joining(run) {
     assert.deepEqual(unmatched, { status: "error", response: { reason: "unmatched topic" } });
   });
 
-  test("a second channel of the same topic takes over from the first", limit, async () => {
+  test("a second channel of the same topic with other params takes over from the first", limit, async () => {
     const socket = run.connect();
     const first = await join(socket, "room:twice");
     const closed = new Promise((resolve) => first.onClose(resolve));
-    const second = await join(socket, "room:twice");
+    const second = socket.channel("room:twice", { page: 2 });
+    await answer(second.join());
     await closed;
     assert.deepEqual((await answer(second.push("echo", { n: 2 }))).response, { n: 2 });
   });

@@ -6,7 +6,7 @@ import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
 import { Connector } from "./connection/connector.js";
 import { Heartbeat } from "./connection/heartbeat.js";
-import { Joins } from "./join/joins.js";
+import { JoinContext, Joins } from "./join/joins.js";
 import { filtered, kindOf } from "./log.js";
 import { REFUSAL } from "./connection/login.js";
 import { LongPoll } from "./connection/longpoll.js";
@@ -137,7 +137,7 @@ export class Socket {
     const report = (/** @type {string} */ reason, /** @type {unknown} */ cause) => this._report(reason, cause);
     const handleProgress = () => this._disconnect();
     const intent = () => this._connector.intent();
-    const joins = new Joins({ socket: this, token, heartbeat, intent, report, handleProgress });
+    const joins = new Joins(new JoinContext(this, token, heartbeat, { intent, report, handleProgress }));
     this._token = token;
     this._heartbeat = heartbeat;
     this.joins = joins;

@@ -20,20 +20,6 @@ import { CONNECTING, OPEN } from "./transport.js";
 /** @import { Heartbeat } from "./heartbeat.js" */
 /** @import { Closed, Transport } from "./transport.js" */
 
-/**
- * The parts of the socket that its connector uses, and the events that it reports.
- * @typedef {object} ConnectorContext
- * @property {SocketToken} token
- * @property {Heartbeat} heartbeat
- * @property {Joins} joins
- * @property {() => void} handleOpen
- * @property {(frame: import("./transport.js").Frame) => void} handleFrame
- * @property {(reason: string, cause: unknown) => void} report
- * @property {() => void} handleDown called when the joins know that the connection is lost
- * @property {(closed: Closed) => void} handleClose
- * @internal
- */
-
 /** During a closing handshake, the connection counts as closed if no data is sent for this long. */
 const CLOSE_TIMEOUT_MS = 2000;
 
@@ -64,7 +50,15 @@ export class Connector {
   /**
    * @param {Socket} socket
    * @param {SocketOptions} options
-   * @param {ConnectorContext} context
+   * @param {object} context the parts of the socket that the connector uses, and the events that it reports
+   * @param {SocketToken} context.token
+   * @param {Heartbeat} context.heartbeat
+   * @param {Joins} context.joins
+   * @param {() => void} context.handleOpen
+   * @param {(frame: import("./transport.js").Frame) => void} context.handleFrame
+   * @param {(reason: string, cause: unknown) => void} context.report
+   * @param {() => void} context.handleDown called when the joins know that the connection is lost
+   * @param {(closed: Closed) => void} context.handleClose
    */
   constructor(socket, options, context) {
     this._socket = socket;

@@ -12,17 +12,26 @@ import { Join } from "./join.js";
 /** @import { Socket } from "../socket.js" */
 /** @import { SocketToken } from "../token/socket_token.js" */
 
-/**
- * The parts of the socket that its joins use.
- * @typedef {object} JoinContext
- * @property {Socket} socket
- * @property {SocketToken} token
- * @property {Heartbeat} heartbeat
- * @property {() => "unused" | "started" | "stopped"} intent whether the application has called `connect` or `disconnect`
- * @property {(reason: string, cause: unknown) => void} report calls the callbacks of `socket.onError`
- * @property {() => void} handleProgress called when a disconnect may have no more reason to wait
- * @internal
- */
+/** The parts of the socket that its joins use. @internal */
+export class JoinContext {
+  /**
+   * @param {Socket} socket
+   * @param {SocketToken} token
+   * @param {Heartbeat} heartbeat
+   * @param {object} callbacks
+   * @param {() => "unused" | "started" | "stopped"} callbacks.intent whether the application wants a connection
+   * @param {(reason: string, cause: unknown) => void} callbacks.report calls the callbacks of `socket.onError`
+   * @param {() => void} callbacks.handleProgress called when a disconnect may have no more reason to wait
+   */
+  constructor(socket, token, heartbeat, { intent, report, handleProgress }) {
+    this.socket = socket;
+    this.token = token;
+    this.heartbeat = heartbeat;
+    this.intent = intent;
+    this.report = report;
+    this.handleProgress = handleProgress;
+  }
+}
 
 /** @internal */
 export class Joins {

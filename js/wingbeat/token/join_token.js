@@ -13,11 +13,6 @@ import { TokenState, URGENT_MS } from "./token_state.js";
 /** @import { JoinContext } from "../join/joins.js" */
 /** @import { RefusalKind } from "./refusal.js" */
 
-/**
- * @typedef {Pick<Join, "params" | "ref" | "generation" | "state" | "canPush" | "rejoin" | "settle" | "sendReauth">} TokenHolder
- * @internal
- */
-
 /** @internal */
 export class JoinToken {
   _state = new TokenState();
@@ -30,7 +25,10 @@ export class JoinToken {
   /** @type {number | undefined} the round of the socket's token when the attempts to join began */
   _socketRound;
 
-  /** @param {TokenHolder} join @param {JoinContext} context */
+  /**
+   * @param {Pick<Join, "params" | "ref" | "generation" | "state" | "canPush" | "rejoin" | "settle" | "sendReauth">} join
+   * @param {JoinContext} context
+   */
   constructor(join, context) {
     this._join = join;
     this._context = context;
