@@ -44,7 +44,7 @@ fn servers(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result
     Ok(workspace.command(folder(workspace, profile).join("bench")).args(arguments).status()?.success())
 }
 
-/// Measures the standalone server with a backend in Python.
+/// Measures the standalone server with a backend in each language.
 fn answers(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
     let build = ["build", "--quiet", "--profile", profile, "--package", "wingbeat-cli"];
     if !workspace.cargo(build).status()?.success() {

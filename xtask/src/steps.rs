@@ -172,7 +172,9 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[SOCKET_IO, Tool::Npm(sdk::BENCH), Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, PYTHON_PACKAGE, &[
+            SOCKET_IO, Tool::Npm(sdk::BENCH), Tool::Npm("bench/answers"), Tool::Python("xtask/lints"),
+        ]]),
     Step::new("chat-types", Waits, sdk::example_types,
         "the types of the AI chat's TypeScript and Python").needs(&[NPM, PYTHON_PACKAGE]),
     Step::new("documents", Computes, documents::check,

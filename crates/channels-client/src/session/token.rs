@@ -1,5 +1,5 @@
 //! Decides when the application must provide a fresh token, and when a refusal is final. The socket and each channel
-//! have a `TokenState` of their own. The browser client has the same rule in `token.js`.
+//! have a `TokenState` of their own. The browser client has the same rule in `token_state.js`.
 //!
 //! The client gets tokens from a function of the application, which may keep them in a cache.
 //!
