@@ -15,7 +15,7 @@ export class Lag {
       constructor(url) {
         super(url);
         const send = this.send.bind(this);
-        this.send = (frame) => held.up.push(() => this.readyState === 1 && send(frame));
+        this.send = (/** @type {string | ArrayBuffer} */ frame) => held.up.push(() => this.readyState === 1 && send(frame));
         /** @type {((event: any) => void) | null} */
         let onmessage = null;
         const hold = (/** @type {unknown} */ event) => held.down.push(() => this.readyState === 1 && onmessage?.(event));

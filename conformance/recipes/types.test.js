@@ -33,7 +33,7 @@ test("the recipes for a page compile", async () => {
   const options = "--module esnext --moduleResolution bundler --lib esnext,dom --jsx react-jsx --skipLibCheck";
   await compile(mainFiles(true).filter((name) => !name.startsWith("react")), options);
   // With strict checks of null, React's `useState` needs a type argument.
-  await compile([...mainFiles(true), ...saved.map(([name]) => name)], `${options} --strictNullChecks false`);
+  await compile([...mainFiles(true), ...saved.map(([name]) => name)], `${options} --strictNullChecks false --types node`);
 });
 
 test("the recipes for Node.js compile without the DOM's types", () =>
@@ -43,8 +43,8 @@ test("the client's own declarations need none of the DOM's types", () =>
   compile(["ws.main.ts"], "--module nodenext --lib es2022 --types node --skipLibCheck false"));
 
 test("each block that imports or exports is part of a program", () => {
-  // These run in `answers/manual.test.js`, and in the tests of `projects` with their names.
-  const elsewhere = ["ai-answers.md", "backend-packages.md", "server-tutorial.md"];
+  // These run in `answers/manual.test.js`, in `standalone/answers.test.js`, and in the tests of `projects` with their names.
+  const elsewhere = ["ai-answers.md", "answer-protocol.md", "backend-packages.md", "server-tutorial.md"];
   const lines = new Set([...Object.values(FILES), ...PROGRAMS.map(({ code }) => code)].flatMap((code) => code.split("\n")));
   for (const page of readdirSync(GUIDE).filter((name) => name.endsWith(".md") && !elsewhere.includes(name))) {
     for (const { code } of blocksOf(page).filter(({ code }) => /^(import|export) /m.test(code))) {
