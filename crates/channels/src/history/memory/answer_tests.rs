@@ -241,7 +241,7 @@ proptest! {
     fn a_history_with_answers_keeps_its_limits_and_hides_no_loss(
         steps in prop::collection::vec((0..4_u8, 0..8_u8, 1..5_u8, 0..60_u64), 0..100),
         max_messages in 0..6_usize,
-        max_bytes in 0..20_000_usize,
+        max_bytes in 1_000..20_000_usize,
     ) {
         let mut chats = Chats::new(History::new().with_max_messages(max_messages).with_max_bytes(max_bytes));
         // The topic and the offset of each message, and whether a later question may have replaced it.

@@ -35,7 +35,7 @@ pub(super) struct Answers {
 /// The slots of some topics, in two orders.
 #[derive(Debug, Default)]
 pub(super) struct AnswerIndex {
-    by_arrival: BTreeSet<(Duration, u32)>,
+    by_newest: BTreeSet<(LogPlace, u32)>,
     by_start: BTreeSet<(LogPlace, u32)>,
 }
 
@@ -61,16 +61,16 @@ pub(super) struct NewestPiece {
 #[derive(Clone, Copy, Debug, Default)]
 struct IndexKeys {
     is_finished: bool,
-    /// When the newest piece arrived.
-    arrival: Option<Duration>,
+    /// The place of the newest piece.
+    newest: Option<LogPlace>,
     /// The place of the oldest message.
     start: Option<LogPlace>,
 }
 
 impl AnswerIndex {
-    /// The earliest arrival of a topic's newest piece, and the slot of that topic.
-    pub(super) fn quietest(&self) -> Option<(Duration, u32)> {
-        self.by_arrival.first().copied()
+    /// The place of the newest piece in the topic that has been quiet the longest, and the slot of that topic.
+    pub(super) fn quietest(&self) -> Option<(LogPlace, u32)> {
+        self.by_newest.first().copied()
     }
 
     /// The place of the oldest message, and the slot of its topic.
@@ -79,13 +79,13 @@ impl AnswerIndex {
     }
 
     fn insert(&mut self, slot: u32, keys: IndexKeys) {
-        self.by_arrival.extend(keys.arrival.map(|arrival| (arrival, slot)));
+        self.by_newest.extend(keys.newest.map(|newest| (newest, slot)));
         self.by_start.extend(keys.start.map(|start| (start, slot)));
     }
 
     fn remove(&mut self, slot: u32, keys: IndexKeys) {
-        if let Some(arrival) = keys.arrival {
-            self.by_arrival.remove(&(arrival, slot));
+        if let Some(newest) = keys.newest {
+            self.by_newest.remove(&(newest, slot));
         }
         if let Some(start) = keys.start {
             self.by_start.remove(&(start, slot));
@@ -119,7 +119,7 @@ impl Answers {
     }
 
     /// As [`AnswerIndex::quietest`], for all topics.
-    fn quietest(&self) -> Option<(Duration, u32)> {
+    fn quietest(&self) -> Option<(LogPlace, u32)> {
         [self.finished.quietest(), self.unfinished.quietest()].into_iter().flatten().min()
     }
 
@@ -139,7 +139,7 @@ impl Answers {
         let Some(topic) = self.topics.get_mut(&slot) else { return };
         let keys = IndexKeys {
             is_finished: topic.state.is_finished(),
-            arrival: Some(topic.newest.arrival),
+            newest: Some(topic.newest.place),
             start: recent.get(0).map(KeptRecord::place),
         };
         let former = std::mem::replace(&mut topic.keys, keys);
@@ -220,8 +220,8 @@ impl HistoryMemory {
 
     /// Forgets each answer whose newest piece arrived before `time`.
     pub(super) fn expire_answers(&mut self, time: Duration) {
-        while let Some((arrival, slot)) = self.answers.quietest()
-            && arrival < time
+        while let Some((_, slot)) = self.answers.quietest()
+            && self.answers.get(slot).is_some_and(|topic| topic.newest.arrival < time)
         {
             self.forget_answer(slot);
         }
