@@ -24,7 +24,8 @@ class Words {
     const end = text.lastIndexOf("}\n\n") + 1;
     if (end > 0) {
       const now = nowMs();
-      for (const [, stamp] of (this.#rest + text.slice(0, end)).matchAll(STAMP)) this.delays.push(now - Number(stamp) / 100);
+      const events = this.#rest + text.slice(0, end);
+      for (const [, stamp] of events.matchAll(STAMP)) this.delays.push(now - Number(stamp) / 100);
       this.#rest = "";
     }
     // A word can be split between two pieces, but an image need not be kept.

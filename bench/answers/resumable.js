@@ -10,7 +10,8 @@ import { createResumableStreamContext } from "resumable-stream";
 import { model, serveJobs } from "./model.js";
 
 const connect = () => createClient({ url: process.argv[2] }).connect();
-const context = createResumableStreamContext({ waitUntil: null, publisher: await connect(), subscriber: await connect() });
+const clients = { publisher: await connect(), subscriber: await connect() };
+const context = createResumableStreamContext({ waitUntil: null, ...clients });
 
 /** Emits `job`, and then each topic when its answer has ended. */
 const events = new EventEmitter().setMaxListeners(0);
@@ -23,7 +24,9 @@ const server = createServer(async (request, response) => {
   const job = current;
   const reader = (await context.createNewResumableStream(topic, () => model(job)))?.getReader();
   response.writeHead(200, { "content-type": "text/event-stream" });
-  for (let chunk = await reader?.read(); chunk && !chunk.done; chunk = await reader?.read()) response.write(chunk.value);
+  for (let chunk = await reader?.read(); chunk && !chunk.done; chunk = await reader?.read()) {
+    response.write(chunk.value);
+  }
   response.end();
   events.emit(topic);
 });

@@ -28,13 +28,14 @@ const script = (name) => fileURLToPath(new URL(name, import.meta.url));
 const PACKAGES = { "Node.js": [process.execPath, script("backend.js")], Python: [PYTHON, "-B", script("backend.py")] };
 
 /** Lets connections open and the compiler optimize. @type {Load} */
-const WARM_UP = { answers: 100, rampMs: 500, thinkMs: 0, words: 75, gapMs: 20 };
+const WARM_UP = { answers: 200, rampMs: 1000, thinkMs: 0, words: 75, gapMs: 20 };
 
 /** Each prints its rows. @type {Record<string, () => Promise<void>>} */
 const MEASUREMENTS = {
   async word() {
+    const load = { answers: 50, rampMs: 2650, thinkMs: 250, words: 2, gapMs: 20 };
     for (const [name, command] of Object.entries(PACKAGES)) {
-      const { delays } = await withWingbeat(command, { answers: 50, rampMs: 2650, thinkMs: 250, words: 2, gapMs: 20 }, 1);
+      const { delays } = await withWingbeat(command, load, 1);
       report(`first word, median, ${name}`, quantile(delays, 0.5), "ms", MAX_FIRST_WORD_MS);
     }
   },
@@ -48,20 +49,11 @@ const MEASUREMENTS = {
   },
 
   async cpu() {
-    for (const answers of [100, 1000]) {
-      const load = { answers, rampMs: 1000, thinkMs: 250, words: 400, gapMs: 20 };
-      const results = {
-        "resumable-stream": await withResumableStream(load),
-        "Node.js": await withWingbeat(PACKAGES["Node.js"], load),
-        Python: await withWingbeat(PACKAGES.Python, load),
-      };
-      for (const [name, { cpuMs, delays }] of Object.entries(results)) {
-        report(`${answers} answers, CPU time, ${name}`, cpuMs, "ms");
-        report(`${answers} answers, median delay, ${name}`, quantile(delays, 0.5), "ms");
-      }
-      const share = results["Node.js"].cpuMs / results["resumable-stream"].cpuMs;
-      report(`${answers} answers, CPU time, Node.js / resumable-stream`, share, "", MAX_CPU_SHARE);
-    }
+    const load = { answers: 100, rampMs: 1000, thinkMs: 250, words: 1000, gapMs: 20 };
+    await compareCpu(load);
+    await compareCpu({ ...load, answers: 1000, words: 400 });
+    // With 1,000 answers, the model alone would take most of a core in Python.
+    reportCost("100 answers, Python", await withWingbeat(PACKAGES.Python, load));
   },
 
   async crowd() {
@@ -74,6 +66,15 @@ const MEASUREMENTS = {
     }
   },
 };
+
+/** @param {Load} load */
+async function compareCpu(load) {
+  const theirs = await withResumableStream(load);
+  reportCost(`${load.answers} answers, resumable-stream`, theirs);
+  const ours = await withWingbeat(PACKAGES["Node.js"], load);
+  reportCost(`${load.answers} answers, Node.js`, ours);
+  report(`${load.answers} answers, Node.js, share of CPU time`, ours.cpuMs / theirs.cpuMs, "", MAX_CPU_SHARE);
+}
 
 /**
  * Streams a load through a new server with default options.
@@ -132,6 +133,12 @@ async function measure(backend, load, openPages, wordsPerAnswer) {
 /** @param {number[]} values @param {number} share */
 function quantile(values, share) {
   return Float64Array.from(values).sort()[Math.round(share * (values.length - 1))] ?? Number.NaN;
+}
+
+/** @param {string} name @param {Result} result */
+function reportCost(name, { cpuMs, delays }) {
+  report(`${name}, CPU time`, cpuMs, "ms");
+  report(`${name}, median delay`, quantile(delays, 0.5), "ms");
 }
 
 /** @param {string} name @param {number} value @param {string} unit @param {number} [bound] */

@@ -63,7 +63,7 @@ export class Gateway {
   script = [];
   /** The answer when the script is empty. @type {Answer} */
   otherwise = forward;
-  /** The reads of answers' states. They stay out of `requests` and `script`, because workers poll. @type {Exchange[]} */
+  /** The reads of answers' states, which stay out of `requests` and `script`. @type {Exchange[]} */
   polls = [];
   /** @type {Answer} */
   onPoll = forward;

@@ -1,4 +1,4 @@
-// The IDs, states and endings of answers. This file does no IO.
+// The IDs, states and endings of answers.
 
 import { AnswerFailed, WingbeatError } from "./error.js";
 import { utf8Prefix, wellFormed } from "./utf8.js";

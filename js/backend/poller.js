@@ -85,12 +85,15 @@ export class HttpPoller {
     this.#timer = setTimeout(() => this.#poll(), Math.max(pauseMs, beganAt + POLL_MS - performance.now()));
   }
 
-  /** Returns the states that could be read, and the least pause before the next poll. @param {{ topic: string }[]} of */
-  async #fetch(of) {
+  /**
+   * Returns the states that could be read, and the least pause before the next poll.
+   * @param {{ topic: string }[]} askers
+   */
+  async #fetch(askers) {
     /** @type {Map<string, State | null>} */
     const states = new Map();
     try {
-      for (const topics of split(new Set(of.map(({ topic }) => topic)))) {
+      for (const topics of split(new Set(askers.map(({ topic }) => topic)))) {
         const parsed = parseStates(await this.#sender.poll(requests.answerStates(topics)), topics.length);
         for (const [index, topic] of topics.entries()) states.set(topic, parsed[index] ?? null);
       }

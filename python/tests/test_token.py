@@ -80,7 +80,7 @@ def test_a_decoded_secret_may_contain_a_comma():
         ({"topics": {"room:1": None}}, TypeError, "permissions"),
         ({"topics": {"group:*": ["join"]}}, ValueError, "`patterns`"),
         ({"topics": {"group:{sub}": ["join"]}}, ValueError, "`patterns`"),
-        ({"topics": {"room:1": ["write"]}}, ValueError, "join, presence or send"),
+        ({"topics": {"room:1": ["write"]}}, ValueError, "join, watch, presence or send"),
         ({"topics": {f"room:{n}": "join" for n in range(101)}}, ValueError, "at most 100"),
         ({"patterns": {"*:room": ["join"]}}, ValueError, "only at the end"),
         ({"patterns": {"room-{sub}": ["join"]}}, ValueError, "its own segment"),

@@ -158,7 +158,8 @@ export const RACES = {
   async "a worker that cannot read the state keeps streaming"({ driver, gateway, chat, recordPieces }) {
     const pieces = await recordPieces(chat);
     const otherJson = reporting({ answer: "not an ID" });
-    for (const answer of [refuse(404, "not_found"), refuse(429, "rate_limited"), page(502), page(200), otherJson, hang]) {
+    const failures = [refuse(404, "not_found"), refuse(429, "rate_limited"), page(502), page(200), otherJson, hang];
+    for (const answer of failures) {
       gateway.onPoll = answer;
       await complete(await driver.open(gateway.url), chat);
       const all = await pieces();

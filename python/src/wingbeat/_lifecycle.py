@@ -1,4 +1,4 @@
-"""The tickets, IDs, states and endings of answers. This file does no IO."""
+"""The tickets, IDs, states and endings of answers."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""One attempt to write an answer: decides whether it starts, when it quits, and how it ends. This file does no IO."""
+"""One attempt to write an answer: decides whether it starts, when it quits, and how it ends."""
 
 import math
 import os
