@@ -20,6 +20,22 @@ export const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
 /** An event as the AI SDK streams it. The time takes the place of the word. */
 const word = () => `data: {"type":"text-delta","id":"0123456789abcdef","delta":"${Math.round(nowMs() * 100)}"}\n\n`;
 
+/** One timer paces all answers, so that the model adds little to the CPU time of the library that is measured. */
+const TICK_MS = 10;
+
+/** @type {(() => void)[][]} the functions to call at each of the next ticks */
+const schedule = [];
+setInterval(() => {
+  for (const call of schedule.shift() ?? []) call();
+}, TICK_MS).unref();
+
+/** @param {number} delayMs @param {() => void} call */
+function later(delayMs, call) {
+  const ticks = Math.ceil(delayMs / TICK_MS);
+  while (schedule.length < ticks) schedule.push([]);
+  schedule[ticks - 1]?.push(call);
+}
+
 /** @param {Job} job @returns {ReadableStream<string>} */
 export function model({ thinkMs, words, gapMs, imageBytes }) {
   const image = imageBytes ? `data: ${"x".repeat(imageBytes)}\n\n` : "";
@@ -27,15 +43,13 @@ export function model({ thinkMs, words, gapMs, imageBytes }) {
     start(controller) {
       controller.enqueue('data: {"type":"start"}\n\n');
       let left = words;
+      function write() {
+        controller.enqueue(image + word());
+        left -= 1;
+        if (left > 0) later(gapMs, write);
+        else controller.close();
+      }
       setTimeout(() => {
-        const timer = setInterval(write, gapMs);
-        function write() {
-          controller.enqueue(image + word());
-          left -= 1;
-          if (left > 0) return;
-          clearInterval(timer);
-          controller.close();
-        }
         controller.enqueue('data: {"type":"text-start"}\n\n');
         write();
       }, thinkMs);

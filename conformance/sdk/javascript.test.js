@@ -125,7 +125,8 @@ test("a signal of Next.js reaches it unchanged, so that no call is prerendered",
   });
   const isSignal = (error) => error === signal;
   for (const each of [api, new WebApi(gateway.url, API_KEY)]) {
-    for (const read of ["presence", "online", "topicInfo", "userInfo"]) await assert.rejects(each[read]("7"), isSignal);
+    const reads = ["presence", "online", "topicInfo", "userInfo", "findAnswer"];
+    for (const read of reads) await assert.rejects(each[read]("7"), isSignal);
     fetch.__nextPatched = true;
     await assert.rejects(each.broadcast("inbox:7", "news"), isSignal);
     await assert.rejects(each.revoke(7), isSignal);

@@ -17,7 +17,7 @@ const FAR_AHEAD_BYTES = 4 * 1024 * 1024;
 export const INTERVAL_MS = 100;
 
 /** After a pause, this many pieces do not wait, because an SDK's own events may come just before the first word. */
-const QUICK_PIECES = 3;
+const QUICK_PIECES = 2;
 
 /** An empty piece after this long tells the page that the worker is alive. */
 const KEEP_ALIVE_MS = 10_000;

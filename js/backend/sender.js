@@ -47,7 +47,8 @@ export class Sender {
    * @param {(response: any, publish: (request: ApiRequest) => Promise<unknown>) => Promise<T>} reply
    */
   converse(request, reply) {
-    return this.#run(this.#ordinary, request, async (call) => {
+    // The call as a whole is a write.
+    return this.#run(this.#ordinary, { ...request, isRead: false }, async (call) => {
       return reply(await call.send(request), (next) => this.#sendWithKey(call, next));
     });
   }

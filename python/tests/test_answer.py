@@ -85,7 +85,7 @@ def test_an_empty_piece_comes_first_and_after_ten_silent_seconds():
     assert take(answer, 24.9) is None
 
 
-def test_text_after_a_pause_is_urgent_for_three_pieces_and_steady_text_only_if_it_fills_a_piece():
+def test_text_after_a_pause_is_urgent_for_two_pieces_and_steady_text_only_if_it_fills_a_piece():
     def is_urgent_at(milliseconds, text="a"):
         answer.write(text, milliseconds / 1000)
         is_urgent = answer.is_urgent
@@ -94,7 +94,7 @@ def test_text_after_a_pause_is_urgent_for_three_pieces_and_steady_text_only_if_i
 
     answer = started()
     times = [0, 10, 20, 30, 129, 230, 231, 232, 233]
-    assert [time for time in times if is_urgent_at(time)] == [0, 10, 20, 230, 231, 232]
+    assert [time for time in times if is_urgent_at(time)] == [0, 10, 230, 231]
     assert is_urgent_at(234, "a" * MAX_PIECE_BYTES)
 
 

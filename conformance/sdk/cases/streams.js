@@ -71,8 +71,8 @@ export const STREAMS = {
     await stream.end();
     await stream.result;
     assert.deepEqual(await stream.answer(), { text: words.join(""), end: "ok" });
-    // Each interval has a piece. Up to three more follow the start, and each pause of a busy machine.
-    assert.ok(scene.gateway.requests.length <= 4 + 3 * (1 + pauses) + (performance.now() - began) / 90);
+    // Each interval has a piece. Up to two more follow the start, and each pause of a busy machine.
+    assert.ok(scene.gateway.requests.length <= 4 + 2 * (1 + pauses) + (performance.now() - began) / 90);
     assert.ok(scene.gateway.requests.every(({ headers }) => !headers["idempotency-key"]));
   },
 

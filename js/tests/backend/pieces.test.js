@@ -83,7 +83,7 @@ test("during an outage, the buffer holds 16 MiB, and one more byte leaves a hole
   assert.deepEqual(takeRest(pieces), [{ n: 2, text: "", end: "ok" }]);
 });
 
-test("text after a pause is urgent for three pieces, and steady text only if it fills a piece", () => {
+test("text after a pause is urgent for two pieces, and steady text only if it fills a piece", () => {
   const pieces = new Pieces();
   const isUrgentAt = (now, text = "a") => {
     pieces.add(text, now);
@@ -92,6 +92,6 @@ test("text after a pause is urgent for three pieces, and steady text only if it 
     return isUrgent;
   };
   const times = [0, 10, 20, 30, 129, 229, 230, 231, 232];
-  assert.deepEqual(times.filter((now) => isUrgentAt(now)), [0, 10, 20, 229, 230, 231]);
+  assert.deepEqual(times.filter((now) => isUrgentAt(now)), [0, 10, 229, 230]);
   assert.equal(isUrgentAt(233, "a".repeat(MAX_PIECE_BYTES)), true);
 });

@@ -14,7 +14,7 @@ KEEP_ALIVE_SECONDS = 10
 # Steady text gathers for this long. A longer time between two chunks is a pause.
 INTERVAL_SECONDS = 0.1
 # After a pause, this many pieces do not wait, because an SDK's own events may come just before the first word.
-_QUICK_PIECES = 3
+_QUICK_PIECES = 2
 _FAR_AHEAD_BYTES = 4 * 2**20
 
 Chunk: TypeAlias = str | bytes | bytearray | memoryview
