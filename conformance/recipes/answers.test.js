@@ -84,33 +84,31 @@ for (const [name, transport] of Object.entries({ WebSocket, LongPoll })) {
 }
 
 test("a page that has followed the start needs no history of it, but a later one does", limit, async (t) => {
-  const server = await serve(t, `${ALLOW} --history answer:*=10/15m`);
+  const server = await serve(t, `${ALLOW} --history answer:*=10/15m/1MiB`);
   const socket = connect(server);
   const early = read(socket);
-  for (let count = 5; count <= 30; count += 5) {
-    await send(server, count - 5, count);
-    await early.has(count);
-  }
-  const late = read(socket);
-  await send(server, 30, 31, "ok");
-  assert.equal(await early.whole, textOf(31));
-  await assert.rejects(late.whole, { code: "incomplete", message: /piece 0 is missing/ });
-  assert.equal(late.text, "");
+  await untilJoined(socket);
+  const text = "x".repeat(32 * 1024);
+  const write = (n, end) => api(server, "broadcast", { topic: TOPIC, event: "piece", payload: { n, text, end } });
+  for (const n of range(0, 40)) await write(n);
+  const resumed = read(socket);
+  const reloaded = read(connect(server));
+  await write(40, "ok");
+  for (const { whole } of [early, resumed]) assert.equal(await whole, text.repeat(41));
+  await assert.rejects(reloaded.whole, { code: "incomplete", message: /piece 0 is missing/ });
+  assert.equal(reloaded.text, "");
 });
 
-test("a page that was away recovers as much as the history keeps, and no more", limit, async (t) => {
-  for (const missed of [10, 11]) {
-    const server = await serve(t, `${ALLOW} --history answer:*=10/15m`);
-    const socket = connect(server);
-    const answer = read(socket);
-    await send(server, 0, 5);
-    await answer.has(5);
-    await disconnect(socket);
-    await send(server, 5, 5 + missed, "ok");
-    socket.connect();
-    if (missed === 10) assert.equal(await answer.whole, textOf(15));
-    else await assert.rejects(answer.whole, { code: "incomplete", message: /piece 5 is missing/ });
-  }
+test("a page that was away recovers more pieces than the history's message limit", limit, async (t) => {
+  const server = await serve(t, `${ALLOW} --history answer:*=10/15m`);
+  const socket = connect(server);
+  const answer = read(socket);
+  await send(server, 0, 5);
+  await answer.has(5);
+  await disconnect(socket);
+  await send(server, 5, 50, "ok");
+  socket.connect();
+  assert.equal(await answer.whole, textOf(50));
 });
 
 test("a restart loses the history, but not the answer of a page that has all earlier pieces", limit, async (t) => {
@@ -142,9 +140,9 @@ test("a topic without a history fails at once, and the error names the option", 
   await assert.rejects(read(connect(await serve(t, ALLOW))).whole, { code: "no_history", message: /--history/ });
 });
 
-test("another user's topic is refused", limit, async (t) => {
+test("another user's topic is rejected", limit, async (t) => {
   const socket = connect(await serve(t, `${ALLOW} --history answer:*`));
-  await assert.rejects(read(socket, { topic: "answer:8:a" }).whole, { code: "refused", message: /answer:8:a.*refused the join/ });
+  await assert.rejects(read(socket, { topic: "answer:8:a" }).whole, { code: "refused", message: /answer:8:a.*rejected the join/ });
 });
 
 for (const route of ["kick", "revoke"]) {
