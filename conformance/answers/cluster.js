@@ -9,16 +9,15 @@ import { FaultyProxy } from "../kit/proxy.js";
 import { Node } from "../nodes/cluster.js";
 import { blockWith } from "./manual.js";
 
-/** The options of the manual's command, by name. `--allow` can come several times. */
-const OPTIONS = [...blockWith("wingbeat serve").matchAll(/(--\w+) '(.*?)'/g)].map(([, name = "", value = ""]) => [
-  name,
-  value,
-]);
+/** The value of an option in the manual's command. @param {string} name */
+const optionOf = (name) => new RegExp(`${name} '(.*?)'`).exec(blockWith("wingbeat serve"))?.[1] ?? "";
 
 export class AnswerCluster {
   /** @type {Node[]} The first one gets all new connections, so a test knows which node the clients use. */
   nodes = [];
   secrets = { WINGBEAT_JWT_SECRET: randomBytes(32).toString("hex"), WINGBEAT_API_KEY: randomBytes(32).toString("hex") };
+  /** @type {Awaited<ReturnType<typeof Broker.start>> | undefined} */
+  broker;
   #t;
   #options;
 
@@ -37,20 +36,18 @@ export class AnswerCluster {
   }
 
   /**
-   * Starts two nodes on Redis, which stop when the test ends.
+   * Starts two nodes on Redis, or a lone one, which stop when the test ends. They also allow the example's inboxes.
    * @param {import("node:test").TestContext} t
-   * @param {string} [history] replaces the manual's value of `--history`
+   * @param {{history?: string, isLone?: boolean}} [settings] `history` replaces the manual's value of `--history`
    */
-  static async start(t, history) {
-    const broker = await Broker.start(t, "redis");
-    const rules = OPTIONS.flatMap(([name = "", value = ""]) => [
-      name,
-      name === "--history" ? (history ?? value) : value,
-    ]);
-    const options = ["--redis", broker.url, ...rules];
+  static async start(t, { history = optionOf("--history"), isLone = false } = {}) {
+    const broker = isLone ? undefined : await Broker.start(t, "redis");
+    const options = ["--allow", "inbox:{sub}", "--allow", optionOf("--allow"), "--history", history];
+    if (broker) options.push("--redis", broker.url);
     const cluster = new AnswerCluster(t, options, await FaultyProxy.start(0, t), await FaultyProxy.start(0, t));
+    cluster.broker = broker;
     await cluster.add();
-    await cluster.add();
+    if (broker) await cluster.add();
     return cluster;
   }
 

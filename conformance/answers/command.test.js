@@ -8,10 +8,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
-import { isListening } from "../kit/port.js";
+import { holdPort, isListening } from "../kit/port.js";
 import { Program } from "../kit/program.js";
 import { PATIENCE } from "../kit/wait.js";
-import { ask, EXAMPLE, openTab } from "./example.js";
+import { ask, click, EXAMPLE, NOTES, openTab } from "./example.js";
 import { blockWith } from "./manual.js";
 
 const ROOT = join(EXAMPLE, "../..");
@@ -20,17 +20,15 @@ const INSTALL_PATIENCE = 5 * PATIENCE;
 
 const browser = await chromiumForFile();
 
-/** Runs the manual's command in a process group of its own, as a shell does. Returns it with Wingbeat's port. */
-async function start(t, clone) {
+/** Runs the manual's command in a process group of its own, as a shell does. */
+async function start(t, clone, [port, wingbeatPort]) {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(MODEL_|DATABASE$)/.test(name)));
-  const command = [...blockWith("run.py").trim().split(" "), "--port", "0"];
+  const command = [...blockWith("run.py").trim().split(" "), "--port", `${port}`, "--wingbeat-port", `${wingbeatPort}`];
   const program = new Program(command, { t, cwd: clone, env, detached: true, isQuiet: true, stopSignal: "SIGTERM" });
-  await program.untilListening(/running on (\S+)/, INSTALL_PATIENCE);
-  const session = await fetch(`${program.url}/api/session`, { headers: { "X-Fake-User": "ann" } });
-  return { program, ports: [program.port, Number(new URL((await session.json()).socketUrl).port)] };
+  return program.untilListening(/running on (\S+)/, INSTALL_PATIENCE);
 }
 
-test("one command starts the example in a clone, and a signal stops it", {
+test("one command starts the example in a clone, a signal stops it, and open tabs survive a restart", {
   timeout: 2 * INSTALL_PATIENCE,
 }, async (t) => {
   const clone = await mkdtemp(join(tmpdir(), "wingbeat-clone-"));
@@ -42,21 +40,25 @@ test("one command starts the example in a clone, and a signal stops it", {
   git(clone, "init", "--quiet");
   const files = list(clone);
 
-  const first = await start(t, clone);
-  const page = await openTab(browser, first.program.url);
+  const ports = [await holdPort(), await holdPort()];
+  const first = await start(t, clone, ports);
+  const page = await openTab(browser, first.url);
   await ask(page, "Who are you?");
   await page.getByText("I am a scripted model, not an AI").waitFor();
   // Ctrl-C signals the whole process group.
-  process.kill(-first.program.child.pid, "SIGINT");
-  assert.deepEqual(await first.program.exited, [0, null]);
-  for (const port of first.ports) assert.equal(await isListening(port), false);
-  assert.doesNotMatch(first.program.output, /Traceback/);
+  process.kill(-first.child.pid, "SIGINT");
+  assert.deepEqual(await first.exited, [0, null]);
+  for (const port of ports) assert.equal(await isListening(port), false);
+  assert.doesNotMatch(first.output, /Traceback/);
 
-  const second = await start(t, clone);
-  assert.doesNotMatch(second.program.output, /Installing/);
-  await page.goto(page.url().replace(first.program.url, second.program.url));
-  await page.getByText("I am a scripted model, not an AI").waitFor();
-  assert.equal(await second.program.stop("SIGTERM"), 0);
-  for (const port of second.ports) assert.equal(await isListening(port), false);
+  const second = await start(t, clone, ports);
+  assert.doesNotMatch(second.output, /Installing/);
+  await page.getByText(NOTES.cancelled).waitFor();
+  await ask(page, "Rename this chat.");
+  await click(page, "Approve");
+  await page.getByRole("link", { name: "Four experiments" }).waitFor();
+  await page.getByText("If you reload now").waitFor();
+  assert.equal(await second.stop("SIGTERM"), 0);
+  for (const port of ports) assert.equal(await isListening(port), false);
   assert.equal(list(clone), files, "git must ignore all that the command writes");
 });

@@ -12,6 +12,7 @@ import { Program } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
 import { startModel } from "./model.js";
+import { exposeTimeLimits } from "./time_limits.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
@@ -26,18 +27,19 @@ export function buildExample() {
 /**
  * Starts the backend with all that it needs. `startBackend` starts another process on the same database.
  * @param {import("node:test").TestContext} t
- * @param {{ history?: string }} [options]
+ * @param {object} [options]
+ * @param {string} [options.history]
+ * @param {(cluster: AnswerCluster) => Record<string, string>} [options.env] more variables for the backend
+ * @param {string} [options.app] the application that uvicorn runs
+ * @param {string} [options.cwd]
  */
-export async function startExample(t, { history } = {}) {
-  const cluster = await AnswerCluster.start(t, history);
+export async function startExample(t, { history, env: more, app = "backend.app:app", cwd = EXAMPLE } = {}) {
+  const cluster = await AnswerCluster.start(t, { history });
   const model = await startModel(t);
   const folder = await mkdtemp(join(tmpdir(), "wingbeat-ai-chat-"));
-  const settings = {
-    MODEL_URL: model.url,
-    MODEL_NAME: "mock",
-    MODEL_KEY: "model-key",
-    DATABASE: join(folder, "chats"),
-  };
+  const database = join(folder, "chats");
+  const settings = { MODEL_URL: model.url, MODEL_NAME: "mock", MODEL_KEY: "model-key", MAX_ANSWERS_PER_MINUTE: "1000" };
+  const env = { ...process.env, ...cluster.env, ...settings, DATABASE: database, ...more?.(cluster) };
   /** @type {Program[]} */
   const backends = [];
   t.after(async () => {
@@ -47,30 +49,33 @@ export async function startExample(t, { history } = {}) {
 
   /** @param {number} [port] */
   async function startBackend(port) {
-    const options = ["--port", `${port ?? (await holdPort())}`];
-    const env = { ...process.env, ...cluster.env, ...settings };
-    const backend = new Program([PYTHON, "-m", "uvicorn", "backend.app:app", ...options], {
-      cwd: EXAMPLE,
-      env,
-      isQuiet: true,
-    });
+    const command = [PYTHON, "-m", "uvicorn", app, "--port", `${port ?? (await holdPort())}`];
+    const backend = new Program(command, { cwd, env, isQuiet: true });
     backends.push(backend);
     return backend.untilListening(/Uvicorn running on (\S+)/);
   }
-  return { cluster, model, backend: await startBackend(), startBackend, database: settings.DATABASE };
+  return { cluster, model, backend: await startBackend(), startBackend, database, env };
 }
 
 /**
- * Opens a tab, and waits until it has joined its inbox.
+ * Opens a tab with a session of Ann's, and waits until it has the state of its chat's answer.
  * @param {import("playwright-core").Browser} browser
  * @param {string} url
  */
 export async function openTab(browser, url) {
-  const page = await browser.newPage();
+  const context = await browser.newContext();
+  await context.request.post(`${new URL(url).origin}/api/login`, { data: { user: "ann" } });
+  return openIn(context, url);
+}
+
+/** Opens another tab with the same cookies. @param {import("playwright-core").BrowserContext} context @param {string} url */
+export async function openIn(context, url) {
+  const page = await context.newPage();
+  await page.addInitScript(exposeTimeLimits);
   /** @type {Promise<void>} */
   const joined = new Promise((resolve) => {
     page.on("websocket", (socket) =>
-      socket.on("framereceived", ({ payload }) => /"inbox:\w+","phx_reply"/.test(`${payload}`) && resolve()),
+      socket.on("framereceived", ({ payload }) => /"answer:[^"]+","phx_history"/.test(`${payload}`) && resolve()),
     );
   });
   await page.goto(url);
@@ -81,7 +86,7 @@ export async function openTab(browser, url) {
 /** @param {Page} page @param {string} question */
 export async function ask(page, question) {
   await page.getByLabel("Question").fill(question);
-  await page.getByRole("button", { name: "Send" }).click();
+  await click(page, "Send");
 }
 
 /** Waits until the page shows exactly these messages. @param {Page} page @param {string[]} texts */
@@ -100,7 +105,7 @@ export function untilShows(page, ...texts) {
  */
 export async function untilFinished(page, texts, notes = []) {
   await untilShows(page, ...texts);
-  await page.getByRole("button", { name: "Send" }).waitFor();
+  await page.getByText("Writing…").waitFor({ state: "detached" });
   await eventually("the page shows the notes, and no error", async () => {
     assert.deepEqual(await page.locator(".note").allTextContents(), notes);
     assert.equal(await page.getByRole("alert").textContent(), "");
@@ -108,3 +113,14 @@ export async function untilFinished(page, texts, notes = []) {
   });
   assert.deepEqual(await page.locator("article .text").allTextContents(), texts);
 }
+
+/** The notes under an answer that has not ended with `ok`, by the reason. */
+export const NOTES = {
+  user: "You stopped this answer.",
+  lost: "This answer was interrupted. Ask again.",
+  cancelled: "The server restarted during this answer. Ask again.",
+  unknown: "This answer was not finished.",
+};
+
+/** @param {Page} page @param {string} name */
+export const click = (page, name) => page.getByRole("button", { name }).click();

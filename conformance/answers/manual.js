@@ -2,16 +2,13 @@
 
 import { readFileSync } from "node:fs";
 
-const PAGE = readFileSync(new URL("../../docs/guide/ai-answers.md", import.meta.url), "utf8");
+/** A block's first line gives its language, and may name a file. @param {string} page */
+export function blocksOf(page) {
+  const blocks = [...page.matchAll(/^```(\w+) ?(.*)\n([\s\S]*?)^```$/gm)];
+  return blocks.map(([, language = "", file = "", code = ""]) => ({ language, file, code }));
+}
 
-/** A block's first line gives its language, and may name a file. */
-export const BLOCKS = [...PAGE.matchAll(/^```(\w+) ?(.*)\n([\s\S]*?)^```$/gm)].map(
-  ([, language = "", file = "", code = ""]) => ({
-    language,
-    file,
-    code,
-  }),
-);
+export const BLOCKS = blocksOf(readFileSync(new URL("../../docs/guide/ai-answers.md", import.meta.url), "utf8"));
 
 /** Returns the code of the first block with this text. @param {string} text */
 export function blockWith(text) {

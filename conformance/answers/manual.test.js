@@ -1,96 +1,61 @@
 // The code of docs/guide/ai-answers.md: its quotes, its page with its Node backend, and AG-UI's client.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
-import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
-import { json } from "node:stream/consumers";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { HttpAgent } from "@ag-ui/client";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
-import { build } from "rolldown";
+import { jsonSchema, tool } from "ai";
 import { WebSocket } from "ws";
 
+import { Api, signToken } from "../../js/backend-node.js";
+import { resumableFetch } from "../../js/stream.js";
+import { Socket } from "../../js/wingbeat.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
-import { variable } from "../kit/program.js";
 import { eventually, limit } from "../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
-import { ask, EXAMPLE } from "./example.js";
+import { ask, click, EXAMPLE, openIn } from "./example.js";
 import { BLOCKS, blockWith } from "./manual.js";
 import { startModel } from "./model.js";
+import { serveProject, writeProject } from "./project.js";
+import { exposeTimeLimits } from "./time_limits.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
 
-/** What the manual leaves to the reader's page. */
-const MAIN = `
-  import { createRoot } from "react-dom/client";
-  import { Socket } from "wingbeat";
-  import { Chat } from "./Chat.jsx";
-
-  const { url, token, messages } = await (await fetch("/session")).json();
-  const socket = new Socket(url, { authToken: token });
-  socket.connect();
-  createRoot(document.querySelector("div")).render(<Chat socket={socket} id="one" storedMessages={messages} />);
-`;
-const PACKAGE = `export * from "wingbeat"; export * from "wingbeat/backend"; export * from "wingbeat/stream";`;
-
-// A project with the manual's files. It has the package `wingbeat`, and finds the others in the folder above.
-const folder = await mkdtemp(join(tmpdir(), "wingbeat-answers-"));
-after(() => rm(folder, { recursive: true }));
-const project = join(folder, "project");
-await symlink(join(import.meta.dirname, "node_modules"), join(folder, "node_modules"));
-execFileSync(variable("WINGBEAT_BINARY"), ["client", "--out", join(project, "node_modules/wingbeat")]);
-const files = { "package.json": '{"type": "module"}', "main.jsx": MAIN, "package.js": PACKAGE };
-for (const { language, file, code } of BLOCKS) if (language.startsWith("js")) files[file] = code;
-for (const [name, code] of Object.entries(files)) await writeFile(join(project, name), code);
-
-const { Api, resumableFetch, signToken, Socket } = await import(join(project, "package.js"));
+/** The manual's page has no buttons for approvals, so the test reaches its chat. It also gets an effect that sets state. */
+const ADDITIONS = `
+  globalThis.chat = chat;
+  const [, setCount] = useState(0);
+  useEffect(() => setCount(JSON.stringify(chat.messages).length), [chat.messages]);
+  const isAnswering =`;
+const project = await writeProject(BLOCKS.map((block) => ({ ...block, code: block.code.replace("const isAnswering =", ADDITIONS) })));
 const browser = await chromiumForFile();
+exposeTimeLimits();
 
-/** Serves the manual's page and its three routes for the user Ann. */
-async function startNodeBackend(t, cluster, modelUrl) {
-  const { WINGBEAT_URL, WINGBEAT_API_KEY, WINGBEAT_JWT_SECRET, WINGBEAT_SOCKET_URL } = cluster.env;
-  Object.assign(process.env, { WINGBEAT_URL, WINGBEAT_API_KEY });
-  const answers = await import(join(project, "answers.js"));
-  for (const name of ["WINGBEAT_URL", "WINGBEAT_API_KEY"]) delete process.env[name];
-  const { output } = await build({ input: join(project, "main.jsx"), write: false, logLevel: "silent" });
-  const model = createOpenAICompatible({ name: "mock", baseURL: modelUrl })("mock");
-  const token = await signToken(WINGBEAT_JWT_SECRET, "ann");
-  let stored = [];
-  const save = (messages) => {
-    stored = messages;
-  };
-  const routes = {
-    "/": () =>
-      new Response('<div></div><script type="module" src="main.js"></script>', {
-        headers: { "content-type": "text/html" },
-      }),
-    "/main.js": () => new Response(output[0].code, { headers: { "content-type": "text/javascript; charset=utf-8" } }),
-    "/session": () => Response.json({ url: WINGBEAT_SOCKET_URL, token, messages: stored }),
-    "/api/chat": async (request) =>
-      answers.ask("ann", "one", { model, messages: (await json(request)).messages, save }),
-    "/api/chat/one/stream": () => answers.resume("ann", "one"),
-    "/api/chat/one/stop": () => answers.stop("ann", "one"),
-  };
-  const server = createServer(async (request, response) => {
-    const result = (await routes[request.url]?.(request)) ?? new Response(null, { status: 404 });
-    response.writeHead(result.status, Object.fromEntries(result.headers)).end(await result.text());
-  });
-  t.after(() => server.close().closeAllConnections());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return {
-    url: `http://127.0.0.1:${server.address().port}`,
-    isIdle: () => answers.resume("ann", "one").status === 204,
-  };
+async function opened(t) {
+  // The backend logs each failure of the model.
+  t.mock.method(console, "error", () => {});
+  const cluster = await AnswerCluster.start(t);
+  const model = await startModel(t);
+  const tools = { rename_chat: tool({ inputSchema: jsonSchema({ type: "object" }), needsApproval: true, execute: () => "renamed" }) };
+  const settings = { model: createOpenAICompatible({ name: "mock", baseURL: model.url })("mock"), tools };
+  const backend = await serveProject(t, project, cluster, settings);
+  return { cluster, model, backend, page: await openIn(await browser.newContext(), backend.url) };
 }
 
-test("the page's Python is quoted from the example, and its server has the example's options", () => {
+/** Waits until the page shows these messages and this note, and no error. */
+function untilShows(page, texts, note = "") {
+  return eventually("the page shows the messages, and no error", async () => {
+    assert.deepEqual(await page.locator("p").allTextContents(), texts);
+    assert.equal(await page.getByRole("status").textContent(), note);
+    return (await page.getByRole("alert").textContent()) === "";
+  });
+}
+
+test("the page's Python is quoted from the example, and the example's server has the page's options", () => {
   const unindented = (code) => code.replace(/^ +/gm, "");
   const quotes = BLOCKS.filter(({ language }) => language === "python");
   assert.ok(quotes.length > 0);
@@ -98,41 +63,102 @@ test("the page's Python is quoted from the example, and its server has the examp
     assert.ok(unindented(readFileSync(join(EXAMPLE, file), "utf8")).includes(unindented(code)), code);
   }
   const rules = JSON.parse(/^RULES = (.*)$/m.exec(readFileSync(join(EXAMPLE, "run.py"), "utf8"))[1]);
-  assert.equal(blockWith("wingbeat serve").trim().replaceAll("'", ""), `wingbeat serve ${rules.join(" ")}`);
+  assert.equal(blockWith("wingbeat serve").trim().replaceAll("'", ""), `wingbeat serve ${rules.slice(2).join(" ")}`);
 });
 
-test("with the Node backend, an answer survives a reload and a killed node, and can be stopped", options, async (t) => {
-  const cluster = await AnswerCluster.start(t);
-  const model = await startModel(t);
-  const backend = await startNodeBackend(t, cluster, model.url);
-  const page = await browser.newPage();
-  const untilShows = (...texts) =>
-    eventually("the page shows the messages, and no error", async () => {
-      assert.deepEqual(await page.locator("p").allTextContents(), texts);
-      return (await page.getByRole("alert").textContent()) === "";
-    });
-
-  await page.goto(backend.url);
+test("an answer survives a reload and a killed node, and another tab follows and stops the next one", options, async (t) => {
+  const { cluster, model, backend, page } = await opened(t);
+  const other = await openIn(page.context(), backend.url);
   await ask(page, "Why?");
   const first = await model.next();
   for (const disturb of [() => {}, () => page.reload(), () => cluster.stopFirst("SIGKILL")]) {
     await disturb();
-    first.write(200);
-    await untilShows("Why?", first.text);
+    first.write(300);
+    for (const tab of [page, other]) await untilShows(tab, ["Why?", first.text]);
   }
   first.finish();
-  await eventually("the answer has ended", backend.isIdle);
 
   await ask(page, "Again?");
   const second = await model.next();
   second.write(10);
-  await untilShows("Why?", first.text, "Again?", second.text);
-  await page.getByRole("button", { name: "Stop" }).click();
+  const texts = ["Why?", first.text, "Again?", second.text];
+  await untilShows(other, texts);
+  await click(other, "Stop");
   await second.closed;
-  await eventually("the answer has ended", backend.isIdle);
-  await untilShows("Why?", first.text, "Again?", second.text);
+  for (const tab of [page, other]) await untilShows(tab, texts, "You stopped this answer.");
   await page.reload();
-  await untilShows("Why?", first.text, "Again?", second.text);
+  await untilShows(page, texts, "You stopped this answer.");
+});
+
+test("a reload after a tool approval keeps the message", options, async (t) => {
+  const { model, page } = await opened(t);
+  await ask(page, "Rename it.");
+  const before = await model.next();
+  before.write(10);
+  before.rename("New");
+  await page.waitForFunction(() => globalThis.chat.status === "ready" && globalThis.chat.messages[1]?.metadata);
+  await page.evaluate(() => {
+    const { id } = globalThis.chat.messages[1].parts.find((part) => part.approval).approval;
+    globalThis.chat.addToolApprovalResponse({ id, approved: true });
+  });
+  const after = await model.next();
+  for (const disturb of [() => {}, () => page.reload()]) {
+    await disturb();
+    after.write(10);
+    await untilShows(page, ["Rename it.", before.text + after.text]);
+  }
+  assert.equal(await page.evaluate(() => globalThis.chat.messages[1].parts.find((part) => part.approval).output), "renamed");
+});
+
+test("each failure of the model has a reason, which is stored, and the page gets no details", options, async (t) => {
+  const { model, backend, page } = await opened(t);
+  const frames = [];
+  page.on("websocket", (socket) => socket.on("framereceived", ({ payload }) => frames.push(payload)));
+  await page.reload();
+  const failures = {
+    key: (completion) => completion.reject(401, "secret detail"),
+    unknown_model: (completion) => completion.reject(404, "secret detail"),
+    context: (completion) => completion.reject(400, "secret detail", "context_length_exceeded"),
+    quota: (completion) => completion.reject(429, "secret detail", "insufficient_quota"),
+    length: (completion) => [completion.write(5), completion.finish("length")],
+    "content-filter": (completion) => [completion.sendDelta({ refusal: "I can't." }), completion.finish()],
+    model: (completion) => [completion.write(5), completion.breakOff()],
+    empty: (completion) => completion.finish(),
+    timeout: (completion) => [completion.hang(), globalThis.endRequests()],
+  };
+  for (const [reason, fail] of Object.entries(failures)) {
+    model.respond = fail;
+    await ask(page, "Why?");
+    await page.getByRole("status").getByText(reason).waitFor();
+    assert.deepEqual([...backend.stored.values()].at(-1).metadata, { end: "failed", reason });
+  }
+  assert.match(frames.join(), /timeout/);
+  assert.doesNotMatch(frames.join(), /secret detail/);
+});
+
+test("a Stop during reasoning leaves no empty message in the next prompt", options, async (t) => {
+  const { model, page } = await opened(t);
+  await ask(page, "Why?");
+  (await model.next()).sendDelta({ reasoning_content: "Hmm" });
+  await page.waitForFunction(() => globalThis.chat.messages[1]?.parts.some((part) => part.text === "Hmm"));
+  await click(page, "Stop");
+  await untilShows(page, ["Why?", ""], "You stopped this answer.");
+  await ask(page, "Again?");
+  assert.deepEqual((await model.next()).body.messages.map(({ role }) => role), ["user", "user"]);
+});
+
+test("a question that is sent offline returns to its field, and a shutdown fails its answer", options, async (t) => {
+  const { model, backend, page } = await opened(t);
+  await page.context().setOffline(true);
+  await ask(page, "Why?");
+  await page.getByRole("alert").getByText("Something went wrong.").waitFor();
+  await page.context().setOffline(false);
+  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
+  const completion = await model.next();
+  completion.write(10);
+  await untilShows(page, ["Why?", completion.text]);
+  await backend.answers.api.close();
+  await untilShows(page, ["Why?", completion.text], "This answer wasn't finished (cancelled).");
 });
 
 test("AG-UI's client reads a stream from its start, and through a killed node", options, async (t) => {

@@ -41,6 +41,28 @@ export class Completion {
     this.#send({ delta: { role: "assistant", content }, finish_reason: null });
   }
 
+  /** Sends a delta with other fields than `content`. @param {object} delta */
+  sendDelta(delta) {
+    this.#send({ delta, finish_reason: null });
+  }
+
+  /** Calls the tool that renames the chat, and finishes. @param {string} title */
+  rename(title) {
+    const [start, rest] = ['{"title":', `${JSON.stringify(title)}}`];
+    this.sendDelta({ tool_calls: [{ index: 0, id: "call", type: "function", function: { name: "rename_chat", arguments: start } }] });
+    this.sendDelta({ tool_calls: [{ index: 0, function: { arguments: rest } }] });
+    this.finish("tool_calls");
+  }
+
+  /** Sends what a model that hangs may send, until the caller closes the request. */
+  hang() {
+    const timer = setInterval(() => {
+      this.#response.write(": keep-alive\n\n");
+      this.sendDelta({ content: "" });
+    }, 50);
+    this.closed.then(() => clearInterval(timer));
+  }
+
   finish(reason = "stop") {
     this.#send({ delta: {}, finish_reason: reason });
     this.#response.end("data: [DONE]\n\n");
@@ -51,11 +73,11 @@ export class Completion {
     this.#response.end();
   }
 
-  /** @param {number} status @param {string} message */
-  refuse(status, message) {
+  /** A client that retries does so at once. @param {number} status @param {string} message @param {string} [code] */
+  reject(status, message, code) {
     this.#response
-      .writeHead(status, { "content-type": "application/json" })
-      .end(JSON.stringify({ error: { message } }));
+      .writeHead(status, { "content-type": "application/json", "retry-after-ms": "1" })
+      .end(JSON.stringify({ error: { message, code } }));
   }
 
   /** @param {object} fields */
@@ -75,14 +97,19 @@ export async function startModel(t) {
   const events = new EventEmitter();
   const completions = on(events, "completion");
   const server = createServer(async (request, response) => {
-    events.emit("completion", new Completion(request, await json(request), response));
+    const completion = new Completion(request, await json(request), response);
+    if (model.respond) model.respond(completion);
+    else events.emit("completion", completion);
   });
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-  return {
+  const model = {
     url: `http://127.0.0.1:${port}/v1`,
     /** Waits for the next request. @returns {Promise<Completion>} */
     next: async () => (await completions.next()).value?.[0],
+    /** @type {((completion: Completion) => unknown) | undefined} takes all requests, including retries, in place of `next` */
+    respond: undefined,
   };
+  return model;
 }

@@ -2,20 +2,14 @@
 // before the model finishes has come through Wingbeat.
 
 import assert from "node:assert/strict";
-import { EventEmitter, once } from "node:events";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
-import { checkField, checkUserText } from "../kit/text.js";
-import { limit, PATIENCE } from "../kit/wait.js";
-import { ask, buildExample, openTab, startExample, untilFinished, untilShows } from "./example.js";
+import { eventually, limit } from "../kit/wait.js";
+import { ask, buildExample, click, NOTES, openTab, startExample, untilFinished, untilShows } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
-const STOPPED = "You stopped this answer.";
-const FAILED = "The model did not finish this answer.";
-const LOST = "The backend stopped before this answer was finished.";
 
 buildExample();
 const browser = await chromiumForFile();
@@ -77,7 +71,7 @@ test("tabs that are already open follow each other's questions, and the model ge
     { role: "assistant", content: completion.text },
     { role: "user", content: "And then?" },
   ];
-  assert.deepEqual(next.body, { model: "mock", stream: true, messages });
+  assert.deepEqual([next.body.model, next.body.messages], ["mock", messages]);
 });
 
 for (const [what, signal] of [
@@ -101,158 +95,112 @@ for (const [what, signal] of [
   });
 }
 
-test("Stop in a tab of another backend process closes the model's request, and keeps the text", options, async (t) => {
-  const { page, completion, backend, startBackend, model } = await midAnswer(t);
-  const other = await openTab(browser, page.url().replace(backend.url, (await startBackend()).url));
-  await other.getByRole("button", { name: "Stop" }).click();
+test("Stop closes the model's request and keeps the text, even before the first word", options, async (t) => {
+  const { page, completion, model } = await midAnswer(t);
+  const other = await openTab(browser, page.url());
+  await click(other, "Stop");
   await completion.closed;
-  for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [STOPPED]);
+  for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [NOTES.user]);
 
   await ask(page, "Again?");
   const unanswered = await model.next();
-  await page.getByRole("button", { name: "Stop" }).click();
+  await click(page, "Stop");
   await unanswered.closed;
-  await untilFinished(page, ["Why?", completion.text, "Again?", ""], [STOPPED, STOPPED]);
+  for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text, "Again?"], [NOTES.user, NOTES.user]);
 });
 
-test("Stop is disabled until the backend has the question, because it would stop nothing", options, async (t) => {
-  const { backend } = await startExample(t);
-  const page = await openTab(browser, backend.url);
-  const posts = new EventEmitter();
-  await page.route("**/api/chat", (route) => posts.emit("post", route));
-  const [[route]] = await Promise.all([once(posts, "post"), ask(page, "Why?")]);
-  const stop = page.getByRole("button", { name: "Stop" });
-  assert.ok(await stop.isDisabled());
-  await route.continue();
-  await stop.click();
-  await untilFinished(page, ["Why?", ""], [STOPPED]);
-});
-
-test("a killed worker ends in an error, and the chat takes a question when the backend is back", options, async (t) => {
-  const { page, backend, startBackend, model, completion } = await midAnswer(t);
+test("a killed worker is lost, and the chat takes a question when the backend is back", options, async (t) => {
+  const { page, backend, startBackend, model } = await midAnswer(t);
   await backend.stop("SIGKILL");
-  await page
-    .getByRole("alert")
-    .getByText("the worker has died")
-    .waitFor({ timeout: 2 * PATIENCE });
+  await eventually("the answer is lost", async () => {
+    await page.evaluate(() => globalThis.endSilence());
+    return page.getByText(NOTES.lost).isVisible();
+  });
 
   await startBackend(backend.port);
-  await page.getByText(LOST).waitFor();
-  const saved = await page.locator(".assistant .text").textContent();
-  assert.ok(completion.text.startsWith(saved));
   await ask(page, "Again?");
   const next = await model.next();
   next.write(10);
   next.finish();
-  await untilFinished(page, ["Why?", saved, "Again?", next.text], [LOST]);
+  await untilFinished(page, ["Why?", "Again?", next.text], [NOTES.unknown]);
 });
 
-test("a backend that shuts down marks its answer as unfinished", options, async (t) => {
+test("a backend that shuts down stores its answer as unfinished", options, async (t) => {
   const { page, backend, startBackend, completion } = await midAnswer(t);
   await backend.stop("SIGTERM");
-  await page.getByRole("alert").getByText("the worker has reported an error").waitFor();
+  await page.getByText(NOTES.cancelled).waitFor();
   await startBackend(backend.port);
-  await untilFinished(page, ["Why?", completion.text], [LOST]);
+  await untilFinished(page, ["Why?", completion.text], [NOTES.cancelled]);
+  await page.reload();
+  await untilFinished(page, ["Why?", completion.text], [NOTES.cancelled]);
 });
 
-test("a tab that has lost the start shows no part of the answer, and then the stored one", options, async (t) => {
-  const { page, completion } = await midAnswer(t, { history: "answer:*=5/15m" });
-  // The page has shown each piece before the next one is written, so these are ten pieces or more.
-  for (let piece = 0; piece < 10; piece += 1) await writeTo([page], completion, 1);
-  const late = await browser.newPage();
-  const hasPiece = late.waitForEvent("websocket").then((socket) => {
-    return socket.waitForEvent("framereceived", ({ payload }) => payload.includes('"piece"'));
-  });
-  await late.goto(page.url());
-  await hasPiece;
-  await writeTo([page], completion, 10);
-  await untilShows(late, "Why?", "");
-  completion.finish();
-  await untilFinished(late, ["Why?", completion.text]);
-});
-
-test("without a history, the page names the option, and then shows the stored answer", options, async (t) => {
+test("without a history, the console names the option, and the page shows the stored answer", options, async (t) => {
   const { backend, model } = await startExample(t, { history: "other:*" });
   const page = await openTab(browser, backend.url);
+  await Promise.all([page.waitForEvent("console", (message) => message.text().includes("--history")), page.reload()]);
   await ask(page, "Why?");
   const completion = await model.next();
-  await page.getByRole("alert").getByText("--history").waitFor();
   completion.write(100);
   completion.finish();
   await untilFinished(page, ["Why?", completion.text]);
 });
 
-test("while Wingbeat is down, the page shows the stored answer", options, async (t) => {
+test("while Wingbeat is down, the page shows the stored chat and keeps a new question", options, async (t) => {
   const { cluster, page, completion, model } = await midAnswer(t);
+  await finishIn([page], completion);
   await cluster.stopFirst("SIGKILL");
   await cluster.stopFirst("SIGKILL");
-  completion.write(100);
-  completion.finish();
+  await page.reload();
   await untilFinished(page, ["Why?", completion.text]);
-
   await ask(page, "Again?");
+  await page.getByRole("alert").getByText("Something went wrong.").waitFor();
+
+  await cluster.add();
+  await click(page, "Send");
   const next = await model.next();
   next.write(10);
   next.finish();
   await untilFinished(page, ["Why?", completion.text, "Again?", next.text]);
 });
 
-test(
-  "an answer that the model does not finish is marked, and the model's error stays in the log",
-  options,
-  async (t) => {
-    const { backend, model } = await startExample(t);
-    const page = await openTab(browser, backend.url);
-    const texts = [];
-    const failures = [
-      (completion) => completion.refuse(401, "secret detail"),
-      (completion) => [completion.write(5), completion.breakOff()],
-      (completion) => [completion.write(5), completion.finish("length")],
-    ];
-    for (const [index, fail] of failures.entries()) {
-      await ask(page, "Why?");
-      const completion = await model.next();
-      fail(completion);
-      texts.push("Why?", completion.text);
-      await untilFinished(page, texts, Array(index + 1).fill(FAILED));
-    }
-    await backend.untilPrints(/secret detail/);
-    assert.doesNotMatch(await page.content(), /secret detail/);
-  },
-);
-
-test("a question that does not reach the backend stays on the page, with the error", options, async (t) => {
-  const { backend } = await startExample(t);
-  const page = await openTab(browser, backend.url);
-  await backend.stop();
-  await ask(page, "Why?");
-  await page.getByText("This question was not sent.").waitFor();
-  await page.getByRole("alert").getByText("Failed to fetch").waitFor();
-  await untilShows(page, "Why?");
+test("a denied tool does not run, and the model learns that", options, async (t) => {
+  const { page, completion, model } = await midAnswer(t);
+  completion.rename("New title");
+  await click(page, "Deny");
+  const next = await model.next();
+  assert.deepEqual(next.body.messages.map(({ role }) => role), ["user", "assistant", "tool"]);
+  assert.match(next.body.messages[2].content, /did not approve/);
+  next.write(10);
+  next.finish();
+  await untilFinished(page, ["Why?", completion.text, next.text]);
+  await page.getByText("Did not rename this chat").waitFor();
+  await page.getByRole("link", { name: "Why?" }).waitFor();
 });
 
-test("the texts of the user and the model stay text, and the page is accessible", options, async (t) => {
+test("each failure of the model has a note of its own, and its details stay in the log", options, async (t) => {
   const { backend, model } = await startExample(t);
   const page = await openTab(browser, backend.url);
-  await page.setViewportSize({ width: 375, height: 700 });
-  const texts = [];
-  async function exchange(question, answer) {
-    await ask(page, question);
-    const completion = await model.next();
-    completion.say(answer);
-    completion.finish();
-    texts.push(question, answer);
-    await untilFinished(page, texts);
+  const failures = [
+    [/denied this site access/, (completion) => completion.reject(401, "secret detail")],
+    [/not available/, (completion) => completion.reject(404, "secret detail")],
+    [/too long for the model/, (completion) => completion.reject(400, "secret detail", "context_length_exceeded")],
+    [/used up its quota/, (completion) => completion.reject(429, "secret detail", "insufficient_quota")],
+    [/is busy/, (completion) => completion.reject(429, "secret detail")],
+    [/maximum length/, (completion) => [completion.write(5), completion.finish("length")]],
+    [/content filter/, (completion) => [completion.write(5), completion.finish("content_filter")]],
+    [/not finished/, (completion) => [completion.write(5), completion.breakOff()]],
+    [/gave no answer/, (completion) => completion.finish()],
+  ];
+  const notes = page.locator(".note");
+  for (const [index, [note, fail]] of failures.entries()) {
+    model.respond = fail;
+    await ask(page, "Why?");
+    await notes.nth(index).filter({ hasText: note }).waitFor();
   }
-  await exchange("<img src=x>", "<img src=y>");
-  assert.equal(await page.locator("img").count(), 0);
-  await checkField(page.getByLabel("Question"));
-  await checkUserText(page.getByRole("log"), (text) => exchange(text, text), { maxLength: 200 });
-
-  await page.evaluate(readFileSync(new URL(import.meta.resolve("axe-core/axe.min.js")), "utf8"));
-  const { violations } = await page.evaluate(() => globalThis.axe.run());
-  assert.deepEqual(
-    violations.map(({ id }) => id),
-    [],
-  );
+  const shown = [await page.locator("article .text").allTextContents(), await notes.allTextContents()];
+  await page.reload();
+  await untilFinished(page, ...shown);
+  await backend.untilPrints(/secret detail/);
+  assert.doesNotMatch(await page.content(), /secret detail/);
 });

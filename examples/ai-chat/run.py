@@ -15,12 +15,14 @@ if sys.version_info < (3, 11):  # noqa: UP036 (`python3` is older on many system
 
 HERE = Path(__file__).resolve().parent
 PYTHON = HERE / ".venv" / ("Scripts/python.exe" if os.name == "nt" else "bin/python")
-RULES = ["--allow", "inbox:{sub}", "--allow", "answer:{sub}:*", "--history", "answer:*=10000/15m/256MiB"]
+RULES = ["--allow", "inbox:{sub}", "--allow", "answer:{sub}:*", "--history", "answer:*"]
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--port", type=int, default=8000, help="the port of the page (default: 8000)")
+    # With a port that changed, tabs that stay open during a restart could not reconnect.
+    parser.add_argument("--wingbeat-port", type=int, default=8001, help="the port of Wingbeat (default: 8001)")
     parser.add_argument("--build-only", action="store_true", help="install and build, but start nothing")
     options = parser.parse_args()
     if os.environ.get("MODEL_URL") and not os.environ.get("MODEL_NAME"):
@@ -28,7 +30,7 @@ def main() -> int:
 
     wingbeat = find(os.environ.get("WINGBEAT_BINARY") or shutil.which("wingbeat") or build_wingbeat())
     build_example(wingbeat)
-    return 0 if options.build_only else serve(wingbeat, options.port)
+    return 0 if options.build_only else serve(wingbeat, options.port, options.wingbeat_port)
 
 
 def find(program: str) -> str:
@@ -64,7 +66,7 @@ def install(manifest: str, folder: str, *commands: list[str | Path]) -> None:
 def build_example(wingbeat: str) -> None:
     npm = find("npm")
     subprocess.run([wingbeat, "client", "--out", HERE / "vendor/wingbeat"], check=True, stdout=subprocess.DEVNULL)
-    if "./stream" not in json.loads((HERE / "vendor/wingbeat/package.json").read_bytes())["exports"]:
+    if not (HERE / "vendor/wingbeat/stream/watcher.d.ts").exists():
         sys.exit(f"error: {wingbeat} is too old for this example; update it, or set WINGBEAT_BINARY")
     pip: list[str | Path] = [PYTHON, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     install("requirements.txt", ".venv", [sys.executable, "-m", "venv", ".venv"], [*pip, "-r", "requirements.txt"])
@@ -72,12 +74,12 @@ def build_example(wingbeat: str) -> None:
     run(npm, "run", "--silent", "build")
 
 
-def serve(wingbeat: str, port: int) -> int:
+def serve(wingbeat: str, port: int, wingbeat_port: int) -> int:
     """Runs Wingbeat and the backend until the backend ends, or a signal comes."""
     # Wingbeat reads each variable with its prefix as a setting, so it inherits none of them.
     env = {name: value for name, value in os.environ.items() if not name.startswith("WINGBEAT_")}
     env |= {"WINGBEAT_JWT_SECRET": secrets.token_hex(32), "WINGBEAT_API_KEY": secrets.token_hex(32)}
-    command = [wingbeat, "serve", "--listen", "127.0.0.1:0", *RULES]
+    command = [wingbeat, "serve", "--listen", f"127.0.0.1:{wingbeat_port}", *RULES]
     # In its own session, Wingbeat gets no Ctrl-C. So the backend can still end its answers when it shuts down.
     with subprocess.Popen(command, env=env, stdout=subprocess.PIPE, text=True, start_new_session=True) as server:
         try:
@@ -93,7 +95,7 @@ def read_url(server: subprocess.Popen[str]) -> str:
     for line in server.stdout:
         if line.startswith("listening on "):
             return line.split()[2]
-    sys.exit("error: Wingbeat has ended before it listened")
+    sys.exit("error: Wingbeat has ended before it listened; if its port is in use, pass --wingbeat-port")
 
 
 def run_backend(env: dict[str, str], port: int) -> int:

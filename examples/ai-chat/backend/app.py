@@ -1,74 +1,51 @@
-"""The routes. `/api/chat` and `/api/chat/{chat}/stream` are those that `useChat` calls by default."""
+"""The routes of a chat. `/api/chat` and `/api/chat/{chat}/stream` are those that `useChat` calls by default."""
 
 import asyncio
-import os
+import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated
 
-from fastapi import Depends, FastAPI, Header, HTTPException, Request, Response
+from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import JSONResponse, PlainTextResponse
 from fastapi.staticfiles import StaticFiles
 from pydantic import BaseModel, Field
 from starlette.middleware.body_limit import RequestBodyLimitMiddleware
-from wingbeat import sign_token
+from wingbeat import Ticket, WingbeatError
 
-from . import model, store, worker
-
-JWT_SECRET = os.environ["WINGBEAT_JWT_SECRET"]
-SOCKET_URL = os.environ["WINGBEAT_SOCKET_URL"]
+from . import login, store, worker
+from .login import User
+from .worker import api
 
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     store.create_tables()
     yield
-    await worker.shut_down()
+    await api.close()
 
 
 app = FastAPI(lifespan=lifespan)
 app.add_middleware(RequestBodyLimitMiddleware, max_body_size=100_000)
+app.include_router(login.router)
 
-
-def current_user(x_fake_user: Annotated[str, Header()] = "") -> str:
-    # FAKE LOGIN: anybody can send this header. Take the user from your session instead.
-    if x_fake_user not in ("ann", "bob"):
-        raise HTTPException(401)
-    return x_fake_user
-
-
-User = Annotated[str, Depends(current_user)]
 Id = Annotated[str, Field(pattern=r"^[A-Za-z0-9_-]{1,64}$")]
 
 
-class TextPart(BaseModel):
-    type: Literal["text"]
+class Question(BaseModel):
+    """Earlier messages come from the database, where a page cannot forge them."""
+
+    chat: Id
+    id: Id
     text: Annotated[str, Field(min_length=1, max_length=4000)]
 
 
-class Question(BaseModel):
+class Decision(BaseModel):
+    chat: Id
     id: Id
-    role: Literal["user"]
-    parts: tuple[TextPart]
-
-
-class ChatRequest(BaseModel):
-    """Holds only the new question. Earlier messages come from the database, where a page cannot forge them."""
-
-    id: Id
-    messages: tuple[Question]
-
-
-@app.get("/api/session")
-def session(user: User) -> dict[str, str]:
-    return {"user": user, "socketUrl": SOCKET_URL, "model": model.NAME}
-
-
-@app.post("/api/token")
-def token(user: User) -> dict[str, str]:
-    return {"id": user, "token": sign_token(JWT_SECRET, user)}
+    approved: bool
 
 
 @app.get("/api/chats")
@@ -81,44 +58,62 @@ def messages(user: User, chat: Id) -> list[dict[str, object]]:
     """Returns the stored chat as the AI SDK's messages. The text of a running answer comes from its stream."""
     found: list[dict[str, object]] = []
     for turn in store.load_turns(user, chat):
-        question = [{"type": "text", "text": turn.question}]
-        answer = [] if turn.state == "running" else [{"type": "text", "text": turn.answer}]
-        found.append({"id": turn.id, "role": "user", "parts": question})
-        found.append({"id": turn.answer_id, "role": "assistant", "parts": answer, "metadata": {"state": turn.state}})
+        answer = {"id": worker.message_id(turn), "parts": turn["parts"], "metadata": {"ending": turn["ending"]}}
+        found.append({"role": "user", "id": turn["id"], "parts": [{"type": "text", "text": turn["question"]}]})
+        found.append({"role": "assistant", **answer})
     return found
 
 
-@app.post("/api/chat")
-async def ask(user: User, request: ChatRequest) -> Response:
-    question = request.messages[0]
-    turn = await asyncio.to_thread(store.add_turn, user, request.id, question.id, question.parts[0].text)
-    worker.start(user, request.id, turn)
-    return JSONResponse({"topic": turn.topic}, 202)
+@app.post("/api/chat", status_code=202, response_model=None)
+async def ask(user: User, question: Question) -> Ticket:
+    turns = await asyncio.to_thread(store.add_question, user, question.chat, question.id, question.text)
+    return await begin(user, question.chat, turns, continues=False)
+
+
+@app.post("/api/decision", status_code=202, response_model=None)
+async def decide(user: User, decision: Decision) -> Ticket:
+    turns = await asyncio.to_thread(store.add_decision, user, decision.chat, decision.id, decision.approved)
+    return await begin(user, decision.chat, turns, continues=True)
+
+
+async def begin(user: str, chat: str, turns: list[store.Turn], continues: bool) -> Ticket:
+    try:
+        ticket = await api.begin_answer(f"answer:{user}:{chat}", continues=continues)
+    except WingbeatError:
+        await asyncio.to_thread(store.undo_request, user, chat, turns[-1])
+        raise
+    worker.start(ticket, user, chat, turns)
+    return ticket
 
 
 @app.get("/api/chat/{chat}/stream")
-def resume(user: User, chat: Id) -> Response:
-    turns = store.load_turns(user, chat)
-    if turns and turns[-1].state == "running":
-        return JSONResponse({"topic": turns[-1].topic}, 202)
-    return Response(status_code=204)
+async def resume(user: User, chat: Id) -> Response:
+    ticket = await api.find_answer(f"answer:{user}:{chat}")
+    return JSONResponse(ticket, 202) if ticket else Response(status_code=204)
 
 
-@app.post("/api/chat/{chat}/{question}/stop", status_code=204)
-def stop(user: User, chat: Id, question: Id) -> None:
-    store.request_stop(user, chat, question)
+@app.post("/api/chat/{chat}/stop", status_code=204)
+async def stop(user: User, chat: Id) -> None:
+    await api.stop_answer(f"answer:{user}:{chat}")
 
 
-# `useChat` makes the body of a failed response its error message, so errors are plain text.
-@app.exception_handler(store.Refused)
-def refused(_: Request, error: store.Refused) -> Response:
+@app.exception_handler(store.Rejected)
+def rejected(_: Request, error: store.Rejected) -> Response:
+    """The page shows the text of a 409 to the user."""
     return PlainTextResponse(str(error), 409)
 
 
 @app.exception_handler(RequestValidationError)
 def invalid(_: Request, error: RequestValidationError) -> Response:
+    """The default handler quotes the input, and fails if that has half of an emoji."""
     first = error.errors()[0]
     return PlainTextResponse(f"{'.'.join(map(str, first['loc']))}: {first['msg']}", 422)
+
+
+@app.exception_handler(WingbeatError)
+def unavailable(_: Request, error: WingbeatError) -> Response:
+    logging.getLogger(__name__).error("a call to Wingbeat has failed: %s", error)
+    return Response(status_code=503)
 
 
 app.mount("/", StaticFiles(directory=Path(__file__).parent.parent / "page/dist", html=True))

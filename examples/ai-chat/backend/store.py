@@ -1,66 +1,57 @@
-"""Stores chats in SQLite. Each query names the user, so nobody can reach another user's chat."""
+"""Stores sessions and chats in SQLite. Each query names the user, so nobody can reach another user's chat."""
 
+import json
 import os
-import secrets
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
-from typing import Literal
+from typing import Any, TypedDict
 
-DATABASE = os.environ.get("DATABASE", "chats.sqlite")
+from wingbeat import Ending
 
-# An answer counts as lost if its worker has not saved it for this long.
-LEASE_SECONDS = 30
+DATABASE = os.environ.get("DATABASE", "ai-chat.sqlite")
+MAX_ANSWERS_PER_MINUTE = int(os.environ.get("MAX_ANSWERS_PER_MINUTE", "10"))
 MAX_TURNS_PER_CHAT = 100
 MAX_TURNS_PER_USER = 10_000
-MAX_RUNNING_PER_USER = 5
 
-SCHEMA = f"""
+SCHEMA = """
 PRAGMA journal_mode = WAL;
+CREATE TABLE IF NOT EXISTS sessions (token TEXT PRIMARY KEY, user TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS requests (user TEXT NOT NULL, at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP);
 CREATE TABLE IF NOT EXISTS turns (
     number INTEGER PRIMARY KEY,
     user TEXT NOT NULL,
     chat TEXT NOT NULL,
     id TEXT NOT NULL,
-    topic TEXT NOT NULL UNIQUE,
     question TEXT NOT NULL,
-    answer TEXT NOT NULL DEFAULT '',
-    ending TEXT,
-    should_stop INTEGER NOT NULL DEFAULT FALSE,
-    saved_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP,
+    title TEXT,
+    parts TEXT NOT NULL DEFAULT '[]',
+    ending TEXT NOT NULL DEFAULT 'null',
+    completed_answer TEXT NOT NULL DEFAULT '',
     UNIQUE (user, chat, id)
 );
-CREATE VIEW IF NOT EXISTS turns_now AS
-SELECT *, coalesce(ending, iif(saved_at > datetime('now', '-{LEASE_SECONDS} seconds'), 'running', 'lost')) AS state
-FROM turns;
 """
 
-Ending = Literal["done", "stopped", "failed", "lost"]
+# A part of an assistant's message, in the AI SDK's format: some text, or a call of a tool.
+Part = dict[str, Any]
 
 
-@dataclass
-class Turn:
-    """A question and its answer. `id` is the id that the page gave to the question."""
+class Turn(TypedDict):
+    """A question and the assistant's message. `id` is the ID that the page gave to the question."""
 
     id: str
-    topic: str
     question: str
-    answer: str = ""
-    state: Literal["running"] | Ending = "running"
-
-    @property
-    def answer_id(self) -> str:
-        return f"{self.id}-answer"
+    parts: list[Part]
+    ending: Ending | None
 
 
-class Refused(Exception):
-    """The chat cannot take this question. The message is for the user."""
+class Rejected(Exception):
+    """The chat cannot take this request. The message is for the user."""
 
 
 @contextmanager
 def transaction() -> Iterator[sqlite3.Connection]:
-    with closing(sqlite3.connect(DATABASE)) as db, db:
+    with closing(sqlite3.connect(DATABASE, timeout=30)) as db, db:
         yield db
 
 
@@ -70,58 +61,78 @@ def create_tables() -> None:
 
 
 def list_chats(user: str) -> list[dict[str, str]]:
-    """Returns the user's 100 newest chats. The title of a chat is the start of its first question."""
-    query = """SELECT chat, substr(question, 1, 80), min(number) AS first FROM turns
-               WHERE user = ? GROUP BY chat ORDER BY first DESC LIMIT 100"""
+    """Returns the user's chats, the newest first. A chat's first turn holds its title."""
+    query = """SELECT chat, coalesce(title, substr(question, 1, 80)), min(number) AS first FROM turns
+               WHERE user = ? GROUP BY chat ORDER BY first DESC"""
     with transaction() as db:
         return [{"id": chat, "title": title} for chat, title, _ in db.execute(query, (user,))]
 
 
+def rename_chat(user: str, chat: str, title: str) -> None:
+    with transaction() as db:
+        db.execute("UPDATE turns SET title = ? WHERE user = ? AND chat = ?", (title, user, chat))
+
+
 def load_turns(user: str, chat: str) -> list[Turn]:
-    query = "SELECT id, topic, question, answer, state FROM turns_now WHERE user = ? AND chat = ? ORDER BY number"
+    query = "SELECT id, question, parts, ending FROM turns WHERE user = ? AND chat = ? ORDER BY number"
     with transaction() as db:
-        return [Turn(*row) for row in db.execute(query, (user, chat))]
+        rows = db.execute(query, (user, chat)).fetchall()
+    return [Turn(id=id, question=text, parts=json.loads(parts), ending=json.loads(end)) for id, text, parts, end in rows]
 
 
-def add_turn(user: str, chat: str, question_id: str, question: str) -> Turn:
-    # Each answer needs a new topic, because the page reads the topic's whole history.
-    turn = Turn(question_id, f"answer:{user}:{secrets.token_hex(16)}", question)
+def add_question(user: str, chat: str, id: str, question: str) -> list[Turn]:
+    """Returns the chat's turns, including the new one."""
     with transaction() as db:
-        # Take the write lock before the checks, so that two questions at once cannot both pass.
-        db.execute("BEGIN IMMEDIATE")
-        rows = db.execute("SELECT chat, id, state FROM turns_now WHERE user = ?", (user,)).fetchall()
-        states = {id: state for other_chat, id, state in rows if other_chat == chat}
-        if question_id in states:
-            raise Refused("This question was already sent.")
-        if "running" in states.values():
-            raise Refused("This chat is still answering. Wait, or stop the answer.")
-        if len(states) >= MAX_TURNS_PER_CHAT:
-            raise Refused(f"A chat holds at most {MAX_TURNS_PER_CHAT} questions. Start a new chat.")
-        if len(rows) >= MAX_TURNS_PER_USER:
-            raise Refused(f"You have used all of your {MAX_TURNS_PER_USER} questions.")
-        if sum(state == "running" for _, _, state in rows) >= MAX_RUNNING_PER_USER:
-            raise Refused(f"At most {MAX_RUNNING_PER_USER} answers can run at once. Wait, or stop one.")
-        db.execute(
-            "INSERT INTO turns (user, chat, id, topic, question) VALUES (?, ?, ?, ?, ?)",
-            (user, chat, turn.id, turn.topic, question),
-        )
-    return turn
+        count_request(db, user)
+        turns = load_turns(user, chat)
+        if any(turn["id"] == id for turn in turns):
+            raise Rejected("This question was already sent.")
+        if len(turns) >= MAX_TURNS_PER_CHAT:
+            raise Rejected(f"A chat holds at most {MAX_TURNS_PER_CHAT} questions. Start a new chat.")
+        if db.execute("SELECT count(*) FROM turns WHERE user = ?", (user,)).fetchone()[0] >= MAX_TURNS_PER_USER:
+            raise Rejected(f"You have used all of your {MAX_TURNS_PER_USER:,} questions.")
+        db.execute("INSERT INTO turns (user, chat, id, question) VALUES (?, ?, ?, ?)", (user, chat, id, question))
+    return [*turns, Turn(id=id, question=question, parts=[], ending=None)]
 
 
-def request_stop(user: str, chat: str, question_id: str) -> None:
-    query = "UPDATE turns SET should_stop = TRUE WHERE user = ? AND chat = ? AND id = ?"
+def add_decision(user: str, chat: str, approval: str, is_approved: bool) -> list[Turn]:
+    """Records the user's decision about the tool call that ends the chat, and returns the chat's turns."""
     with transaction() as db:
-        db.execute(query, (user, chat, question_id))
+        count_request(db, user)
+        turns = load_turns(user, chat)
+        call = turns[-1]["parts"][-1] if turns and turns[-1]["parts"] else {}
+        if call.get("state") != "approval-requested" or call["approval"]["id"] != approval:
+            raise Rejected("This request was already answered.")
+        call.update(state="approval-responded", approval={"id": approval, "approved": is_approved})
+        query = "UPDATE turns SET parts = ?, ending = 'null' WHERE user = ? AND chat = ? AND id = ?"
+        db.execute(query, (json.dumps(turns[-1]["parts"]), user, chat, turns[-1]["id"]))
+    return turns
 
 
-def save_progress(turn: Turn) -> bool:
-    """Saves the answer so far, which renews its lease. Returns whether the user wants to stop it."""
-    query = """UPDATE turns SET answer = ?, saved_at = CURRENT_TIMESTAMP
-               WHERE topic = ? AND ending IS NULL RETURNING should_stop"""
+def undo_request(user: str, chat: str, turn: Turn) -> None:
+    """Takes back a question or a decision whose answer could not begin, so that the user can send it again."""
+    change = "DELETE FROM turns"
+    if turn["parts"]:
+        change = """UPDATE turns SET parts = json_set(parts, '$[#-1].state', 'approval-requested'),
+                    ending = json_object('end', 'ok', 'reason', NULL)"""
     with transaction() as db:
-        return db.execute(query, (turn.answer, turn.topic)).fetchall() == [(True,)]
+        db.execute(f"{change} WHERE user = ? AND chat = ? AND id = ?", (user, chat, turn["id"]))
 
 
-def finish(turn: Turn, ending: Ending) -> None:
+def save_answer(user: str, chat: str, turn: Turn, answer: str, ending: Ending) -> None:
+    """Does nothing once this answer or a later one is complete, because a worker that was cut off may save last."""
+    query = """UPDATE turns SET parts = ?, ending = ?, completed_answer = iif(?, ?, completed_answer)
+               WHERE user = ? AND chat = ? AND id = ? AND completed_answer < ?"""
+    # This joins the halves of an emoji that came in two chunks, and replaces a half that stays alone.
+    parts = json.dumps(turn["parts"], ensure_ascii=False).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    changes = (parts, json.dumps(ending), ending["end"] == "ok", answer)
     with transaction() as db:
-        db.execute("UPDATE turns SET answer = ?, ending = ? WHERE topic = ?", (turn.answer, ending, turn.topic))
+        db.execute(query, (*changes, user, chat, turn["id"], answer))
+
+
+def count_request(db: sqlite3.Connection, user: str) -> None:
+    """Applies the rate limit. Its first write also takes the lock, so that requests are checked one at a time."""
+    db.execute("DELETE FROM requests WHERE at <= datetime('now', '-1 minute')")
+    if db.execute("SELECT count(*) FROM requests WHERE user = ?", (user,)).fetchone()[0] >= MAX_ANSWERS_PER_MINUTE:
+        raise Rejected("You are asking too quickly. Try again in a minute.")
+    db.execute("INSERT INTO requests (user) VALUES (?)", (user,))

@@ -1,98 +1,97 @@
-"""Writes one answer: asks the model, streams the text through Wingbeat, and stores it."""
+"""Writes one answer: runs an approved tool, asks the model, streams the text through Wingbeat, and stores it."""
 
 import asyncio
 import json
 import logging
 import os
-import sqlite3
-from collections.abc import AsyncGenerator
+import secrets
+from collections.abc import AsyncIterator
 from contextlib import aclosing
 
-from wingbeat import AsyncApi, WingbeatError
+from wingbeat import AsyncApi, Ending, Ticket, WingbeatError
 
 from . import model, store
 
-SAVE_EVERY_SECONDS = 0.5
-MAX_ANSWER_CHARACTERS = 100_000
-
 api = AsyncApi(os.environ["WINGBEAT_URL"], os.environ["WINGBEAT_API_KEY"])
 log = logging.getLogger(__name__)
-running: set[asyncio.Task[None]] = set()
+# The event loop keeps only weak references to its tasks.
+tasks: set[asyncio.Task[None]] = set()
 
 
-def start(user: str, chat: str, turn: store.Turn) -> None:
-    task = asyncio.create_task(Worker(user, chat, turn).run())
-    running.add(task)
-    task.add_done_callback(running.discard)
+def start(ticket: Ticket, user: str, chat: str, turns: list[store.Turn]) -> None:
+    """All arguments are JSON, so you can pass them to a job queue instead."""
+    task = asyncio.create_task(work(ticket, user, chat, turns))
+    tasks.add(task)
+    task.add_done_callback(handle_done)
 
 
-async def shut_down() -> None:
-    # Closing the API first makes the answers fail. A cancellation alone would look like a Stop to the pages.
-    await api.close()
-    for task in running:
-        task.cancel()
-    await asyncio.gather(*running, return_exceptions=True)
+def handle_done(task: asyncio.Task[None]) -> None:
+    tasks.discard(task)
+    if not task.cancelled() and task.exception():
+        log.error("an answer has failed", exc_info=task.exception())
 
 
-class Worker:
-    def __init__(self, user: str, chat: str, turn: store.Turn) -> None:
-        self.user = user
-        self.chat = chat
-        self.turn = turn
-        self.is_stopped = False
+async def work(ticket: Ticket, user: str, chat: str, turns: list[store.Turn]) -> None:
+    async def save(ending: Ending) -> None:
+        await asyncio.to_thread(store.save_answer, user, chat, turns[-1], ticket["answer"], ending)
 
-    async def run(self) -> None:
-        try:
-            async with aclosing(self.events()) as events, asyncio.TaskGroup() as tasks:
-                tasks.create_task(self.notify_tabs())
-                streaming = tasks.create_task(api.stream(self.turn.topic, events))
-                await self.watch(streaming)
-        except Exception:
-            log.exception("streaming the answer %s has failed", self.turn.topic)
-        await self.notify_tabs()
+    await api.stream(ticket, events(user, chat, turns), on_end=save)
 
-    async def events(self) -> AsyncGenerator[str, None]:
-        """Yields the answer in the AI SDK's format, and stores it before it ends."""
-        turn = self.turn
-        ending: store.Ending = "failed"
-        try:
-            yield event(type="start", messageId=turn.answer_id)
-            yield event(type="text-start", id="text")
-            turns = await asyncio.to_thread(store.load_turns, self.user, self.chat)
-            async with aclosing(model.ask(turns)) as texts:
-                async for text in texts:
-                    if len(turn.answer) + len(text) > MAX_ANSWER_CHARACTERS:
-                        raise model.Unfinished(f"expected at most {MAX_ANSWER_CHARACTERS} characters, but got more")
-                    turn.answer += text
-                    yield event(type="text-delta", id="text", delta=text)
-            ending = "done"
-        except (asyncio.CancelledError, GeneratorExit):
-            # Without a Stop, the backend is shutting down.
-            ending = "stopped" if self.is_stopped else "lost"
-            raise
-        finally:
-            await asyncio.to_thread(store.finish, turn, ending)
+
+async def events(user: str, chat: str, turns: list[store.Turn]) -> AsyncIterator[str]:
+    """Yields the answer in the AI SDK's format, and adds it to the parts of the last turn."""
+    parts = turns[-1]["parts"]
+    yield event(type="start", messageId=message_id(turns[-1]))
+    if parts:
+        yield await run_tool(user, chat, parts[-1])
+    if len(turns) == 1 or parts:
+        await announce_chats(user)
+
+    text = {"type": "text", "text": ""}
+    async with aclosing(model.ask(turns)) as outputs:
+        async for output in outputs:
+            if isinstance(output, model.RenameChat):
+                yield request_approval(parts, output)
+                continue
+            if not text["text"]:
+                parts.append(text)
+                yield event(type="text-start", id="text")
+            text["text"] += output
+            yield event(type="text-delta", id="text", delta=output)
+    if text["text"]:
         yield event(type="text-end", id="text")
-        yield event(type="finish")
-
-    async def watch(self, streaming: asyncio.Task[None]) -> None:
-        """Saves the answer until it ends. Stop comes through the database, so any process can take that request."""
-        while not streaming.done() and not self.is_stopped:
-            await asyncio.wait([streaming], timeout=SAVE_EVERY_SECONDS)
-            try:
-                self.is_stopped = await asyncio.to_thread(store.save_progress, self.turn)
-            except sqlite3.Error as error:
-                # Raising would cancel the stream, which looks like a Stop to the pages. The next save catches up.
-                log.warning("could not save the answer %s: %s", self.turn.topic, error)
-        streaming.cancel()
-
-    async def notify_tabs(self) -> None:
-        """Makes the user's open tabs load the chat again. The answer continues even if this fails."""
-        try:
-            await api.broadcast(f"inbox:{self.user}", "changed", {"chat": self.chat})
-        except WingbeatError as error:
-            log.warning("could not notify the tabs: %s", error)
+    yield event(type="finish")
 
 
-def event(**fields: str) -> str:
+def request_approval(parts: list[store.Part], arguments: model.RenameChat) -> str:
+    id = f"call_{secrets.token_hex(12)}"
+    call = {"toolCallId": id, "input": arguments.model_dump()}
+    parts.append({"type": "tool-rename_chat", "state": "approval-requested", "approval": {"id": id}, **call})
+    request = event(type="tool-approval-request", toolCallId=id, approvalId=id)
+    return event(type="tool-input-available", toolName="rename_chat", **call) + request
+
+
+async def run_tool(user: str, chat: str, call: store.Part) -> str:
+    """Runs a call that the user has approved. A retried job runs it again, so a tool must be safe to repeat."""
+    if not call["approval"]["approved"]:
+        call.update(state="output-denied")
+        return event(type="tool-output-denied", toolCallId=call["toolCallId"])
+    await asyncio.to_thread(store.rename_chat, user, chat, call["input"]["title"])
+    call.update(state="output-available", output="The chat was renamed.")
+    return event(type="tool-output-available", toolCallId=call["toolCallId"], output=call["output"])
+
+
+async def announce_chats(user: str) -> None:
+    """Makes the user's tabs load the list of chats again. The answer continues even if this fails."""
+    try:
+        await api.broadcast(f"inbox:{user}", "changed")
+    except WingbeatError as error:
+        log.warning("could not notify the tabs: %s", error)
+
+
+def message_id(turn: store.Turn) -> str:
+    return f"{turn['id']}-answer"
+
+
+def event(**fields: object) -> str:
     return f"data: {json.dumps(fields)}\n\n"

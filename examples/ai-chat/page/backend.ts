@@ -1,15 +1,43 @@
 // Calls the backend's routes.
 
-// FAKE LOGIN: the address names the user. Your real page sends its session cookie instead.
-export const fakeUser = new URLSearchParams(location.search).get("user") === "bob" ? "bob" : "ann";
-export const headers = { "X-Fake-User": fakeUser };
+const TIMEOUT_MS = 30_000;
 
-export async function request(path: string, method = "GET"): Promise<Response> {
-  const response = await fetch(path, { method, headers });
-  if (!response.ok) throw new Error(`${path} has returned ${response.status}.`);
-  return response;
+/** The user that this tab shows. The backend returns 401 if the session cookie is no longer that user's. */
+let user = "";
+
+/** A request has failed. The message is for the user. */
+export class RequestError extends Error {}
+
+export async function request(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
+  const headers = { "content-type": "application/json", "x-user": user };
+  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(init.signal ? [init.signal] : [])]);
+  const response = await fetch(input, { ...init, headers, signal }).catch(() => {
+    init.signal?.throwIfAborted();
+    throw new RequestError("The server can't be reached. Check your connection.");
+  });
+  if (response.ok) return response;
+  if (response.status === 401) location.reload();
+  throw new RequestError(response.status === 409 ? await response.text() : "Something went wrong. Try again.");
 }
 
-export async function load<T>(path: string): Promise<T> {
-  return (await request(path)).json();
+export async function load<T>(path: string, signal?: AbortSignal): Promise<T> {
+  return (await request(path, { signal })).json();
+}
+
+export function post(path: string, body = {}): Promise<Response> {
+  return request(path, { method: "POST", body: JSON.stringify(body) });
+}
+
+export type Session = { user: string | null; socketUrl: string; model: string };
+
+/** Keeps trying until the backend answers. */
+export async function loadSession(onFailure: () => void): Promise<Session> {
+  for (;;) {
+    const session = await load<Session>("/api/session").catch(onFailure);
+    if (session) {
+      user = session.user ?? "";
+      return session;
+    }
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+  }
 }
