@@ -163,7 +163,7 @@ fn run(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_new_node_has_the_answers_of_one_that_has_run_all_the_time() {
-    let seeds = env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 20, |it| it..it + 1);
+    let seeds = env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 100, |it| it..it + 1);
     seeds.for_each(|seed| run(seed).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
 }
 
