@@ -33,7 +33,7 @@ export class Heartbeat {
   _hasHeard = false;
   /** How many bytes were ever added to `bufferedAmount`, to compute how many of them have been sent. */
   _queued = 0;
-  /** When the latest message came, by `Date.now`. */
+  /** When the latest heartbeat got its reply, or a message came while one waited for it, by `Date.now`. */
   _heardAt = 0;
   /** How many bytes or characters were ever sent. */
   _output = 0;
@@ -154,7 +154,8 @@ export class Heartbeat {
   /** Called for each received message. Records it as a sign of life, and ends a running probe. */
   handleFrame() {
     this._hasHeard = true;
-    this._heardAt = Date.now();
+    // Reading the clock is slow, and the previous heartbeat's reply is recent enough until the next one is sent.
+    if (this._ref) this._heardAt = Date.now();
     if (this._probeEndsAt === Infinity) return;
     this._probe.cancel();
     this._probeEndsAt = Infinity;
