@@ -215,7 +215,9 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
     Step::new("answers", Waits, |workspace| sdk::suite(workspace, "answers"),
         "the AI chat and its page of the manual, with the AI SDK, two nodes and a real browser")
-        .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[Tool::Npm("conformance/answers")]]),
+        .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[
+            Tool::Npm("conformance/answers"), Tool::Python("conformance/workers"),
+        ]]),
     Step::new("phones", MeasuresTime, |workspace| sdk::suite(workspace, "phones"),
         "the manual's files for Android and Flutter, through expiries, a restart and a killed node")
         .needs(&[BROKERS, NPM, ANDROID]),
