@@ -27,8 +27,11 @@ def start(ticket: Ticket, user: str, chat: str, turns: list[store.Turn]) -> None
 
 def handle_done(task: asyncio.Task[None]) -> None:
     tasks.discard(task)
-    if not task.cancelled() and task.exception():
-        log.error("an answer has failed", exc_info=task.exception())
+    error = None if task.cancelled() else task.exception()
+    if isinstance(error, WingbeatError):
+        log.warning("an answer was not delivered: %s", error)
+    elif error:
+        log.error("an answer has failed", exc_info=error)
 
 
 async def work(ticket: Ticket, user: str, chat: str, turns: list[store.Turn]) -> None:
