@@ -4,8 +4,11 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
+import { WebSocket } from "ws";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
+import { client } from "../kit/clients.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
@@ -85,6 +88,47 @@ for (const { name, skip } of folder ? brokersFor(NAMES, NAMES) : []) {
     await user.closed;
     await old.stop("SIGTERM");
     assert.doesNotMatch(old.output, /malformed/);
+  });
+
+  test(`a page without options moves between new nodes and a node of ${release}`, { ...limit, skip }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const [old, node] = [await startOld(), await startNew()];
+    const proxy = await FaultyProxy.start(old.address, t);
+    const { Socket } = await client("wingbeat");
+    const socket = new Socket(`ws://${proxy.address}/socket`, { transport: WebSocket, authToken: sign({ sub: "ann" }) });
+    t.after(() => socket.disconnect());
+    const heard = [];
+    const inbox = socket.channel("inbox:ann");
+    inbox.on("note", ({ n }) => heard.push(n));
+    inbox.onLoad(() => heard.push("load"));
+    socket.connect();
+    inbox.join();
+    await eventually("the page has joined", () => heard.length === 1);
+    // The old node has given no position, so the first move ends in a reload. Later moves lose nothing.
+    for (const [n, next] of [node, old, node].entries()) {
+      proxy.target = () => undefined;
+      proxy.cut();
+      await api(next, "broadcast", note(n));
+      await eventually("the node has the note", async () => (await visit(next, { last: 1 })).numbers[0] === n);
+      proxy.target = next.address;
+      await eventually("the page is up to date", () => heard.length >= n + 2);
+    }
+    assert.deepEqual(heard, ["load", "load", 1, 2]);
+    assert.doesNotMatch(old.output + node.output, /has none|malformed|ERROR/);
+  });
+
+  test(`a node of ${release} lists the largest presence state`, { ...limit, skip }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const [old, node] = [await startOld(), await startNew()];
+    const topics = { "doc:1": ["presence", "send"] };
+    const ann = await User.connect(node, sign({ sub: "ann", topics, info: { name: "x".repeat(4_085) } }));
+    const bob = await User.connect(old, sign({ sub: "bob", topics }));
+    for (const user of [ann, bob]) await user.join("doc:1");
+    const state = "x".repeat(1_022);
+    assert.equal((await bob.push("doc:1", "phx_presence", { state })).status, "error");
+    assert.equal((await ann.push("doc:1", "phx_presence", { state })).status, "ok");
+    await bob.first("doc:1", "presence_diff", ({ joins }) => joins.ann?.metas[0].phx_state === state);
+    assert.doesNotMatch(old.output, /malformed|ERROR/);
   });
 
   test(`a node of ${release} delivers the plain broadcasts of calls with a key unchanged`, { ...limit, skip }, async (t) => {

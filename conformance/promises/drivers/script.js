@@ -42,7 +42,7 @@ export const EVENTS = ["shout", "said", "added"];
 
 /**
  * Connects with the default options of the client, unless `maxBufferedBytes` is set.
- * @param {{ library: any, WebSocket: unknown, keepPlace?: Function }} client a library without the option `history`
+ * @param {{ library: any, WebSocket: unknown, keepPlace?: Function }} client a library that does not catch up by default
  *   needs `keepPlace`
  * @param {Options} options
  * @returns {Driver}
@@ -62,8 +62,7 @@ export function drive({ library, WebSocket, keepPlace }, { address, transport, m
 
   /** @param {string} topic @param {boolean} hasHistory */
   function channelOf(topic, hasHistory) {
-    if (!hasHistory) return socket.channel(topic, {});
-    if (!keepPlace) return socket.channel(topic, {}, { history: true });
+    if (!hasHistory || !keepPlace) return socket.channel(topic, {});
     const place = {};
     const channel = socket.channel(topic, () => ({ phx_history: place }));
     keepPlace(socket, channel, place);
