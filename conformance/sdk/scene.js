@@ -23,7 +23,12 @@ export async function setUp(t, driver, server) {
   /** Connects with a token. @param {string} token */
   async function connect(token, node = server) {
     const client = await User.connect(node, token);
-    t.after(() => client.socket.terminate());
+    // On a busy machine, a case can outlast the minute after which the server closes a silent connection.
+    const heartbeats = setInterval(() => client.push("phoenix", "heartbeat"), 20_000);
+    t.after(() => {
+      clearInterval(heartbeats);
+      client.socket.terminate();
+    });
     return client;
   }
 
