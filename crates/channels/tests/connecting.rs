@@ -192,7 +192,7 @@ fn the_browser_client_is_one_file_with_an_etag() {
     for tags in [etag, &format!("\"older\", W/{etag}")] {
         assert_eq!(answer_of(&server, &request(tags)), (304, String::new()), "{tags}");
     }
-    assert_eq!(answer_of(&server, &request(etag).replace(".js", "/socket.js")).0, 200);
+    assert_eq!(answer_of(&server, &request(etag).replace(".js", "/socket.js")).0, 404);
 }
 
 #[test]
