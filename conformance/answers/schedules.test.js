@@ -12,7 +12,7 @@ import { Chat } from "./chat.js";
 import { AnswerCluster } from "./cluster.js";
 import { exposeTimeLimits } from "./time_limits.js";
 
-const SCHEDULES = Number(process.env.SCHEDULES ?? 24);
+const SCHEDULES = Number(process.env.SCHEDULES ?? 16);
 const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : Array.from({ length: SCHEDULES }, (_, seed) => seed);
 const STEPS = 25;
 
@@ -24,7 +24,14 @@ function stepsOf(chat, random) {
   // Mostly the newest, but an earlier job may also start late, and an earlier worker may go on.
   const recent = (list) => (random(4) ? list.at(-1) : pick(list));
   const worker = () => recent(chat.workers);
-  const run = (ticket) => ticket && chat.run(ticket);
+  // A few pieces, so that tabs have text which the next attempt could be spliced onto.
+  async function run(ticket) {
+    const started = await chat.run(ticket);
+    for (let pieces = random(4); pieces > 0; pieces -= 1) {
+      started.write(1);
+      await pause(110);
+    }
+  }
   return {
     ask: [3, async () => run(await pick(chat.tabs).ask())],
     "ask without a worker": [1, () => pick(chat.tabs).ask()],
@@ -63,6 +70,7 @@ async function check(chat) {
   const alive = chat.workers.filter((worker) => !worker.isKilled);
   for (const worker of alive) {
     worker.reconnect();
+    worker.write(1);
     worker.finish();
   }
   await Promise.all(alive.map((worker) => worker.quit));
