@@ -5,7 +5,7 @@ import threading
 import pytest
 from api_proxy import PATIENCE, response
 
-from wingbeat import Api, AsyncApi, WingbeatError
+from wingbeat import AnswerFailed, Api, AsyncApi, WingbeatError
 
 
 @pytest.fixture(params=["Api", "AsyncApi"])
@@ -60,6 +60,46 @@ def test_a_chunk_that_is_no_text_fails_the_answer(stream, read):
     with pytest.raises(TypeError, match="expected strings or bytes, found None"):
         stream("t:1", ["a", None, "b"])
     assert read("t:1").answer() == ("a", "failed")
+
+
+def test_an_error_outside_the_iterator_closes_it_before_on_end(server):
+    def chunks():
+        try:
+            yield None
+        finally:
+            steps.append("closed")
+
+    async def async_chunks():
+        with contextlib.closing(chunks()) as iterator:
+            for chunk in iterator:
+                yield chunk
+
+    steps = []
+    with pytest.raises(TypeError):
+        Api(server.url, server.key).stream("t:1", chunks(), on_end=lambda _: steps.append("stored"))
+    with pytest.raises(TypeError):
+        api = AsyncApi(server.url, server.key)
+        asyncio.run(api.stream("t:2", async_chunks(), on_end=lambda _: steps.append("stored")))
+    assert steps == ["closed", "stored"] * 2
+
+
+@pytest.mark.parametrize(
+    ("errors", "reason"),
+    [
+        ([AnswerFailed("quota")], "quota"),
+        ([OSError(), ExceptionGroup("inner", [AnswerFailed("quota"), AnswerFailed("busy")])], "quota"),
+        ([OSError()], "error"),
+    ],
+)
+def test_a_task_group_keeps_the_reason_of_a_failure(api, errors, reason):
+    def chunks():
+        yield "a"
+        raise ExceptionGroup("tools", errors)
+
+    endings = []
+    with pytest.raises(ExceptionGroup):
+        api.stream("t:1", chunks(), on_end=endings.append)
+    assert endings == [{"end": "failed", "reason": reason}]
 
 
 def test_an_async_iterator_needs_the_async_client(api):
@@ -325,6 +365,63 @@ def test_stop_leaves_the_callers_task_uncanceled(server):
     api = AsyncApi(server.url, server.key, timeout=60)
     ticket = asyncio.run(api.begin_answer("t:1"))
     asyncio.run(main())
+
+
+async def survive_a_failed_tool():
+    """Before Python 3.13, this leaves the task's `cancelling()` at 1."""
+
+    async def tool():
+        raise OSError
+
+    with contextlib.suppress(ExceptionGroup):
+        async with asyncio.TaskGroup() as tools:
+            tools.create_task(tool())
+
+
+@pytest.mark.parametrize("cause", ["stop", "question", "close", "cancellation"])
+@pytest.mark.parametrize("writes_after_the_tool", [False, True])
+def test_an_iterator_that_has_survived_a_failed_tool_is_still_interrupted(server, cause, writes_after_the_tool):
+    async def chunks():
+        yield "a"
+        await survive_a_failed_tool()
+        if writes_after_the_tool:
+            yield "b"
+        try:
+            is_waiting.set()
+            await asyncio.Future()
+        finally:
+            is_closed.set()
+
+    async def main():
+        streaming = asyncio.create_task(api.stream(await api.begin_answer("t:1"), chunks()))
+        await is_waiting.wait()
+        causes = {"stop": api.stop_answer, "question": api.begin_answer, "close": lambda _: api.close()}
+        if cause in causes:
+            await causes[cause]("t:1")
+        else:
+            streaming.cancel()
+        await asyncio.wait_for(is_closed.wait(), PATIENCE / 2)
+        await asyncio.gather(streaming, return_exceptions=True)
+
+    api = AsyncApi(server.url, server.key, timeout=60)
+    is_waiting = asyncio.Event()
+    is_closed = asyncio.Event()
+    asyncio.run(main())
+
+
+def test_the_end_of_the_event_loop_lets_the_iterator_clean_up(server, read):
+    async def chunks():
+        try:
+            yield "a"
+            await asyncio.Future()
+        finally:
+            for _ in range(10):
+                await asyncio.sleep(0)
+            steps.append("cleaned up")
+
+    steps = []
+    run_cut_short(server, read, with_end_of_loop, chunks())
+    assert steps == ["cleaned up"]
 
 
 def test_an_async_on_end_needs_the_async_client(api, read):

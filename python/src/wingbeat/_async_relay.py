@@ -28,6 +28,9 @@ class AsyncRelay:
         self._earlier_cancellations = self._cancellations()
         # The work's task, while it reads the iterator.
         self._reader: asyncio.Task[Any] | None = None
+        # While the reader runs, only the end of the loop cancels this task. The reader's own `cancelling()` cannot show
+        # that: before Python 3.13, it stays above 0 after a `TaskGroup` in the iterator has failed.
+        self._canary: asyncio.Task[Any] | None = None
 
     async def run(self, chunks: Chunks, on_end: Callable[[Ending], object] | None, timeout: float) -> Ending:
         stream = self._stream
@@ -85,6 +88,7 @@ class AsyncRelay:
             return
         iterator = aiter(chunks) if isinstance(chunks, AsyncIterable) else _in_thread(chunks)
         task = self._reader = asyncio.current_task()
+        canary = self._canary = self._loop.create_task(asyncio.Event().wait())
         try:
             async for chunk in iterator:
                 if room := self._sender.write(stream, chunk):
@@ -100,8 +104,15 @@ class AsyncRelay:
         except asyncio.CancelledError:
             if stream.ending is None:
                 raise
+        except Exception:
+            # An invalid chunk leaves the iterator open.
+            self._reader = None
+            await _close(iterator)
+            raise
         finally:
             self._reader = None
+            if not self._loop.is_closed():
+                canary.cancel()
             if task and task.cancelling():
                 task.uncancel()
         await _close(iterator)
@@ -132,7 +143,7 @@ class AsyncRelay:
 
     def _cancel_reader(self) -> None:
         # A loop that ends has already canceled all tasks. A second time would cut the iterator's cleanup short.
-        if self._reader and not self._reader.cancelling():
+        if self._reader and self._canary and not self._canary.cancelling():
             self._reader.cancel()
 
 

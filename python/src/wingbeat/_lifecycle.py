@@ -87,6 +87,9 @@ def stop_reason(value: object) -> str:
 
 def failure_reason(error: BaseException) -> str:
     """Pages learn nothing about an error that was not meant for them, because its text may be confidential."""
+    # A `TaskGroup` wraps the errors of its tasks.
+    while isinstance(error, BaseExceptionGroup) and (failures := error.subgroup(AnswerFailed)):
+        error = failures.exceptions[0]
     if isinstance(error, AnswerFailed):
         # The server would not take a longer reason for the end of an answer.
         return SURROGATE.sub("\ufffd", error.reason).encode()[:MAX_REASON_BYTES].decode(errors="ignore")

@@ -72,15 +72,21 @@ class Relay:
     def _read(self, chunks: Iterable[Chunk]) -> None:
         stream = self._stream
         iterator = iter(chunks)
-        if stream.ending is None:
-            for chunk in iterator:
-                if room := self._sender.write(stream, chunk):
-                    room.result()
-                if stream.ending:
-                    break
-            else:
-                stream.handle_exhausted()
-                return
+        try:
+            if stream.ending is None:
+                for chunk in iterator:
+                    if room := self._sender.write(stream, chunk):
+                        room.result()
+                    if stream.ending:
+                        break
+                else:
+                    stream.handle_exhausted()
+                    return
+        except BaseException:
+            # An invalid chunk or a job's time limit leaves the iterator open. A fork's child shares its connections.
+            if not stream.is_inherited:
+                close_iterator(iterator)
+            raise
         close_iterator(iterator)
 
     def _report_ending(self, on_end: Callable[[Ending], object]) -> None:
