@@ -29,16 +29,18 @@ export function resumableFetch(socket, { fetch, silenceMs = SILENCE_MS } = {}) {
     const signal = init?.signal === undefined ? request.signal : init.signal;
     const isResume = (init?.method ?? request.method ?? "GET").toUpperCase() === "GET";
     requests.begin(isResume);
+    let hasBody = false;
     try {
       const response = await (fetch ?? globalThis.fetch)(input, init);
       const ticket = await ticketOf(response);
+      hasBody = ticket !== undefined || response.status === 200;
       if (signal?.aborted) throw abortError(signal);
       if (!ticket) return response;
 
       const reader = new Reader(Subscription.of(socket, ticket.topic), { answer: ticket.answer, isResume, silenceMs, signal });
       return eventStream(reader.body.stream, response.headers);
     } finally {
-      requests.end();
+      requests.end(isResume && !hasBody && !signal?.aborted);
     }
   };
 }

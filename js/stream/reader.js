@@ -16,6 +16,9 @@ import { SilenceTimer } from "./silence.js";
  * @property {AbortSignal | null | undefined} signal
  */
 
+/** A worker that finds its answer missing from the history sends a piece within about two seconds. */
+const FORGOTTEN_SILENCE_MS = 5000;
+
 /** @implements {Subscriber} */
 export class Reader {
   role = /** @type {const} */ ("reader");
@@ -64,19 +67,21 @@ export class Reader {
   }
 
   handleJoin() {
-    this.#silence.restart();
+    this.#awaitPiece();
   }
 
   handleInterruption() {
     this.#silence.stop();
   }
 
-  /** A gap needs no handling, because the numbers of the pieces show whether one is missing. */
-  handleGap() {}
+  /** A gap does not end the body, because the numbers of the pieces show whether one is missing. */
+  handleGap() {
+    if (this.#isForgotten()) this.#awaitPiece();
+  }
 
   handleLife() {
     this.#lastLifeAt = Date.now();
-    this.#silence.restart();
+    this.#awaitPiece();
   }
 
   /** @param {StreamError} error */
@@ -115,18 +120,31 @@ export class Reader {
   }
 
   /**
-   * A page that was away for longer than the history lasts has most likely missed the end. It need not wait for more
-   * silence if a watcher loads the stored answer. That watcher also resumes the answer if it is still running.
+   * If the history has lost the answer while the page was away, the page has most likely missed the end. It need not
+   * wait for long if a watcher loads the stored answer. That watcher also resumes the answer if it is still running.
    */
-  #hasExpired() {
+  #isForgotten() {
     const subscription = this.#subscription;
-    if (!subscription.isForgotten || !subscription.hasCaughtUp) return false;
-    return subscription.has("watcher") && Date.now() - this.#lastLifeAt > this.#options.silenceMs;
+    const { current } = subscription.transcript;
+    const isCurrent = (this.#options.answer ?? current?.id) === current?.id;
+    return subscription.isForgotten && isCurrent && subscription.has("watcher");
+  }
+
+  #hasExpired() {
+    const wasAway = Date.now() - this.#lastLifeAt > this.#options.silenceMs;
+    return wasAway && this.#subscription.hasCaughtUp && this.#isForgotten();
+  }
+
+  #awaitPiece() {
+    this.#silence.restart(this.#isForgotten() ? FORGOTTEN_SILENCE_MS : undefined);
   }
 
   #failAsSilent() {
     const causes = "the worker has died or has not started, or the history has expired";
-    this.#fail("silent", `expected a piece within ${this.#options.silenceMs} ms, got none: ${causes}`, "lost");
+    const why = this.#isForgotten()
+      ? "the history has dropped it, and no further piece has arrived"
+      : `expected a piece within ${this.#options.silenceMs} ms, got none: ${causes}`;
+    this.#fail("silent", why, "lost");
   }
 
   /** @param {StreamError["code"]} code @param {string} why @param {string | null} [reason] */

@@ -7,7 +7,7 @@
 const bySocket = new WeakMap();
 
 export class Requests {
-  /** @type {Set<{handleAsk: () => void, update: () => void}>} */
+  /** @type {Set<{handleAsk: () => void, handleFailedResume: () => void, update: () => void}>} */
   watchers = new Set();
   #count = 0;
 
@@ -29,7 +29,9 @@ export class Requests {
     if (!isResume) for (const watcher of this.watchers) watcher.handleAsk();
   }
 
-  end() {
+  /** @param {boolean} isFailedResume */
+  end(isFailedResume) {
+    if (isFailedResume) for (const watcher of this.watchers) watcher.handleFailedResume();
     this.#count -= 1;
     for (const watcher of this.watchers) watcher.update();
   }

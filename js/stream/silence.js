@@ -11,22 +11,24 @@ export class SilenceTimer {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
   #socket;
+  #limitMs;
   #onSilence;
 
   /** @param {Socket} socket @param {number} limitMs @param {() => void} onSilence */
   constructor(socket, limitMs, onSilence) {
     this.#socket = socket;
-    this.limitMs = limitMs;
+    this.#limitMs = limitMs;
     this.#onSilence = onSilence;
   }
 
-  restart() {
+  /** @param {number} [atMostMs] shortens the limit this time */
+  restart(atMostMs = MAX_DELAY_MS) {
     this.stop();
     // The connection may have died unnoticed, or the page was frozen. Only a reply shows that the worker is silent.
     const confirm = () => {
       if (this.#timer === timer) this.#onSilence();
     };
-    const timer = setTimeout(() => this.#socket.ping(confirm), Math.min(this.limitMs, MAX_DELAY_MS));
+    const timer = setTimeout(() => this.#socket.ping(confirm), Math.min(this.#limitMs, atMostMs));
     this.#timer = timer;
   }
 

@@ -27,7 +27,7 @@ const MAX_RETRY_MS = 30_000;
  *
  * While this tab asks or reads with `resumableFetch`, the call waits. After a Stop, it waits until the worker has stored
  * its text. `signal` aborts when a call is outdated, and the error that follows is ignored. After any other error, the
- * call is repeated with a growing delay.
+ * call is repeated with a growing delay. It is also repeated if a running answer could not be resumed.
  * @param {Socket} socket
  * @param {string} topic
  * @param {Callback} callback
@@ -112,6 +112,14 @@ class Watcher {
     this.#reported = undefined;
   }
 
+  /** The backend has failed, or its node lags. SDKs do not throw such an error, and the state may not change for minutes. */
+  handleFailedResume() {
+    const subscription = this.#subscription;
+    const answer = subscription.transcript.current;
+    const isRunning = answer && !answer.end && !this.#isSilent && !subscription.isForgotten;
+    if (isRunning && !subscription.has("reader")) this.#retryLater();
+  }
+
   #awaitPiece() {
     const answer = this.#subscription.transcript.current;
     if (answer && !answer.attempt.hasEnded) this.#silence.restart();
@@ -145,16 +153,22 @@ class Watcher {
     this.#call = call;
     try {
       await this.#callback(state, call.signal);
-      if (!call.signal.aborted) this.#failures = 0;
+      // The resume of a running answer can still fail.
+      if (!call.signal.aborted && state?.end !== null) this.#failures = 0;
     } catch (error) {
-      if (!call.signal.aborted) this.#retryLater(error);
+      if (!call.signal.aborted) this.#handleCallError(error);
     }
     if (this.#call === call) this.#call = undefined;
   }
 
   /** @param {unknown} error */
-  #retryLater(error) {
+  #handleCallError(error) {
     console.error("wingbeat:", `the callback that watches "${this.#subscription.topic}" has failed, and will run again`, error);
+    this.#retryLater();
+  }
+
+  #retryLater() {
+    clearTimeout(this.#retry);
     // Jitter keeps the pages of a backend that was down from all returning at the same moment.
     const delay = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, MAX_RETRY_MS) * (1 - Math.random() / 2);
     this.#failures += 1;

@@ -100,13 +100,34 @@ test("holds its reports while this tab asks and reads", async () => {
   assert.deepEqual(take(), ["ok"]);
 });
 
-test("a question that fails, or a resume without a ticket, causes no report", async () => {
+test("a question that fails, an ordinary response and an aborted resume cause no report", async () => {
   const { socket, take } = watch();
   await replay("new", a(0, "x"));
   await assert.rejects(resumableFetch(socket, { fetch: () => Promise.reject(new Error("offline")) })(URL, POST), /offline/);
-  await resumableFetch(socket, { fetch: async () => new Response(null, { status: 204 }) })(URL);
-  await settle();
+  await resumableFetch(socket, { fetch: async () => Response.json([]) })(URL);
+  const signal = AbortSignal.abort();
+  await assert.rejects(resumableFetch(socket, { fetch: () => Promise.reject(signal.reason) })(URL, { signal }));
+  await pass(30_000);
   assert.deepEqual(take(), ["running"]);
+});
+
+test("a resume that gets no ticket is repeated with a growing delay, while the answer runs", async (t) => {
+  t.mock.method(Math, "random", () => 0);
+  const responding = (/** @type {number} */ status) => async () => new Response(null, { status });
+  for (const fetch of [responding(204), responding(503), () => Promise.reject(new TypeError("offline"))]) {
+    const resume = () => resumableFetch(socket, { fetch })(URL).catch(() => {});
+    const { socket, take } = watch(() => void resume());
+    await replay("new", a(0, "x"));
+    const reports = [take()];
+    for (const ms of [1000, 1000, 1000]) {
+      await pass(ms);
+      reports.push(take());
+    }
+    assert.deepEqual(reports, [["running"], ["running"], [], ["running"]]);
+    await broadcast(a(1, "", { end: "ok" }));
+    await pass(60_000);
+    assert.deepEqual(take(), ["ok"]);
+  }
 });
 
 test("reports a Stop once the worker has stored its text, or is silent", async () => {
@@ -148,6 +169,36 @@ test("a tab that has slept through the end and the history loads the chat withou
     latest().open();
     await replay("gap");
     assert.deepEqual([answer.outcome, take()], [outcome, reports]);
+  }
+});
+
+test("a tab that has missed an evicted end loads the chat within seconds, and resumes if it was wrong", async () => {
+  for (const rejoins of [["gap"], ["new"], ["gap", "recovered"]]) {
+    const { socket, take } = watch();
+    await replay("new", a(0, "x"));
+    const answer = await read(socket, {}, ticketOf(A));
+    for (const state of rejoins) {
+      await reconnect();
+      await replay(/** @type {any} */ (state));
+    }
+    await pass(5000);
+    assert.deepEqual([answer.outcome, take()], ["silent", ["running", null]]);
+    await broadcast(a(1, "y"));
+    const resumed = await read(socket, {}, ticketOf(A));
+    await settle();
+    assert.deepEqual([resumed.text, take()], ["xy", ["running"]]);
+  }
+});
+
+test("after a gap, an answer that is still in the history and a new question get the whole silence", async () => {
+  for (const [wanted, kept] of /** @type {const} */ ([[A, [a(1, "y")]], [B, []]])) {
+    const { socket } = watch();
+    await replay("new", a(0, "x"));
+    const answer = await read(socket, POST, ticketOf(wanted));
+    await reconnect();
+    await replay("gap", ...kept);
+    await pass(59_000);
+    assert.equal(answer.outcome, "open");
   }
 });
 
