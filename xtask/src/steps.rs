@@ -213,7 +213,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("workers", Waits, |workspace| sdk::suite(workspace, "workers"),
         "10,000 broadcasts from gunicorn and from Celery, while two nodes are replaced")
         .needs(&[BROKERS, NPM, &[Tool::Python("conformance/workers")]]),
-    Step::new("answers", Waits, |workspace| sdk::suite(workspace, "answers"),
+    Step::new("answers", MeasuresTime, |workspace| sdk::suite(workspace, "answers"),
         "the AI chat and its page of the manual, with the AI SDK, two nodes and a real browser")
         .needs(&[PAGES, BROKERS, PYTHON_PACKAGE, &[
             Tool::Npm("conformance/answers"), Tool::Python("conformance/workers"),

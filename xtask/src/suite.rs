@@ -38,7 +38,7 @@ const OTHERS: &[Stage] = &[
         &["guard", "targets", "wasm-build", "fuzz", "planted", "oldest", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["installs", "workers"], &["answers"]],
+    &[&["installs", "workers"]],
     &[
         &["nodes", "feed", "tools-timed", "phones"],
         &["phoenix", "supabase", "browser", "wasm", "sse", "recipes"],
@@ -46,7 +46,7 @@ const OTHERS: &[Stage] = &[
         &["hidden"],
     ],
     // These steps have upper bounds on real time, so nothing runs beside them.
-    &[&["in-time", "timeouts", "distance", "bursts"]],
+    &[&["in-time", "timeouts", "distance", "bursts", "answers"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
     &[&["defaults", "standalone", "team-chat", "engines"]],
