@@ -235,6 +235,69 @@ function defineTests(lib) {
     assert.equal(text(), "ann");
   });
 
+  test("a component that replaces another keeps the user in the topic", async (t) => {
+    const { server, sockets, render } = openPage(t);
+    const events = [];
+    await render(h(People, { key: 0, topic: "board:1" }));
+    const { push } = sockets[0];
+    t.mock.method(sockets[0], "push", (message) => events.push(message.event) && push.call(sockets[0], message));
+    await render(h(Listener, { key: 1, topic: "board:1" }));
+    await render(h(Listener, { key: 2, topic: "board:1", params: { token: "T" }, history: { last: 1 } }));
+    await render(h(People, { key: 3, topic: "board:1" }));
+    assert.equal(events.includes("phx_leave"), false);
+    await render(h(Listener, { key: 4, topic: "board:1", params: { other: 1 } }));
+    assert.equal(events.includes("phx_leave"), true);
+    assert.deepEqual(server.topics, ["board:1"]);
+  });
+
+  test("push works while a component unmounts", async (t) => {
+    const { server, render } = openPage(t);
+    function Editor() {
+      const { push } = useTopic("live:1");
+      useEffect(() => () => void push("bye"), [push]);
+    }
+    await render(h(Editor));
+    const before = server.pushes.length;
+    await render([]);
+    assert.deepEqual(server.pushes.slice(before).map(({ event }) => event), ["bye"]);
+  });
+
+  test("a latecomer waits for a push only if the component uses its result", async (t) => {
+    const { sockets, render } = openPage(t);
+    let hook;
+    function Editor() {
+      hook = useTopic("live:1");
+    }
+    await render(h(Editor));
+    const pushes = t.mock.method(sockets[0].channels[0], "push");
+    hook.push("ignored");
+    await hook.push("awaited");
+    assert.deepEqual(pushes.mock.calls.map(({ result }) => result.isAwaited()), [false, true]);
+  });
+
+  test("onJoin gets the reply to each join", async (t) => {
+    const { render, whileOffline } = openPage(t);
+    const replies = [];
+    await render(h(Listener, { topic: "board:1", onJoin: (reply) => replies.push(reply) }));
+    await whileOffline(() => {});
+    assert.deepEqual(replies, [{}, {}]);
+  });
+
+  test("rows share one presence list, and a join that does not change it causes no render", async (t) => {
+    const { server, sockets, render, text } = openPage(t);
+    const renders = [];
+    const rows = [0, 1, 2].map((key) => h(People, { key, topic: "board:1", renders }));
+    await render(rows.slice(0, 1));
+    const sent = t.mock.method(sockets[0], "push");
+    await render(rows);
+    await render(rows.slice(1));
+    await run(() => server.setPresence("board:1", "bob", {}));
+    assert.deepEqual([text(), sent.mock.callCount()], ["ann,bobann,bob", 0]);
+    renders.length = 0;
+    await render([...rows.slice(1), h(Listener, { key: 3, topic: "board:1" })]);
+    assert.deepEqual(renders, []);
+  });
+
   test("usePresence never renders the list of the former topic", async (t) => {
     const { server, render } = openPage(t);
     server.setPresence("live:1", "bob", {});

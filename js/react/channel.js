@@ -1,23 +1,25 @@
-// The part that `useTopic` and `usePresence` share: a channel that is joined while the component is mounted.
+// The part that `useTopic` and `usePresence` share: the subscription of a hook, and the channel that serves it.
 
-import { useEffect, useInsertionEffect, useMemo, useState } from "react";
-
-import { useSession } from "./provider.js";
+import { useInsertionEffect, useMemo } from "react";
 
 /** @import { Channel, History } from "../wingbeat/channel.js" */
+/** @import { Session } from "./session.js" */
 
 /**
  * The server's response to a rejected join, or the reason `replaced` or `closed` for a channel that has ended.
  * @typedef {{reason?: string, [field: string]: any}} TopicError
  */
 
-/** @typedef {{params?: any, history?: boolean | History}} JoinOptions */
+/** @typedef {{params?: any, history?: boolean | History, onJoin?: (response: any) => void}} JoinOptions */
 
 /**
  * A hook's use of one topic with one set of params. Another topic or other params get a new subscription, so a late
  * event or push never reaches the wrong topic.
  * @template Options
  * @typedef {object} Subscription
+ * @property {string | null | undefined} topic
+ * @property {string | undefined} paramsText the params without their token; undefined for a function
+ * @property {boolean} hasToken whether the params may have a token
  * @property {Options} options those of the latest render that had this subscription
  * @property {boolean} isCurrent becomes false as soon as React commits a change, which may be long before effects run
  * @property {Channel} [channel]
@@ -28,14 +30,15 @@ import { useSession } from "./provider.js";
  * @param {string | null | undefined} topic
  * @param {Options} options
  */
-export function useChannel(topic, options) {
+export function useSubscription(topic, options) {
   if (typeof (topic ?? "") !== "string") throw new TypeError(`expected a string or null as the topic, found ${typeof topic}`);
-  const session = useSession();
   const { params, history } = options;
-  const hasToken = typeof params === "function" || params?.token !== undefined;
-  const key = JSON.stringify([topic, typeof params === "function" || { ...params, token: hasToken }, history]);
-  const subscription = useMemo(() => /** @type {Subscription<Options>} */ ({ options, isCurrent: false }), [key]);
-  const [failure, setFailure] = useState(/** @type {{subscription: object, error: TopicError} | null} */ (null));
+  const paramsText = typeof params === "function" ? undefined : JSON.stringify({ ...params, token: undefined });
+  const hasToken = !paramsText || params?.token !== undefined;
+  const subscription = useMemo(
+    () => /** @type {Subscription<Options>} */ ({ topic, paramsText, hasToken, options, isCurrent: false }),
+    [topic, paramsText, hasToken, JSON.stringify(history)],
+  );
 
   // Unlike a layout effect, this one causes no warning on a server, and stays while Suspense hides the component.
   useInsertionEffect(() => {
@@ -45,25 +48,39 @@ export function useChannel(topic, options) {
       subscription.isCurrent = false;
     };
   });
+  return subscription;
+}
 
-  // The topic, the params and `history` change only with the subscription.
-  useEffect(() => {
-    if (!session || !topic) return undefined;
-    const latestParams = (/** @type {boolean[]} */ ...skipCache) => {
-      const latest = subscription.options.params;
-      return typeof latest === "function" ? latest(...skipCache) : latest;
-    };
-    const channel = session.socket().channel(topic, hasToken ? latestParams : params, { history });
-    const fail = (/** @type {TopicError} */ error) => setFailure({ subscription, error });
-    const onClose = channel.onClose(() => fail({ reason: channel.wasReplaced ? "replaced" : "closed" }));
-    channel.join().receive("ok", () => setFailure(null)).receive("error", fail);
-    subscription.channel = channel;
-    return () => {
-      subscription.channel = undefined;
-      channel.off("phx_close", onClose);
-      channel.leave();
-    };
-  }, [session, subscription]);
+/**
+ * Joins the topic of a subscription. Returns the channel, and a function that leaves it.
+ * @param {Session} session
+ * @param {() => Subscription<JoinOptions>} subscriptionOf returns the subscription whose token the next join sends
+ * @param {(error: TopicError | null) => void} setError
+ */
+export function join(session, subscriptionOf, setError) {
+  const { topic, paramsText, hasToken, options } = subscriptionOf();
+  const latestParams = (/** @type {boolean[]} */ ...skipCache) => {
+    const { params } = subscriptionOf().options;
+    return typeof params === "function" ? params(...skipCache) : params;
+  };
+  const channel = session.socket().channel(String(topic), hasToken ? latestParams : options.params, { history: options.history });
+  session.finishLeaves(channel.topic, paramsText);
+  let isWanted = true;
+  const report = (/** @type {TopicError | null} */ error) => isWanted && setError(error);
+  const handleJoined = (/** @type {unknown} */ response) => {
+    report(null);
+    if (isWanted) latest(subscriptionOf())?.onJoin?.(response);
+  };
+  channel.onClose(() => report({ reason: channel.wasReplaced ? "replaced" : "closed" }));
+  channel.join().receive("ok", handleJoined).receive("error", report);
+  const leave = () => {
+    isWanted = false;
+    session.leaveSoon(channel, paramsText);
+  };
+  return { channel, leave };
+}
 
-  return { subscription, error: failure?.subscription === subscription ? failure.error : null };
+/** The options whose handlers to call, if any. @template Options @param {Subscription<Options>} subscription */
+export function latest({ isCurrent, options }) {
+  return isCurrent ? options : undefined;
 }

@@ -1,14 +1,16 @@
 // The hook for a topic's presence list, and for the user's own state in it.
 
-import { useEffect, useState } from "react";
+import { useEffect, useRef, useState } from "react";
 
-import { Presence } from "../wingbeat.js";
-import { useChannel } from "./channel.js";
+import { useSubscription } from "./channel.js";
+import { NOBODY, PresenceList } from "./presence_list.js";
+import { useSession } from "./provider.js";
 
 /** @import { Topic } from "../wingbeat/channel.js" */
 /** @import { Given } from "../wingbeat/params.js" */
 /** @import { Meta } from "../wingbeat/presence.js" */
 /** @import { TopicError } from "./channel.js" */
+/** @import { Snapshot } from "./presence_list.js" */
 
 /**
  * @template {Topic} T
@@ -24,9 +26,6 @@ import { useChannel } from "./channel.js";
  * @typedef {{id: string, metas: Meta<T>[]}} PresentUser
  */
 
-/** @type {PresentUser[]} */
-const NOBODY = [];
-
 /**
  * Joins a topic while the component is mounted, and renders the component when the topic's presence list changes.
  * @template {Topic} [T=any]
@@ -36,20 +35,19 @@ const NOBODY = [];
  */
 export function usePresence(topic, { state, params } = {}) {
   // The list needs no history, because the server sends all of it after each join.
-  const { subscription, error } = useChannel(topic, { params, history: false });
-
-  const [list, setList] = useState(/** @type {{subscription: object, users: any[]} | null} */ (null));
+  const subscription = useSubscription(topic, { params, history: false });
+  const session = useSession();
+  const list = useRef(/** @type {PresenceList | undefined} */ (undefined));
+  const [latest, setLatest] = useState(/** @type {{subscription: object, snapshot: Snapshot} | null} */ (null));
   useEffect(() => {
-    if (!subscription.channel) return;
-    const presence = new Presence(subscription.channel);
-    presence.onSync(() => setList({ subscription, users: presence.list((id, entry) => ({ ...entry, id })) }));
-  }, [subscription]);
+    list.current = session && subscription.topic ? PresenceList.of(session, subscription) : undefined;
+    return list.current?.subscribe(subscription, (snapshot) => setLatest(snapshot === NOBODY ? null : { subscription, snapshot }));
+  }, [session, subscription]);
 
   const stateText = JSON.stringify(state);
   useEffect(() => {
-    subscription.channel?.setPresence(stateText && JSON.parse(stateText));
+    list.current?.setState(subscription, stateText && JSON.parse(stateText));
   }, [subscription, stateText]);
 
-  const isCurrent = list?.subscription === subscription && !error;
-  return { users: isCurrent ? list.users : NOBODY, error };
+  return latest?.subscription === subscription ? latest.snapshot : NOBODY;
 }

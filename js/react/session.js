@@ -1,6 +1,7 @@
 // The socket of one logged-in user, and the state of its connection as a store for React.
 
-/** @import { Socket } from "../wingbeat.js" */
+/** @import { Channel, Socket } from "../wingbeat.js" */
+/** @import { PresenceList } from "./presence_list.js" */
 
 /**
  * `connecting` lasts until the first attempt ends. After a failed attempt or a lost connection, the state is `offline`
@@ -9,6 +10,10 @@
  */
 
 export class Session {
+  /** @type {Map<unknown, PresenceList>} */
+  presenceLists = new Map();
+  /** @type {Map<Channel, string | undefined>} the channels that are about to leave, with the text of their params */
+  #leaving = new Map();
   /** @type {Socket | undefined} */
   #socket;
   /** @type {Set<() => void>} */
@@ -41,6 +46,29 @@ export class Session {
       socket.off(refs);
       socket.disconnect();
     };
+  }
+
+  /**
+   * Leaves once React has run all effects of the present commit. Another component may take the topic over, as in a route
+   * change, and the user then stays in its presence list. The cleanup of an effect can also still push.
+   * @param {Channel} channel
+   * @param {string | undefined} paramsText
+   */
+  leaveSoon(channel, paramsText) {
+    this.#leaving.set(channel, paramsText);
+    Promise.resolve().then(() => this.#leave(channel));
+  }
+
+  /** Leaves the channels that a new join might replace. @param {string} topic @param {string | undefined} paramsText */
+  finishLeaves(topic, paramsText) {
+    for (const [channel, text] of this.#leaving) {
+      if (channel.topic === topic && (!text || text !== paramsText)) this.#leave(channel);
+    }
+  }
+
+  /** @param {Channel} channel */
+  #leave(channel) {
+    if (this.#leaving.delete(channel)) channel.leave();
   }
 
   getState = () => this.#state;

@@ -1,8 +1,9 @@
 // The hook for a topic's events and pushes.
 
-import { useCallback, useEffect } from "react";
+import { useCallback, useEffect, useState } from "react";
 
-import { useChannel } from "./channel.js";
+import { join, latest, useSubscription } from "./channel.js";
+import { useSession } from "./provider.js";
 
 /** @import { Events, History, Topic } from "../wingbeat/channel.js" */
 /** @import { Given } from "../wingbeat/params.js" */
@@ -14,6 +15,7 @@ import { useChannel } from "./channel.js";
  * @property {{[E in keyof Events<T>]?: (payload: Events<T>[E]) => void}} [on] the handlers, by event
  * @property {() => void} [onLoad] called whenever the component must load its data: after the first join, after a gap,
  *   and after a rejoin of a topic without history
+ * @property {(response: T["join"]["ok"]) => void} [onJoin] gets each reply to a join, such as a room's snapshot
  * @property {Given<T["join"]["payload"]>} [params] the payload of the join; an object is compared by its values
  * @property {boolean | History} [history] as for `socket.channel`
  */
@@ -37,7 +39,15 @@ import { useChannel } from "./channel.js";
  * @returns {{push: PushFunction<T>, error: TopicError | null}}
  */
 export function useTopic(topic, options = {}) {
-  const { subscription, error } = useChannel(topic, /** @type {TopicOptions<any>} */ (options));
+  const subscription = useSubscription(topic, /** @type {TopicOptions<any>} */ (options));
+  const session = useSession();
+  const [failure, setFailure] = useState(/** @type {{subscription: object, error: TopicError} | null} */ (null));
+  useEffect(() => {
+    if (!session || !subscription.topic) return undefined;
+    const { channel, leave } = join(session, () => subscription, (error) => setFailure(error && { subscription, error }));
+    subscription.channel = channel;
+    return leave;
+  }, [session, subscription]);
 
   const eventsText = JSON.stringify(Object.keys(options.on ?? {}));
   useEffect(() => {
@@ -66,24 +76,36 @@ export function useTopic(topic, options = {}) {
 
   const push = useCallback(
     (/** @type {string} */ event, /** @type {unknown} */ payload) => {
-      const answer = send(subscription, event, payload);
-      answer.catch(() => {});
-      return answer;
+      const sent = send(subscription, event, payload);
+      return lazily(async () => {
+        const push = await sent;
+        if (!push) throw { status: "error", response: { source: "client", reason: "channel_closed" } };
+        return push.answer();
+      });
     },
     [subscription],
   );
-  return { push: /** @type {any} */ (push), error };
-}
-
-/** @param {Subscription<TopicOptions<any>>} subscription */
-function latest({ isCurrent, options }) {
-  return isCurrent ? options : undefined;
+  return { push: /** @type {any} */ (push), error: failure?.subscription === subscription ? failure.error : null };
 }
 
 /** @param {Subscription<unknown>} subscription @param {string} event @param {unknown} payload */
 async function send(subscription, event, payload) {
   // A child's effect runs before the effect that joins, but in the same task.
-  if (!subscription.channel) await undefined;
-  if (!subscription.channel) throw { status: "error", response: { source: "client", reason: "channel_closed" } };
-  return subscription.channel.push(event, payload).answer();
+  if (!subscription.channel || subscription.channel.isClosed() || subscription.channel.isLeaving()) await undefined;
+  return subscription.channel?.push(event, payload);
+}
+
+/**
+ * A promise that starts only when someone uses it. A component that mounts has to wait for the replies that are awaited,
+ * and a push such as `typing` may never get one.
+ * @param {() => Promise<unknown>} start
+ */
+function lazily(start) {
+  /** @type {any} */
+  let promise;
+  const forward = (/** @type {string} */ method) => (/** @type {unknown[]} */ ...callbacks) => {
+    promise ??= start();
+    return promise[method](...callbacks);
+  };
+  return Object.fromEntries(["then", "catch", "finally"].map((method) => [method, forward(method)]));
 }
