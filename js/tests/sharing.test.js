@@ -128,7 +128,7 @@ test("a repeated join waits for replies, and holds any number of pushes back", (
   const before = channel.push("before").receive("ok", () => {});
   mount(socket);
   for (let n = 0; n < 200; n++) channel.push("during");
-  mock.timers.tick(2000);
+  mock.timers.tick(999);
   assert.deepEqual(latest().events, ["phx_join", "before"]);
   for (const _ of ["before", "heartbeat", "phx_join"]) latest().reply();
   assert.equal(before.received?.status, "ok");
@@ -136,15 +136,135 @@ test("a repeated join waits for replies, and holds any number of pushes back", (
   assert.equal(latest().sent.at(-1)[0], joins()[1][0]);
 });
 
-test("a push that gets no reply delays a latecomer by a second, and a leave protects it", () => {
+test("a slow reply delays a latecomer, but holds the others' pushes back for only a second", () => {
+  const socket = connected();
+  const channel = joined(socket);
+  channel.push("slow", {}, 50_000).receive("ok", () => {});
+  const [joinRef, ref] = latest().sent.at(-1);
+  const latecomer = mount(socket);
+  channel.push("held");
+  mock.timers.tick(1000);
+  latest().reply();
+  channel.push("free");
+  latest().reply();
+  assert.deepEqual(latest().events, ["phx_join", "slow", "held", "free"]);
+  latest().say(joinRef, ref, "room:1", "phx_reply", { status: "ok", response: {} });
+  for (const _ of ["heartbeat", "phx_join"]) latest().reply();
+  assert.equal(latecomer.channel.state, "joined");
+});
+
+test("a series of slow replies delays a latecomer by little more than a minute", () => {
+  const socket = connected({ heartbeatIntervalMs: 1e6 });
+  const channel = joined(socket);
+  const pushes = [channel.push("slow", {}, 1e6).receive("ok", () => {})];
+  const latecomer = mount(socket);
+  for (let step = 0; step < 70 && !latest().events.includes("heartbeat"); step++) {
+    mock.timers.tick(1000);
+    pushes.push(channel.push("slow", {}, 1e6).receive("ok", () => {}));
+    const sent = pushes.filter(({ ref, received }) => ref && !received);
+    if (step % 2) sent[0]?.trigger("ok", {});
+    if (step > 60) for (const push of sent) push.trigger("ok", {});
+  }
+  for (const _ of ["heartbeat", "phx_join"]) latest().reply();
+  assert.equal(latecomer.channel.state, "joined");
+});
+
+test("a push that gets no reply does not delay a latecomer, if the server has handled it", () => {
   const socket = connected();
   joined(socket).push("typing");
   const { channel } = mount(socket);
-  mock.timers.tick(1000);
+  assert.deepEqual(latest().sent.at(-1)[4], { topic: "room:1" });
+  latest().reply("ok", { idle: true });
   latest().reply();
-  latest().say("1", "1", "room:1", "phx_close", {});
+  assert.deepEqual([latest().events.slice(1), channel.state], [["typing", "heartbeat", "phx_join"], "joined"]);
+});
+
+for (const response of [{}, { idle: false }]) {
+  test(`after ${JSON.stringify(response)}, a push without a reply gets a second, and a leave protects it`, () => {
+    const socket = connected();
+    joined(socket).push("typing");
+    const { channel } = mount(socket);
+    latest().reply("ok", response);
+    mock.timers.tick(1000);
+    latest().reply("ok", response);
+    latest().say("1", "1", "room:1", "phx_close", {});
+    latest().reply();
+    assert.deepEqual(latest().events.slice(1), ["typing", "heartbeat", "heartbeat", "phx_leave", "phx_join"]);
+    assert.equal(channel.state, "joined");
+  });
+}
+
+test("a presence state that was held back is sent if the latecomer leaves", async () => {
+  const socket = connected();
+  const channel = joined(socket);
+  const latecomer = mount(socket);
+  channel.setPresence(1);
+  latecomer.channel.leave();
   latest().reply();
-  assert.deepEqual([latest().events.slice(1), channel.state], [["typing", "heartbeat", "phx_leave", "phx_join"], "joined"]);
+  await settled();
+  assert.deepEqual(latest().events, ["phx_join", "heartbeat", "phx_presence"]);
+});
+
+test("a stream of latecomers stays below the server's rate limit for joins", () => {
+  const socket = connected();
+  const first = joined(socket);
+  const rows = [];
+  for (let ms = 0; ms < 6000; ms += 4) {
+    if (ms < 4000) rows.push(mount(socket).channel);
+    mock.timers.tick(4);
+    for (let sent = -1; sent !== latest().sent.length; latest().reply()) sent = latest().sent.length;
+  }
+  assert.ok(joins().length < 250, `${joins().length} joins`);
+  assert.ok([first, ...rows].every((channel) => channel.isJoined()));
+});
+
+test("a repeated join that exceeds the rate limit leaves no channel on the server", () => {
+  const socket = connected();
+  joined(socket);
+  mount(socket);
+  latest().reply();
+  latest().reply("error", { reason: "rate_limited", retry_after_ms: 20 });
+  assert.equal(latest().events.at(-1), "phx_leave");
+  assert.equal(latest().sent.at(-1)[0], null);
+});
+
+for (const place of [0, 1, 3]) {
+  test(`channels without a token use that of channel ${place}, whatever happens to the join`, () => {
+    const socket = connected();
+    const mounted = [0, 1, 2, 3].map((n) => mount(socket, n === place ? { token: "T" } : {}));
+    latest().reply();
+    if (place > 0) for (const _ of ["heartbeat", "phx_join"]) latest().reply();
+    const spare = mount(socket, { token: "U" });
+    spare.channel.leave();
+    latest().say(joins().at(-1)[0], null, "room:1", "phx_error", {});
+    const attempts = joins().length;
+    for (const status of ["error", "error", "ok"]) {
+      mock.timers.tick(5000);
+      latest().reply(status);
+    }
+    assert.deepEqual(joins().slice(attempts - 1).map((join) => join[4].token), ["T", "T", "T", "T"]);
+    assert.ok(mounted.every(({ channel }) => channel.isJoined()));
+  });
+}
+
+test("after a gap on a live connection, a channel gets its last messages again", () => {
+  const socket = connected();
+  const badge = mount(socket);
+  accept("new", 0);
+  const inbox = mount(socket, {}, { history: { last: 2 } });
+  latest().reply();
+  handOver();
+  accept("new", 0);
+  sayStored(1);
+  latest().say(joins().at(-1)[0], null, "room:1", "phx_history", { state: "gap", at: "@a.5.0" });
+  sayStored(6);
+  latest().reply();
+  assert.deepEqual(joins().at(-1)[4].phx_history, { last: 2, at: "@a.1.0", self: "me" });
+  handOver();
+  accept("gap", 4, 2);
+  for (const n of [5, 6, 7]) sayStored(n);
+  assert.deepEqual(badge.log, ["ok", "load join", 1, "load gap", 6, 7]);
+  assert.deepEqual(inbox.log, ["ok", "load join", 1, "load gap", 5, 6, 7]);
 });
 
 test("a channel that leaves a shared join still sends its pushes, and gets their replies", () => {

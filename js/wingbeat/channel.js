@@ -350,6 +350,11 @@ export class Channel {
     return this._callbacks.has(event);
   }
 
+  /** Whether the application sees the payload of this event. @param {string} event @internal */
+  reads(event) {
+    return this.listensTo(event) || this.onMessage !== Channel.prototype.onMessage;
+  }
+
   /** Whether the channel has a handler for this question. @param {string} event @internal */
   answers(event) {
     return Boolean(this._answers.get(event));

@@ -433,7 +433,7 @@ export class Socket {
     if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
     this.joins.handleMessage(message);
     this._callbacks.call("message", message);
-    if (finishPing) callSafely(finishPing);
+    if (finishPing) callSafely(finishPing, message.payload?.response);
     if (!isForSocket) return;
     if (message.event === "phx_channel_expiring") this.joins.handleExpiring(message.payload);
     else this._token.handleMessage(message);

@@ -52,7 +52,7 @@ export class Heartbeat {
    * connection may only have been slow, and the next one may have to carry the same large message.
    */
   _hasFailed = false;
-  /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref */
+  /** @type {Map<string | null, (response: any) => void>} callbacks for the replies to pings, by ref */
   _pings = new Map();
 
   /**
@@ -127,9 +127,14 @@ export class Heartbeat {
   /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
   ping(callback) {
     const since = Date.now();
+    this.ask({}, () => callback(Date.now() - since));
+  }
+
+  /** Sends a heartbeat with these fields. @param {object} fields @param {(response: any) => void} callback */
+  ask(fields, callback) {
     const ref = this._socket.makeRef();
-    this._pings.set(ref, () => callback(Date.now() - since));
-    this._send(ref);
+    this._pings.set(ref, callback);
+    this._send(ref, fields);
   }
 
   /**
@@ -229,8 +234,8 @@ export class Heartbeat {
   }
 
   /** @param {string} ref */
-  _send(ref) {
-    const payload = isHidden() ? { hidden: true } : {};
+  _send(ref, fields = {}) {
+    const payload = isHidden() ? { ...fields, hidden: true } : fields;
     this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload });
   }
 }

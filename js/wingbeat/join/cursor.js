@@ -35,7 +35,11 @@ export class Cursor {
    *   messages, the channel gets the last `keeps`, and only those `after` this position.
    */
   _replay;
-  _isBehind = false;
+  /**
+   * @type {"replay" | "gap" | undefined} why the channel gets nothing before a further join: a replay has started too late
+   *   for it, or it has had a gap, after which only a join brings its `last` messages
+   */
+  _behind;
 
   /** The value of `channel.history`: the option, with the position once there is one. */
   get history() {
@@ -59,7 +63,7 @@ export class Cursor {
   }
 
   isBehind() {
-    return this._isBehind;
+    return this._behind !== undefined;
   }
 
   /** Whether the channel wants earlier messages at its first join. */
@@ -70,7 +74,7 @@ export class Cursor {
   /** Whether the channel lacks only a part of the running replay. */
   isFiltering() {
     const replay = this._replay;
-    return this._isBehind || (replay !== undefined && (replay.keeps < replay.left || replay.after !== undefined));
+    return this.isBehind() || (replay !== undefined && (replay.keeps < replay.left || replay.after !== undefined));
   }
 
   /** The `phx_history` of a join for this channel alone. @returns {History | undefined} */
@@ -98,7 +102,7 @@ export class Cursor {
 
   handleInterruption() {
     this._replay = undefined;
-    this._isBehind = false;
+    this._behind = undefined;
     if (this.isOptedOut()) this._at = undefined;
   }
 
@@ -112,6 +116,11 @@ export class Cursor {
     if (!request?.kind) {
       // This is a later gap. If a repeated join is on its way, that join has an outdated position.
       if (request) request.isOwnPosition = false;
+      if (answer.state === "gap" && this._last() > 0 && this.position()) {
+        // The answer to a join with the present position reports the gap again.
+        this._behind = "gap";
+        return answer;
+      }
       return this._startAt(answer, answer.state, Infinity);
     }
     this._request = undefined;
@@ -135,7 +144,7 @@ export class Cursor {
    */
   advance(position, isJoined) {
     // A message before the reply to a join was meant for an earlier join. The server repeats it if this one needs it.
-    if (!isJoined || this._isBehind) return false;
+    if (!isJoined || this.isBehind()) return false;
     if (!this._at && !this._option) return true;
     const replay = this._replay;
     if (!replay) {
@@ -151,7 +160,7 @@ export class Cursor {
 
   /** Takes the position from the reply to a heartbeat, which applies to all topics with a history. @param {string} at */
   handleHeartbeat(at) {
-    if (!this.position() || this._request || this._isBehind) return;
+    if (!this.position() || this._request || this.isBehind()) return;
     this._at = at;
     this._replay = undefined;
   }
@@ -168,17 +177,18 @@ export class Cursor {
       this._startAt(answer, answer.state, 0);
       return undefined;
     }
-    const hasAll = isHandover && !this._isBehind && !this._replay;
+    if (this._behind === "gap" && !isOwnPosition) return undefined;
+    const hasAll = isHandover && !this.isBehind() && !this._replay;
     if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
     if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
-    else this._isBehind = true;
+    else this._behind = "replay";
     return undefined;
   }
 
   /** Keeps the position, and takes the replayed messages after it. @param {HistoryEvent} answer */
   _resume({ self, missed = 0 }) {
     this._self = self ?? this._self;
-    this._isBehind = false;
+    this._behind = undefined;
     this._replay = missed > 0 ? { left: missed, keeps: missed, after: this._at } : undefined;
   }
 
@@ -193,7 +203,7 @@ export class Cursor {
     // Only a channel with an explicit option sends `none` back, and is then told of a gap at each rejoin.
     this._at = at === NONE && !this._option ? undefined : at;
     this._self = self ?? this._self;
-    this._isBehind = false;
+    this._behind = undefined;
     this._replay = missed > 0 ? { left: missed, keeps } : undefined;
     return missed > keeps ? { ...answer, state, missed: keeps } : { ...answer, state };
   }

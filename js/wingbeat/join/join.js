@@ -51,7 +51,7 @@ export class Join {
     /** @type {JoinToken} */
     this.token = new JoinToken(this, context);
     /** @type {Repetition} */
-    this._repetition = new Repetition(this, this.outbox, this.questions, context.socket);
+    this._repetition = new Repetition(this, this.outbox, this.questions, context);
     const retry = () => {
       if (this._isConnected()) this.rejoin();
     };
@@ -127,10 +127,13 @@ export class Join {
     this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
   }
 
-  /** Joins again for a latecomer, while the other channels stay joined. */
-  repeat() {
+  /**
+   * Joins again for a latecomer, while the other channels stay joined.
+   * @param {boolean} arePushesHandled whether the server is known to have handled all pushes
+   */
+  repeat(arePushesHandled) {
     // The server drops the queued pushes of a channel that is replaced, but handles those before a leave.
-    if (this.outbox.unanswered().length) this._sendLeave();
+    if (!arePushesHandled) this._sendLeave();
     this._previous = { ref: this.ref, isHandedOver: false };
     this._startRequest();
     this._sendRequest(true);
@@ -139,7 +142,12 @@ export class Join {
   /** Takes over the channel of another join with the same params, which then ends. @param {Join} other */
   adopt(other) {
     const { token } = Object(other.payload);
+    const isFirstToken = Boolean(token) && !Object(this.payload).token;
+    if (isFirstToken) this.members.clearSpeakers();
     if (token) this.payload = other.payload;
+    // A join that is on its way without a token may get fewer permissions than the token grants.
+    const isJoining = this.state === "joining" || this._repetition.isJoining();
+    const canShareRequest = isJoining && (!token || Boolean(this._request?.payload.token));
     other.outbox.moveTo(this.outbox);
     other.presence.moveTo(this.presence);
     const members = other.members.all;
@@ -147,7 +155,7 @@ export class Join {
     for (const member of members) {
       member.moveTo(this);
       this.members.add(member, Boolean(token));
-      if (this.state === "joining" || this._repetition.isJoining()) member.handleRequest(this._history, this.canPush());
+      if (canShareRequest) member.handleRequest(this._history, this.canPush());
     }
     if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
     this.handleProgress();
@@ -313,8 +321,14 @@ export class Join {
   handleReply(ref, reply) {
     const push = this.outbox.find(ref);
     if (!push || push.id !== this._request?.id) return push?.settle(reply?.status, reply?.response);
-    // The server ends the previous join even if it rejects the repeated one.
-    if (this._previous && reply?.status !== "ok") this._interrupt("joining");
+    if (this._previous && reply?.status !== "ok") {
+      // The server ends the previous join even if it rejects the repeated one, unless its rate limit does so.
+      if (reply?.response?.reason === "rate_limited") {
+        const { socket } = this._context;
+        socket.push({ join_ref: null, ref: socket.makeRef(), topic: this.topic, event: "phx_leave", payload: {} });
+      }
+      this._interrupt("joining");
+    }
     this.token.handleJoinReply(reply ?? {}, push.payload.token);
   }
 

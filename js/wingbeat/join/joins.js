@@ -6,6 +6,7 @@
 
 import { identityOf } from "../params.js";
 import { Join } from "./join.js";
+import { Pace } from "./repetition.js";
 
 /** @import { Heartbeat } from "../connection/heartbeat.js" */
 /** @import { Message } from "../serializer.js" */
@@ -14,6 +15,8 @@ import { Join } from "./join.js";
 
 /** The parts of the socket that its joins use. @internal */
 export class JoinContext {
+  pace = new Pace();
+
   /**
    * @param {Socket} socket
    * @param {SocketToken} token

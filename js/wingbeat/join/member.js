@@ -193,7 +193,8 @@ export class Member {
     if (this.cursor.isBehind()) this.join.handleProgress();
     if (!payload || this.cursor.isOptedOut()) return;
     this._deliver({ ...message, payload });
-    if (payload.state !== "gap" || this.state !== "joined") return;
+    // A channel that waits for its last messages loads when they come.
+    if (payload.state !== "gap" || this.state !== "joined" || this.cursor.isBehind()) return;
     // Without a position, the channel was told to load at the reply to the join.
     if (hadPosition) this.channel.requestLoad("gap");
     if (hadPosition || payload.kept !== false) this.join.members.warnOfGap(this);

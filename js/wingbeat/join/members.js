@@ -14,6 +14,8 @@ export class Members {
   _all = [];
   /** @type {Member | undefined} */
   _speaker;
+  /** @type {Member[]} the members that may have a token. If there is one, the others never speak. */
+  _speakers = [];
 
   get all() {
     return this._all;
@@ -27,19 +29,27 @@ export class Members {
   /** @param {Member} member @param {boolean} speaks whether the join uses its params from now on */
   add(member, speaks) {
     this._all = [...this._all, member];
-    if (speaks) this._speaker = member;
+    if (!speaks) return;
+    this._speakers.push(member);
+    this._speaker = member;
+  }
+
+  /** Called when the present members turn out to have no token. */
+  clearSpeakers() {
+    this._speakers = [];
   }
 
   /** @param {Member} member */
   remove(member) {
     this._all = this._all.filter(({ id }) => id !== member.id);
-    if (this._speaker?.id === member.id) this._speaker = this._all[0] ?? member;
+    this._speakers = this._speakers.filter(({ id }) => id !== member.id);
+    if (this._speaker?.id === member.id) this._speaker = this._speakers[0] ?? this._all[0] ?? member;
   }
 
   /** Uses the params of the next channel, so that the invalid token of one does not lock the others out. */
   changeSpeaker() {
-    const next = this._all.findIndex(({ id }) => id === this._speaker?.id) + 1;
-    this._speaker = this._all[next] ?? this._all[0] ?? this._speaker;
+    const next = this._speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+    this._speaker = this._speakers[next] ?? this._speakers[0] ?? this._speaker;
   }
 
   /**
@@ -72,7 +82,8 @@ export class Members {
     const isShared = recipients.length > 1;
     for (const member of recipients) {
       try {
-        member.handleMessage(isShared ? { ...message, payload: copyOf(message.payload) } : message);
+        const needsCopy = isShared && member.channel.reads(message.event);
+        member.handleMessage(needsCopy ? { ...message, payload: copyOf(message.payload) } : message);
       } catch (error) {
         throwLater(error);
       }

@@ -2,46 +2,71 @@
 //
 // A second join ends the server's first channel, with its open questions and the pushes that it has not handled. So the
 // client first waits for these, and holds new pushes back. It then sends a heartbeat. The reply brings the positions in
-// the history up to date, and all latecomers until then share one join.
+// the history up to date, and says whether the server has handled the pushes that got no reply. All latecomers until then
+// share one join.
 
 import { Deadline } from "../deadline.js";
 
-/** @import { Socket } from "../socket.js" */
+/** @import { Push } from "../push.js" */
 /** @import { Join } from "./join.js" */
+/** @import { JoinContext } from "./joins.js" */
 /** @import { Outbox } from "./outbox.js" */
 /** @import { Questions } from "./questions.js" */
 
-/** How long a latecomer waits for the answers to questions. A user may never close a dialog. */
-const MAX_ANSWERING_MS = 60_000;
-/** How long a latecomer waits for pushes whose reply nobody awaits. Many such pushes get none by design. */
+/** How long a latecomer waits without holding pushes back. A user may never close a dialog. */
+const MAX_WAITING_MS = 60_000;
+/** How long new pushes are held back for earlier ones. Many pushes get no reply by design, or a late one. */
 const MAX_DRAINING_MS = 1000;
+
+/** By default, a server allows a client 50 joins per second, and bursts of 500. Other topics need their share. */
+const INTERVAL_MS = 50;
+const BURST = 100;
+
+/** Limits the rate of a socket's repeated joins, as when the user scrolls through rows that use one topic. @internal */
+export class Pace {
+  /** When the joins so far would have been sent at one per interval, by `Date.now`. */
+  _paidUntil = 0;
+
+  /** Counts a join, and returns how many milliseconds it must wait. */
+  take() {
+    const now = Date.now();
+    // The upper bound is for a clock that was set back.
+    this._paidUntil = Math.min(Math.max(this._paidUntil, now), now + (BURST + 20) * INTERVAL_MS) + INTERVAL_MS;
+    return this._paidUntil - now - BURST * INTERVAL_MS;
+  }
+}
 
 /** @internal */
 export class Repetition {
-  /** @type {"idle" | "answering" | "draining" | "pinging" | "joining"} */
+  /** @type {"idle" | "resting" | "waiting" | "draining" | "pinging" | "joining"} */
   _stage = "idle";
-  /** Limits the present stage. */
-  _deadline = new Deadline();
-  _isOverdue = false;
+  /** Limits all of the waiting. */
+  _patience = new Limit(() => this._join.handleProgress());
+  /** Limits the resting, and then each attempt to drain. */
+  _limit = new Limit(() => this._join.handleProgress());
+  /** @type {Push[]} the awaited pushes that have outlasted the latest attempt to drain */
+  _slow = [];
+  /** Whether a heartbeat in this attempt to drain has failed to confirm the pushes without a reply. */
+  _isUnconfirmed = false;
   /** Identifies the latest heartbeat, so that the reply to an earlier one is ignored. */
   _pings = 0;
 
   /**
-   * @param {Pick<Join, "hasLatecomers" | "repeat">} join
+   * @param {Pick<Join, "topic" | "hasLatecomers" | "repeat" | "handleProgress">} join
    * @param {Outbox} outbox
    * @param {Questions} questions
-   * @param {Socket} socket
+   * @param {JoinContext} context
    */
-  constructor(join, outbox, questions, socket) {
+  constructor(join, outbox, questions, context) {
     this._join = join;
     this._outbox = outbox;
     this._questions = questions;
-    this._socket = socket;
+    this._context = context;
   }
 
   /** Whether new pushes must wait for the repeated join. */
   holdsPushes() {
-    return this._stage !== "idle" && this._stage !== "answering";
+    return this._stage === "draining" || this._stage === "pinging" || this._stage === "joining";
   }
 
   /** Whether the repeated join is sent, and has no reply yet. */
@@ -49,46 +74,72 @@ export class Repetition {
     return this._stage === "joining";
   }
 
-  /** Takes the next step, if it is due. Called at each change while the topic is joined. */
+  /** Takes the next step, if it is due. Called at each change while the topic is joined. @returns {void} */
   advance() {
     if (this._stage === "joining" || this._stage === "pinging") return;
     if (!this._join.hasLatecomers()) return this._release();
-    if (this._stage === "idle") this._enter("answering", MAX_ANSWERING_MS);
-    if (this._stage === "answering") {
-      if (this._questions.hasOpen() && !this._isOverdue) return;
-      this._questions.clear();
-      this._enter("draining", MAX_DRAINING_MS);
+    if (this._stage === "idle") {
+      this._stage = "resting";
+      this._patience.start(MAX_WAITING_MS);
+      this._limit.start(this._context.pace.take());
     }
-    if (this._questions.hasOpen()) return this._startOver();
-    if (this._outbox.unanswered().some((push) => push.isAwaited() || !this._isOverdue)) return;
-    this._ping();
+    if (this._stage === "resting" && !this._limit.isOver) return;
+    if (this._stage !== "draining") {
+      this._stage = "waiting";
+      const mustWait = this._questions.hasOpen() || this._slow.some((push) => !push.received);
+      if (mustWait && !this._patience.isOver) return;
+      this._questions.clear();
+      this._stage = "draining";
+      this._isUnconfirmed = false;
+      this._limit.start(MAX_DRAINING_MS);
+    }
+    this._drain();
   }
 
   reset() {
     this._stage = "idle";
-    this._deadline.cancel();
+    this._slow = [];
+    this._patience.cancel();
+    this._limit.cancel();
   }
 
-  /** @param {"answering" | "draining"} stage @param {number} limitMs */
-  _enter(stage, limitMs) {
-    this._stage = stage;
-    this._isOverdue = false;
-    this._deadline.start(limitMs, () => {
-      this._isOverdue = true;
-      this.advance();
-    });
+  _drain() {
+    if (this._questions.hasOpen()) {
+      this._release();
+      return this.advance();
+    }
+    const unanswered = this._outbox.unanswered();
+    const awaited = unanswered.filter((push) => push.isAwaited());
+    if (!awaited.length) {
+      const mayGetReply = unanswered.length > 0 && this._isUnconfirmed && !this._limit.isOver;
+      if (!mayGetReply) this._ping(unanswered.length > 0);
+    } else if (this._limit.isOver && !this._patience.isOver) {
+      // The held pushes could time out before a slow reply comes.
+      this._slow = awaited;
+      this._stage = "waiting";
+      this._outbox.flush();
+    }
   }
 
-  _ping() {
+  /** @param {boolean} hasUnanswered whether to ask if the server has handled the topic's pushes */
+  _ping(hasUnanswered) {
     const ping = ++this._pings;
     this._stage = "pinging";
-    this._deadline.cancel();
-    this._socket.ping(() => {
+    const handleReply = (/** @type {any} */ response) => {
       if (this._stage !== "pinging" || ping !== this._pings) return;
-      if (!this._join.hasLatecomers() || this._questions.hasOpen()) return this._startOver();
-      this._stage = "joining";
-      this._join.repeat();
-    });
+      const unanswered = this._outbox.unanswered();
+      const areHandled = unanswered.length === 0 || response?.idle === true;
+      const isDrained = (areHandled || this._limit.isOver) && !unanswered.some((push) => push.isAwaited());
+      if (isDrained && this._join.hasLatecomers() && !this._questions.hasOpen()) {
+        this.reset();
+        this._stage = "joining";
+        return this._join.repeat(areHandled);
+      }
+      this._stage = "draining";
+      this._isUnconfirmed = true;
+      this._join.handleProgress();
+    };
+    this._context.heartbeat.ask(hasUnanswered ? { topic: this._join.topic } : {}, handleReply);
   }
 
   /** Sends the pushes that were held back. */
@@ -97,10 +148,29 @@ export class Repetition {
     this.reset();
     if (hasHeldPushes) this._outbox.flush();
   }
+}
 
-  /** @returns {void} */
-  _startOver() {
-    this._release();
-    this.advance();
+/** A time limit that remembers whether it has passed. */
+class Limit {
+  isOver = false;
+  _deadline = new Deadline();
+
+  /** @param {() => void} handleEnd */
+  constructor(handleEnd) {
+    this._handleEnd = handleEnd;
+  }
+
+  /** @param {number} ms */
+  start(ms) {
+    this.isOver = ms <= 0;
+    if (this.isOver) return;
+    this._deadline.start(ms, () => {
+      this.isOver = true;
+      this._handleEnd();
+    });
+  }
+
+  cancel() {
+    this._deadline.cancel();
   }
 }
