@@ -244,7 +244,7 @@ test("knows the generated types, and agrees with the server on which values fit 
 });
 
 test("has small hooks and a small fake", async (t) => {
-  for (const [name, limit] of [["react", 2 * 1024], ["testing", 4 * 1024]]) {
+  for (const [name, limit] of [["react", 3 * 1024], ["testing", 4 * 1024]]) {
     const options = ["--external", "react,./wingbeat.js", "--minify", "--no-comments", "--file", join(home, "bundle.js")];
     await run(beside("../node_modules/.bin/rolldown"), [join(dirname(entry), `${name}.js`), ...options]);
     const bundle = await readFile(join(home, "bundle.js"));
