@@ -123,6 +123,40 @@ for (const transport of [WebSocket, LongPoll]) {
   });
 }
 
+test("a latecomer after a push without a reply costs the others no reload", limit, async (t) => {
+  const socket = connect(t);
+  const first = await Component.mount(socket, "room:shared silent");
+  for (const _ of range(1, 3)) {
+    first.channel.push("silent", {});
+    await Component.mount(socket, "room:shared silent");
+  }
+  assert.deepEqual([first.loads, first.replies.length], [["join"], 1]);
+});
+
+test("a heartbeat says whether a topic's channel has handled its pushes", limit, async (t) => {
+  const socket = connect(t);
+  const answers = new Map();
+  socket.onMessage(({ ref, payload }) => answers.set(ref, payload.response));
+  const ask = async (ref, topic) => {
+    socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload: { topic } });
+    await eventually("the server replies", () => answers.has(ref));
+    return answers.get(ref);
+  };
+  const { channel } = await Component.mount(socket, "room:shared idle");
+  assert.deepEqual([await ask("a", channel.topic), await ask("b", "room:other"), await ask("c", 7)], [{ idle: true }, {}, {}]);
+  // The channel's callback waits for the answer.
+  channel.answer("question", () => new Promise(() => {}));
+  channel.push("ask", {});
+  assert.deepEqual(await ask("d", channel.topic), { idle: false });
+});
+
+test("long polling with an auth token puts no token into a URL", limit, async (t) => {
+  const requests = t.mock.method(globalThis, "fetch");
+  const { channel } = await Component.mount(connect(t, server, { transport: LongPoll, authToken: "ann" }), "room:shared poll");
+  assert.deepEqual(await channel.push("echo", { n: 1 }).answer(), { n: 1 });
+  for (const { arguments: [url] } of requests.mock.calls) assert.doesNotMatch(url, /token/);
+});
+
 test("in a room, each component has the current state", limit, async (t) => {
   const socket = connect(t);
   const editor = await Component.mount(connect(t), "board:shared");

@@ -1,28 +1,47 @@
 //! Answers heartbeats.
 
-use serde::Deserialize;
-use wingbeat_phoenix::{Message, Ref};
+use serde::{Deserialize, Serialize};
+use wingbeat_phoenix::{Message, Payload, Ref};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
+use super::slots::SlotStage;
 use crate::socket::Transport;
 
 /// The payload of a heartbeat.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct Heartbeat {
     /// The page is hidden, so its browser may delay the next heartbeat. A browser still answers Pings at once.
     hidden: bool,
+    /// The client wants to repeat its join of this topic, which would drop the pushes that the channel has not handled.
+    topic: Option<String>,
+}
+
+/// The response to a heartbeat that names a topic.
+#[derive(Serialize)]
+struct HeartbeatResponse {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at: Option<String>,
+    /// Whether the channel of the heartbeat's topic has handled all earlier pushes.
+    idle: bool,
 }
 
 impl OpenSocket<'_> {
     pub(super) fn handle_heartbeat(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         self.client.note_heartbeat();
         self.end_first_joins();
+        let has_fields = message.payload.len() > "{}".len();
+        let heartbeat = if has_fields { message.payload.parse().unwrap_or_default() } else { Heartbeat::default() };
         if self.client.transport == Transport::WebSocket {
-            let has_fields = message.payload.len() > "{}".len();
-            let is_hidden = has_fields && message.payload.parse().is_ok_and(|Heartbeat { hidden }| hidden);
-            cx.replace_heartbeats_by_pings(is_hidden);
+            cx.replace_heartbeats_by_pings(heartbeat.hidden);
         }
-        self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
+        let response = if let Some(index) = heartbeat.topic.and_then(|topic| self.find_slot(&topic)) {
+            let idle = !matches!(self.slots[index].stage, SlotStage::Busy(_));
+            Payload::json(&HeartbeatResponse { at: self.position_text(cx), idle }).ok()
+        } else {
+            self.position(cx)
+        };
+        self.reply(&Ref::NULL, message, "ok", response.as_ref(), cx);
     }
 }

@@ -112,13 +112,18 @@ impl OpenSocket<'_> {
     /// The payload of the reply to a heartbeat: the position up to which the client has got all messages of its topics
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
+        Payload::json(&json!({ "at": self.position_text(cx)? })).ok()
+    }
+
+    /// The `at` field of [`position`](Self::position).
+    pub(super) fn position_text(&self, cx: &mut transport::Context<'_>) -> Option<String> {
         let feed = self.feed()?;
         if self.history_count.get() == 0 {
             return None;
         }
         let deliveries = Deliveries::of(cx.turn());
         let at = deliveries.catch_up(feed, cx.turn()).position(feed, MemberId::channels_of(cx.id()))?;
-        Payload::json(&json!({ "at": at.to_string() })).ok()
+        Some(at.to_string())
     }
 
     /// Sends the [position](Self::position) to each topic with history, for clients without heartbeats.
