@@ -176,9 +176,9 @@ test("no two GETs of long poll look alike to the cache of a service worker", lim
   await page.evaluate(async () => {
     for (const token of ["bob", "cleo"]) await probe.connect("/socket", { longPoll: true, token }).channel("room:cache", {}).join();
   });
-  const opening = gets.map(([url]) => url).filter((url) => !url.includes("token="));
+  const opening = gets.map(([url]) => url).filter((url) => url.includes("cursor=new-"));
   assert.equal(new Set(opening).size, 2);
-  const polls = gets.filter(([url]) => url.includes("token="));
+  const polls = gets.filter(([url]) => url.includes("_wingbeat_nonce="));
   assert.ok(polls.length >= 2);
   for (const [, accept] of gets) assert.match(accept, /^application\/json; poll=\d+$/);
   // A service worker may ignore the query.

@@ -575,3 +575,18 @@ test("the token of the session replaces only the param with that name", async (t
     assert.deepEqual(pairs, [...expected, "token=a+b=&", "_wingbeat_cursor=0", "_wingbeat_binary=object"]);
   }
 });
+
+for (const [cursor, hasAuthToken] of [[0, true], [0, false], [undefined, true]]) {
+  test(`the session's token is in a header if the server takes it there: cursor ${cursor}, authToken ${hasAuthToken}`, async (t) => {
+    const { server, transport } = await polling(t, hasAuthToken ? ["phoenix", "base64url.bearer.phx.YQ"] : undefined);
+    await server.poll.answer({ status: 410, token: "S", messages: [], cursor });
+    const first = server.poll;
+    await first.answer({ status: 204, token: "S", messages: [], cursor });
+    transport.send("[]");
+    await settle();
+    for (const { url, headers } of [first, server.poll, server.post]) {
+      const places = [url.searchParams.get("token"), headers["X-Phoenix-LongPoll-Token"]];
+      assert.deepEqual(places, cursor === 0 && hasAuthToken ? [null, "S"] : ["S", undefined]);
+    }
+  });
+}

@@ -104,6 +104,8 @@ export class LongPoll {
   _headers = {};
   /** @type {string | null} identifies the session, if there is one @internal */
   _token = null;
+  /** Whether requests carry that token in a header. Whoever has it acts as the user, and proxies log URLs. @internal */
+  _hidesToken = false;
   /**
    * @type {number | undefined} how many messages have been received; undefined if the server does not count them
    * @internal
@@ -199,6 +201,9 @@ export class LongPoll {
     this._token = token ?? null;
     // In Phoenix's protocol, 410 in answer to the first poll means that a new session has opened.
     if (status === 410) {
+      // Only a Wingbeat server sends a cursor, and older Phoenix servers read only the URL. A client without an auth token
+      // keeps its requests free of headers that need a CORS preflight.
+      this._hidesToken = cursor !== undefined && "X-Phoenix-AuthToken" in this._headers;
       this.readyState = OPEN;
       callSafely(() => this.onopen?.({}));
     } else {
@@ -275,6 +280,7 @@ export class LongPoll {
   async _request(body, contentType) {
     const isPoll = body === undefined;
     const headers = { ...this._headers };
+    if (this._hidesToken) headers["X-Phoenix-LongPoll-Token"] = String(this._token);
     const controller = new AbortController();
     if (isPoll) {
       this._waiting = controller;
@@ -330,7 +336,9 @@ export class LongPoll {
     const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
     // A poll tells the server how many messages the client has received, so that the server sends only the later ones.
     const cursor = isPoll && this._cursor !== undefined ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
-    return withParam(address, `token=${encodeURIComponent(this._token)}${cursor}`);
+    // Without the token, the URLs of different sessions would look alike to a cache.
+    const name = this._hidesToken ? `_wingbeat_nonce=${nonce()}` : `token=${encodeURIComponent(this._token)}`;
+    return withParam(address, `${name}${cursor}`);
   }
 
   /**

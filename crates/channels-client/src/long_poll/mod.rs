@@ -91,7 +91,7 @@ impl LongPoll {
         auth_token: Option<String>,
         options: &ClientSocketOptions,
     ) -> Result<Self, BoxError> {
-        let requester = Arc::new(Requester::new(url, auth_token.as_deref(), options)?);
+        let mut requester = Requester::new(url, auth_token.as_deref(), None, options)?;
         // Limit the total time of this request. A poll only times out if the server is silent, but an attempt to
         // connect must end even if the server keeps sending.
         let answer = timeout(options.long_poll_timeout, requester.request(None, None, None)).await??;
@@ -99,8 +99,12 @@ impl LongPoll {
             Some(token) if answer.status == 410 => token,
             _ => return Err(NoSession { status: answer.status, retry_after: answer.retry_after }.into()),
         };
+        // Only a Wingbeat server sends a cursor, and it keeps the token for the whole session.
+        if auth_token.is_some() && answer.cursor.is_some() {
+            requester = Requester::new(url, auth_token.as_deref(), Some(&token), options)?;
+        }
         Ok(Self {
-            requester,
+            requester: Arc::new(requester),
             token,
             cursor: Some(0),
             can_repeat: false,

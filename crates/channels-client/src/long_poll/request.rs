@@ -19,6 +19,8 @@ const CURSOR: &str = "_wingbeat_cursor";
 /// Tells a Wingbeat server that this client expects binary messages as `{"binary": "<base64>"}`. Without it, the server
 /// uses the older format, in which text and base64 look alike.
 const BINARY: &str = "_wingbeat_binary=object";
+/// Keeps the URLs of different sessions apart for caches, if they do not have the session's token.
+const NONCE: &str = "_wingbeat_nonce";
 
 /// The slowest upload speed at which a POST does not time out, in bytes per second. The timeout must assume a speed,
 /// because a client cannot see how much of a body has arrived. If the server dies during a long POST, the concurrent
@@ -80,22 +82,46 @@ fn is_present<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
     IgnoredAny::deserialize(from).map(|_| true)
 }
 
+/// Where a request carries the session's token. Whoever has that token acts as the user, and proxies log URLs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TokenPlace {
+    /// The application's own credentials are not in a header either.
+    Url,
+    /// Older Phoenix servers read only the URL, so the client must first learn which server it has.
+    Unknown,
+    Header,
+}
+
 pub(super) struct Requester {
     client: HttpClient,
     timeout: Duration,
+    token_place: TokenPlace,
     /// When the latest part of the response to a poll arrived.
     progress_at: Mutex<Option<Instant>>,
 }
 
 impl Requester {
-    pub(super) fn new(url: &str, auth_token: Option<&str>, options: &ClientSocketOptions) -> Result<Self, BoxError> {
+    /// With a `session_token`, all requests carry that token in a header.
+    pub(super) fn new(
+        url: &str,
+        auth_token: Option<&str>,
+        session_token: Option<&str>,
+        options: &ClientSocketOptions,
+    ) -> Result<Self, BoxError> {
         let mut fields = vec![("accept", "application/json")];
+        let mut token_place = TokenPlace::Url;
         if let Some(token) = auth_token {
             fields.push(("x-phoenix-authtoken", token));
+            token_place = TokenPlace::Unknown;
+        }
+        if let Some(token) = session_token {
+            fields.push(("x-phoenix-longpoll-token", token));
+            token_place = TokenPlace::Header;
         }
         Ok(Self {
             client: HttpClient::new(options.network(), url, &fields)?,
             timeout: options.long_poll_timeout,
+            token_place,
             progress_at: Mutex::default(),
         })
     }
@@ -114,13 +140,17 @@ impl Requester {
     ) -> Result<LongPollResponse, BoxError> {
         let mut query = String::new();
         if let Some(token) = token {
-            query = format!("&token={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
+            query = if self.token_place == TokenPlace::Header {
+                format!("&{NONCE}={:x}", random_seed())
+            } else {
+                format!("&token={}", utf8_percent_encode(token, NON_ALPHANUMERIC))
+            };
             if let Some(cursor) = cursor {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
-        } else if HttpClient::MAY_MEET_A_CACHE {
-            // All users would otherwise open their sessions with the same URL. Servers ignore a cursor that is no
-            // number.
+        } else if HttpClient::MAY_MEET_A_CACHE || self.token_place == TokenPlace::Unknown {
+            // All users would otherwise open their sessions with the same URL. A cursor that is no number only makes a
+            // Wingbeat server add a cursor to its response.
             query = format!("&{CURSOR}=new-{:x}", random_seed());
         }
         // Only the response to a poll counts as progress: a POST may succeed on a new TCP connection while the poll

@@ -62,8 +62,11 @@ const BINARY: &str = "_wingbeat_binary";
 /// The value of `BINARY` that selects binary messages in the form `{"binary": "<base64>"}`.
 const OBJECT: &str = "object";
 
+/// The query parameter that makes a URL unique if the session's token is in [`TOKEN_HEADER`].
+const NONCE: &str = "_wingbeat_nonce";
+
 /// The query parameters that the application does not get.
-const OWN_PARAMS: [&str; 3] = [CURSOR, BINARY, CREDENTIALS];
+const OWN_PARAMS: [&str; 4] = [CURSOR, BINARY, CREDENTIALS, NONCE];
 
 /// A socket that is mounted for long polling.
 #[derive(Clone)]
@@ -142,7 +145,7 @@ impl PollMountState {
     async fn poll(&self, request: Request, params: Params) -> Response {
         let client_cursor = params.get(CURSOR).and_then(|cursor| cursor.parse().ok());
         let Some((session, token)) = self.find(&request, &params) else {
-            return self.open(request, params, client_cursor.is_some()).await;
+            return self.open(request, params).await;
         };
 
         let was_ending = session.intake.has_ended();
@@ -154,7 +157,7 @@ impl PollMountState {
         // A POST reports the end of a session before the worker has closed the connection. A poll in between gets the
         // same answer as a later one.
         if was_ending && is_empty && self.find(&request, &params).is_none() {
-            return Box::pin(self.open(request, params, client_cursor.is_some())).await;
+            return Box::pin(self.open(request, params)).await;
         }
 
         let binary = params.get(BINARY).filter(|form| *form == OBJECT);
@@ -181,8 +184,10 @@ impl PollMountState {
         response.map(|body| body.on_taken(move || session.acknowledge(&batch)))
     }
 
-    /// Opens a session for a client that has none. `is_counted` says whether the client sends `_wingbeat_cursor`.
-    async fn open(&self, mut request: Request, mut params: Params, is_counted: bool) -> Response {
+    /// Opens a session for a client that has none.
+    async fn open(&self, mut request: Request, mut params: Params) -> Response {
+        // The cursor also tells Wingbeat's clients that they can send the session's token in a header.
+        let cursor = params.get(CURSOR).map(|_| 0);
         if OWN_PARAMS.iter().any(|name| params.get(name).is_some()) {
             let Ok(rest) = forget(&mut request, is_ours) else { return answer::failed(StatusCode::BAD_REQUEST) };
             params = rest;
@@ -196,7 +201,6 @@ impl PollMountState {
             Err(refusal) => return answer::refused(refusal),
         };
         let token = self.sessions.token(&self.tokens, id, self.options.max_age);
-        let cursor = is_counted.then_some(0);
         PollResponse { binary: None, cursor, messages: [], status: PollStatus::Gone, token: &token }.respond()
     }
 
