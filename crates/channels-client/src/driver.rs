@@ -313,6 +313,10 @@ impl SocketDriver {
                 self.dispatcher.session.handle_dialing(now);
             }
             ConnectionProgress::Opened(Ok(connection)) => {
+                if self.dispatcher.session.retry_websocket(now) {
+                    self.connection = DriverConnection::Down;
+                    return;
+                }
                 tracing::debug!("connected");
                 let needs_heartbeat = connection.needs_heartbeat();
                 self.connection = DriverConnection::Open(connection);
@@ -616,6 +620,12 @@ impl SocketDriver {
             }
             DriverCommand::RequestHistory { channel, options } => session.set_history(channel, options),
             DriverCommand::Join { channel, timeout, answer } => {
+                if let Some(topic) = session.contested_topic(channel) {
+                    tracing::warn!(
+                        topic = topic.as_str(),
+                        "a second channel for this topic closes the first; clone the first channel, or leave it"
+                    );
+                }
                 session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
             DriverCommand::Push { channel, message, answer } => session.push(channel, message, answer, now),

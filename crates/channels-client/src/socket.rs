@@ -65,6 +65,9 @@ impl Socket {
 
     /// Creates a channel for `topic`. Call [`join`](Channel::join) to join it; the server's `join` callback receives
     /// `payload`.
+    ///
+    /// A socket has one channel per topic, so joining a second one closes the first and logs a warning. To use a topic
+    /// in several places, clone its channel.
     #[must_use]
     pub fn channel(&self, topic: &str, payload: impl IntoPayload) -> Channel {
         let payload = match payload.into_payload() {

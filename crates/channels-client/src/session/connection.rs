@@ -9,7 +9,7 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
-use super::fallback::NextAttempt;
+use super::fallback::{Fallback, NextAttempt};
 use super::login::is_refusal;
 use super::token::{Phase, TokenCall, TokenFault};
 use super::unconfirmed::UnconfirmedOutput;
@@ -103,6 +103,17 @@ impl<A> ProtocolSession<A> {
         if self.is_on_trial() {
             self.await_trial(now);
         }
+    }
+
+    /// Call this before [`handle_open`](Self::handle_open). Returns whether the session has begun another attempt, which
+    /// replaces the new connection without the application's knowledge.
+    pub(crate) fn retry_websocket(&mut self, now: Instant) -> bool {
+        let must_retry =
+            self.connection == ConnectionState::Opening && self.fallback.as_mut().is_some_and(Fallback::take_retry);
+        if must_retry {
+            self.open(now);
+        }
+        must_retry
     }
 
     /// Call this when the connection is open. `needs_heartbeat` says whether only heartbeats can detect a dead server.

@@ -36,6 +36,9 @@ impl FallbackMemory {
 /// | Long poll, if it has never opened                | WebSocket      |
 /// | Long poll, if a WebSocket has ever worked        | WebSocket      |
 /// | Long poll otherwise                              | long poll      |
+///
+/// A WebSocket also fails while the server is down, and the server may be back for the poll that follows. So if a
+/// WebSocket has ever worked, a poll that opens only shows that the server is up, and a WebSocket gets one more try.
 #[derive(Debug)]
 pub(crate) struct Fallback {
     /// How long a WebSocket may take to open, and then how long the server may take to reply to a heartbeat on it.
@@ -51,6 +54,8 @@ pub(crate) struct Fallback {
     has_websocket_worked: bool,
     /// Whether a long-poll session of this socket has ever opened.
     has_long_poll_opened: bool,
+    /// Whether a poll has shown that the server is up, since the latest end of a connection that was not on trial.
+    is_server_up: bool,
 }
 
 /// How far the latest attempt to connect has come.
@@ -82,6 +87,7 @@ impl Fallback {
             stage: AttemptStage::BeforeDialing,
             has_websocket_worked: false,
             has_long_poll_opened: false,
+            is_server_up: false,
         }
     }
 
@@ -111,6 +117,16 @@ impl Fallback {
             Transport::WebSocket => AttemptStage::OnTrial,
             Transport::LongPoll => AttemptStage::Dialed,
         };
+    }
+
+    /// Call this when a connection has opened. Returns whether to drop it, and to try a WebSocket once more.
+    pub(super) fn take_retry(&mut self) -> bool {
+        let must_retry = self.transport == Transport::LongPoll && self.has_websocket_worked && !self.is_server_up;
+        if must_retry {
+            self.is_server_up = true;
+            self.transport = Transport::WebSocket;
+        }
+        must_retry
     }
 
     /// Call this when the connection is open. A trial goes on until the server has replied to a heartbeat.
@@ -148,6 +164,7 @@ impl Fallback {
                 NextAttempt::AtOnce
             }
             AttemptStage::Dialed => {
+                self.is_server_up = false;
                 if self.transport == Transport::LongPoll {
                     self.reconsider_long_poll();
                 }

@@ -43,6 +43,14 @@ impl<A> ProtocolSession<A> {
         self.channels.insert(channel, record);
     }
 
+    /// Returns the topic of `channel` if its first join would close another channel that the application still uses.
+    pub(crate) fn contested_topic(&self, channel: ChannelId) -> Option<&Topic> {
+        let record = self.channels.get(&channel)?;
+        let holder = self.channels.get(self.topics.get(&record.topic)?)?;
+        let is_in_use = !matches!(holder.state, ChannelState::Leaving | ChannelState::Closed);
+        (is_in_use && !record.has_begun).then_some(&record.topic)
+    }
+
     /// Joins a channel. From now on it rejoins automatically, also after a refusal, until [`leave`](Self::leave). A
     /// further call gets the response to the current join, or waits for the next one. Each call waits for at most
     /// its `timeout`, also while there is no connection.

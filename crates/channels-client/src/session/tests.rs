@@ -476,6 +476,45 @@ fn disconnecting_during_a_trial_does_not_cause_a_fallback() {
 }
 
 #[test]
+fn a_websocket_that_has_worked_is_used_again_after_an_outage() {
+    let mut client = TestClient::with(policy(), Some(Fallback::new(2 * SECOND, FallbackMemory::default())));
+    // The last outage ends on a network that blocks WebSockets.
+    for (failed_polls, is_blocked) in [(0, false), (1, false), (0, false), (2, true)] {
+        assert!(!client.session.retry_websocket(client.now));
+        client.open_connection();
+        let heartbeat = client.session.refs;
+        client.receive(&format!(r#"[null,"{heartbeat}","phoenix","phx_reply",{{"response":{{}},"status":"ok"}}]"#));
+        client.actions.clear();
+        for _ in 0..=failed_polls {
+            client.lose_connection(CloseCode::ABNORMAL);
+            client.session.handle_reconnect(client.now);
+            client.record_actions();
+            client.lose_connection(CloseCode::ABNORMAL);
+            client.expect(&["connect", "poll"]);
+        }
+        assert!(client.session.retry_websocket(client.now));
+        client.record_actions();
+        client.expect(&["connect"]);
+        if is_blocked {
+            client.lose_connection(CloseCode::ABNORMAL);
+            client.expect(&["poll"]);
+            assert!(!client.session.retry_websocket(client.now));
+        }
+    }
+}
+
+#[test]
+fn a_topic_is_contested_only_while_another_channel_uses_it() {
+    let mut client = TestClient::open();
+    client.joined(1, "room:1");
+    client.session.add(2, "room:1".into());
+    assert_eq!(client.session.contested_topic(1), None);
+    assert_eq!(client.session.contested_topic(2), Some(&"room:1".into()));
+    client.session.leave(1, None, SECOND, client.now);
+    assert_eq!(client.session.contested_topic(2), None);
+}
+
+#[test]
 fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
     let memory = FallbackMemory::default();
     let fallback = || Some(Fallback::new(2 * SECOND, memory.clone()));
