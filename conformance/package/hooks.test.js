@@ -250,6 +250,19 @@ function defineTests(lib) {
     assert.deepEqual(server.topics, ["board:1"]);
   });
 
+  test("a component in a hidden Activity leaves, and loads when it is shown", { skip: !lib.Activity }, async (t) => {
+    const { server, render, note, text } = openPage(t);
+    const log = [];
+    const children = [h(Listener, { key: 1, topic: "board:1", log }), h(People, { key: 2, topic: "board:1", state: { ticket: 1 } })];
+    await render(h(lib.Activity, { mode: "visible" }, children));
+    await render(h(lib.Activity, { mode: "hidden" }, children));
+    assert.deepEqual(server.topics, []);
+    await note("board:1", 1);
+    await render(h(lib.Activity, { mode: "visible" }, children));
+    await note("board:1", 2);
+    assert.deepEqual([log, text()], [["load", "load", 2], "ann1"]);
+  });
+
   test("push works while a component unmounts", async (t) => {
     const { server, render } = openPage(t);
     function Editor() {
