@@ -35,12 +35,12 @@ const project = await writeProject(BLOCKS.map((block) => ({ ...block, code: bloc
 const browser = await chromiumForFile();
 exposeTimeLimits();
 
-async function opened(t) {
+async function opened(t, execute = () => "renamed") {
   // The backend logs each failure of the model.
   t.mock.method(console, "error", () => {});
   const cluster = await AnswerCluster.start(t);
   const model = await startModel(t);
-  const tools = { rename_chat: tool({ inputSchema: jsonSchema({ type: "object" }), needsApproval: true, execute: () => "renamed" }) };
+  const tools = { rename_chat: tool({ inputSchema: jsonSchema({ type: "object" }), needsApproval: true, execute }) };
   const settings = { model: createOpenAICompatible({ name: "mock", baseURL: model.url })("mock"), tools };
   const backend = await serveProject(t, project, cluster, settings);
   return { cluster, model, backend, page: await openIn(await browser.newContext(), backend.url) };
@@ -52,6 +52,14 @@ function untilShows(page, texts, note = "") {
     assert.deepEqual(await page.locator("p").allTextContents(), texts);
     assert.equal(await page.getByRole("status").textContent(), note);
     return (await page.getByRole("alert").textContent()) === "";
+  });
+}
+
+async function approve(page) {
+  await page.waitForFunction(() => globalThis.chat.status === "ready" && globalThis.chat.messages[1]?.metadata);
+  await page.evaluate(() => {
+    const { id } = globalThis.chat.messages[1].parts.find((part) => part.approval).approval;
+    globalThis.chat.addToolApprovalResponse({ id, approved: true });
   });
 }
 
@@ -96,11 +104,7 @@ test("a reload after a tool approval keeps the message", options, async (t) => {
   const before = await model.next();
   before.write(10);
   before.rename("New");
-  await page.waitForFunction(() => globalThis.chat.status === "ready" && globalThis.chat.messages[1]?.metadata);
-  await page.evaluate(() => {
-    const { id } = globalThis.chat.messages[1].parts.find((part) => part.approval).approval;
-    globalThis.chat.addToolApprovalResponse({ id, approved: true });
-  });
+  await approve(page);
   const after = await model.next();
   for (const disturb of [() => {}, () => page.reload()]) {
     await disturb();
@@ -134,6 +138,50 @@ test("each failure of the model has a reason, which is stored, and the page gets
   }
   assert.match(frames.join(), /timeout/);
   assert.doesNotMatch(frames.join(), /secret detail/);
+});
+
+test("a Stop does not overtake its question", options, async (t) => {
+  const { page } = await opened(t);
+  const asking = new Promise((resolve) => page.route("**/api/chat", resolve));
+  const paths = [];
+  page.on("request", (request) => paths.push(new URL(request.url()).pathname));
+  await ask(page, "Why?");
+  await click(page, "Stop");
+  await page.evaluate(() => fetch("/session"));
+  assert.ok(!paths.includes("/api/chat/one/stop"));
+  await (await asking).continue();
+  await page.getByRole("status").getByText("You stopped this answer.").waitFor();
+});
+
+test("a Stop shows at once and keeps the text while a tool hangs, and its note stays with the message", options, async (t) => {
+  let hasStarted = false;
+  const { model, backend, page } = await opened(t, () => new Promise(() => (hasStarted = true)));
+  await ask(page, "Rename it.");
+  const completion = await model.next();
+  completion.write(10);
+  completion.rename("New");
+  await approve(page);
+  await eventually("the tool runs", () => hasStarted);
+  await page.reload();
+  await page.waitForFunction(() => globalThis.chat?.status === "streaming");
+  await click(page, "Stop");
+  await untilShows(page, ["Rename it.", completion.text], "You stopped this answer.");
+  await eventually("the answer is stored", () => [...backend.stored.values()].at(-1).metadata.end === "stopped");
+  await page.waitForFunction(() => globalThis.chat.messages[1].metadata?.end === "stopped");
+  await ask(page, "Again?");
+  await page.locator("small").getByText("You stopped this answer.").waitFor();
+});
+
+test("an answer continues after a reload whose first resume fails", options, async (t) => {
+  const { model, page } = await opened(t);
+  await ask(page, "Why?");
+  const completion = await model.next();
+  for (const fail of [(route) => route.abort(), (route) => route.fulfill({ status: 503 }), (route) => route.fulfill({ status: 204 })]) {
+    await page.route("**/stream", fail, { times: 1 });
+    await page.reload();
+    completion.write(10);
+    await untilShows(page, ["Why?", completion.text]);
+  }
 });
 
 test("a Stop during reasoning leaves no empty message in the next prompt", options, async (t) => {

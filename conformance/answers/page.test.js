@@ -109,6 +109,15 @@ test("Stop closes the model's request and keeps the text, even before the first 
   for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text, "Again?"], [NOTES.user, NOTES.user]);
 });
 
+test("all tabs show a Stop at once, even if the worker never responds", options, async (t) => {
+  const { page, backend, completion, startBackend } = await midAnswer(t);
+  const other = await openTab(browser, page.url().replace(backend.url, (await startBackend()).url));
+  await untilShows(other, "Why?", completion.text);
+  await backend.stop("SIGKILL");
+  await click(other, "Stop");
+  for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [NOTES.user]);
+});
+
 test("a killed worker is lost, and the chat takes a question when the backend is back", options, async (t) => {
   const { page, backend, startBackend, model } = await midAnswer(t);
   await backend.stop("SIGKILL");

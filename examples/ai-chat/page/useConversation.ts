@@ -16,14 +16,14 @@ export type ChatProps = { socket: Socket; user: string; id: string; stored: Mess
 
 /** `onUnsent` gets the text of a question that the backend has not accepted. */
 export function useConversation({ socket, user, id, stored }: ChatProps, onUnsent: (text: string) => void) {
-  const [answer, setAnswer] = useState<AnswerState | null>();
+  const [answer, setAnswer] = useState<Ending | null>();
   const lastRequest = useRef<Promise<Response>>(undefined);
   const transport = new DefaultChatTransport<Message>({
     fetch: resumableFetch(socket, { fetch: (input, init) => (lastRequest.current = request(input, init)) }),
     prepareSendMessagesRequest: ({ body }) => ({ api: body?.text ? "/api/chat" : "/api/decision", body: { chat: id, ...body } }),
   });
   // Without the throttle, the backlog after a reload would render once for each word.
-  const chat = useChat<Message>({ id, messages: stored, transport, experimental_throttle: 50, onError: takeBack });
+  const chat = useChat<Message>({ id, messages: stored, transport, experimental_throttle: 50, onError: takeBack, onFinish });
   const { setMessages, resumeStream, clearError } = chat;
 
   useEffect(() => {
@@ -34,6 +34,11 @@ export function useConversation({ socket, user, id, stored }: ChatProps, onUnsen
       else clearError();
     });
   }, [socket, user, id, setMessages, resumeStream, clearError]);
+
+  /** `watchAnswers` reports a Stop only after the worker has stored its text, and a worker may be slow or dead. */
+  function onFinish({ isAbort }: { isAbort: boolean }) {
+    if (isAbort) setAnswer((answer) => (answer?.end === "stopped" ? answer : { end: "stopped", reason: "user" }));
+  }
 
   function takeBack(error: Error) {
     setMessages((messages) => {
