@@ -172,6 +172,19 @@ test("a Stop shows at once and keeps the text while a tool hangs, and its note s
   await page.locator("small").getByText("You stopped this answer.").waitFor();
 });
 
+test("a failed answer keeps its note if the user asks before the chat has loaded", options, async (t) => {
+  const { model, page } = await opened(t);
+  await ask(page, "Why?");
+  const completion = await model.next();
+  await page.route("**/api/chat/one", (route) => route.abort());
+  completion.write(10);
+  completion.finish("length");
+  await page.getByRole("status").getByText("maximum length").waitFor();
+  await ask(page, "Again?");
+  await model.next();
+  await page.locator("small").getByText("maximum length").waitFor();
+});
+
 test("an answer continues after a reload whose first resume fails", options, async (t) => {
   const { model, page } = await opened(t);
   await ask(page, "Why?");

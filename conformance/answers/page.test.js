@@ -118,6 +118,18 @@ test("all tabs show a Stop at once, even if the worker never responds", options,
   for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [NOTES.user]);
 });
 
+test("an answer that a deploy has cut keeps its note if the user asks before the chat has loaded", options, async (t) => {
+  const { page, backend, completion, startBackend, model } = await midAnswer(t);
+  await page.route("**/api/chat/*", (route) => route.abort());
+  await backend.stop("SIGTERM");
+  await startBackend(backend.port);
+  await ask(page, "Again?");
+  const next = await model.next();
+  next.write(10);
+  await untilShows(page, "Why?", completion.text, "Again?", next.text);
+  assert.deepEqual(await page.locator(".note").allTextContents(), [NOTES.cancelled]);
+});
+
 test("a killed worker is lost, and the chat takes a question when the backend is back", options, async (t) => {
   const { page, backend, startBackend, model } = await midAnswer(t);
   await backend.stop("SIGKILL");

@@ -57,6 +57,7 @@ export function useConversation({ socket, user, id, stored }: ChatProps, onUnsen
     isAnswering: chat.status === "submitted" || chat.status === "streaming" || answer?.end === null,
     ask(text: string) {
       const question = { id: generateId(), text };
+      if (answer) setMessages((messages) => withEnding(messages, answer));
       setAnswer(undefined);
       chat.sendMessage({ id: question.id, role: "user", parts: [{ type: "text", text }] }, { body: question });
     },
@@ -69,4 +70,11 @@ export function useConversation({ socket, user, id, stored }: ChatProps, onUnsen
       await post(`/api/chat/${id}/stop`);
     },
   };
+}
+
+/** Keeps the note of the last answer if its stored version has not loaded yet, such as during a deploy. */
+function withEnding(messages: Message[], ending: Ending) {
+  const last = messages.at(-1);
+  if (last?.role !== "assistant" || last.metadata?.ending) return messages;
+  return [...messages.slice(0, -1), { ...last, metadata: { ending } }];
 }
