@@ -148,10 +148,30 @@ export class Subscription {
     // A new question removes the earlier answers from the history, and with them the rest of a replay.
     const hasReplaced = piece && earlier && piece.answer > earlier.id && startsAfresh(piece);
     if (hasReplaced && this.#missed !== Infinity) this.#missed = 0;
+    // That can also happen before the first piece, which then looks like the start of the replay.
+    if (piece && !earlier && startsAfresh(piece)) this.#probeReplay(0);
     for (const subscriber of this.#subscribers) {
       if (isAlive) subscriber.handleLife();
       subscriber.update();
     }
+  }
+
+  /**
+   * Ends a replay that has fewer messages than announced. The server pauses a replay only while its output is unread.
+   * One reply to a ping shows that it was read, so a replay that goes on sends a message before the next reply.
+   * @param {number} quietTrips how many pings in a row have returned without a message in between
+   */
+  #probeReplay(quietTrips) {
+    const channel = this.#channel;
+    const missed = this.#missed;
+    if (missed === 0 || missed === Infinity) return;
+    this.socket.ping(() => {
+      if (this.#channel !== channel) return;
+      if (this.#missed !== missed) return this.#probeReplay(0);
+      if (quietTrips === 0) return this.#probeReplay(1);
+      this.#missed = 0;
+      for (const subscriber of this.#subscribers) subscriber.update();
+    });
   }
 
   #countReplayed() {

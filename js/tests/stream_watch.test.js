@@ -52,6 +52,28 @@ test("reports once after the whole replay, and then each change, but not each pi
   assert.deepEqual(take(), ["quota", "running"]);
 });
 
+test("a replay that a new question removes before its first piece ends without the announced messages", async () => {
+  const b = writer(B);
+  for (const pieces of [[{ answer: B }], [b(0, "x")], [{ answer: B }, b(0, "x", { end: "ok" })]]) {
+    const { states } = watch();
+    await acceptJoin({ state: "new", at: "@0", missed: 500 });
+    await broadcast(...pieces);
+    for (let trips = 0; trips < 3; trips += 1) await pass(0);
+    assert.deepEqual(states.map(({ answer }) => answer), [B]);
+  }
+});
+
+test("a slow replay that starts with a question is not cut short", async () => {
+  const { take } = watch();
+  await acceptJoin({ state: "new", at: "@0", missed: 6 });
+  for (const piece of [{ answer: A }, a(0, "x"), a(1, "x"), a(2, "x"), a(3, "x"), a(4, "", { end: "ok" })]) {
+    await broadcast(piece);
+    await pass(0);
+    if ("n" in piece) await pass(0);
+  }
+  assert.deepEqual(take(), ["ok"]);
+});
+
 test("reports after a gap, but not after a rejoin that has missed nothing", async () => {
   const { take } = watch();
   await replay("new");
