@@ -29,35 +29,41 @@ function backoff(delays, jitter = .5, random = Math.random) {
 }
 // js/wingbeat/callbacks.js
 var Callbacks = class {
-	_entries = [];
+	_byEvent = new Map();
 	_refs = 0;
 	add(event, callback) {
 		const ref = ++this._refs;
-		this._entries.push({
-			event,
+		this._byEvent.set(event, [...this._byEvent.get(event) ?? [], {
 			ref,
 			callback
-		});
+		}]);
 		return ref;
 	}
-	remove(test) {
-		this._entries = this._entries.filter((entry) => !test(entry));
+	remove(event, ref) {
+		const kept = this._byEvent.get(event)?.filter((entry) => ref !== void 0 && entry.ref !== ref);
+		if (kept?.length) this._byEvent.set(event, kept);
+		else this._byEvent.delete(event);
 	}
-	of(event) {
-		return this._entries.filter((entry) => entry.event === event);
+	has(event) {
+		return this._byEvent.has(event);
 	}
 	call(event, ...args) {
-		for (const { callback } of this.of(event)) callSafely(callback, ...args);
+		const entries = this._byEvent.get(event);
+		if (!entries) return;
+		for (const { callback } of entries) callSafely(callback, ...args);
 	}
 };
 function callSafely(callback, ...args) {
 	try {
 		callback(...args);
 	} catch (error) {
-		queueMicrotask(() => {
-			throw error;
-		});
+		throwLater(error);
 	}
+}
+function throwLater(error) {
+	queueMicrotask(() => {
+		throw error;
+	});
 }
 // js/wingbeat/presence.js
 const MAX_EARLY = 1e3;
@@ -239,32 +245,26 @@ function isControl(event) {
 var Push = class {
 	ref = null;
 	received = null;
-	_id = Symbol();
+	id = Symbol();
+	user;
 	_hooks = [];
 	_promises;
-	_handlesError = false;
-	_handlesTimeout = false;
+	_handled = [];
 	_deadline = new Deadline();
-	_halfTime;
-	_user;
 	constructor(channel, event, payload, timeout) {
 		this.channel = channel;
-		this._user = channel.socket._renewal.user;
 		this.event = event;
 		this.payload = payload;
 		this.timeout = timeout;
-		this.startTimeout(timeout);
 	}
 	receive(status, callback) {
-		this._handlesError ||= status === "error";
-		this._handlesTimeout ||= status === "timeout";
+		this._handled.push(status);
 		return this.whenAnswered((answer) => {
 			if (answer.status === status) callback(answer.response);
 		});
 	}
 	answer() {
-		this._handlesError = true;
-		this._handlesTimeout = true;
+		this._handled.push("error", "timeout");
 		return new Promise((resolve, reject) => {
 			const deadline = new Deadline();
 			const end = (answer) => {
@@ -277,7 +277,7 @@ var Push = class {
 			this._promises ??= new Set();
 			this._promises.add(end);
 			if (this.event !== "phx_join") return;
-			if (this.channel._hasEnded()) this.endPromises();
+			if (this.channel.member.stage === "closed") this.endPromises();
 			else deadline.start(this.timeout, () => end({
 				status: "timeout",
 				response: {}
@@ -286,40 +286,36 @@ var Push = class {
 		});
 	}
 	resend(timeout) {
-		this.startTimeout(timeout);
+		this.restart(timeout);
 		if (this.event.startsWith("phx_")) this.send();
-		else this.channel.sendOrBuffer(this);
+		else this._outbox().add(this);
 	}
 	send() {
-		const { channel, event, payload } = this;
-		const { socket, topic } = channel;
-		const ref = this.ref = socket.makeRef();
-		channel.expect(ref, this);
-		this._halfTime = setTimeout(() => socket._heartbeat.confirm(ref), this.timeout / 2);
-		try {
-			const message = {
-				join_ref: channel.joinRef(),
-				ref,
-				topic,
-				event,
-				payload
-			};
-			if (!(channel._isFull && !isControl(event)) && socket.push(message, channel) !== false) return;
-			channel._isFull = true;
-			this.fail("buffer_full");
-		} catch (error) {
-			this.fail("cannot_encode", { error });
-		}
+		this._outbox().send(this);
 	}
 	trigger(status, response) {
 		this.settle(status, response);
+	}
+	start() {
+		this.user = this._outbox().user;
+		this.restart(this.timeout);
+		return this;
+	}
+	handles(status) {
+		return this._handled.includes(status);
+	}
+	isAwaited() {
+		return this._hooks.length > 0 || this._handled.length > 0;
+	}
+	reset() {
+		this.received = null;
 	}
 	whenAnswered(hook) {
 		if (this.received) callSafely(hook, this.received);
 		this._hooks.push(hook);
 		return this;
 	}
-	startTimeout(timeout) {
+	restart(timeout) {
 		this.cancel();
 		this.timeout = timeout;
 		this.received = null;
@@ -329,8 +325,7 @@ var Push = class {
 	}
 	cancel() {
 		this._deadline.cancel();
-		clearTimeout(this._halfTime);
-		this.channel.forget(this);
+		this._outbox().forget(this);
 	}
 	giveUp() {
 		this.settle("timeout", noReply());
@@ -351,13 +346,17 @@ var Push = class {
 	settle(status, response) {
 		if (this.received) return;
 		this.cancel();
-		const answer = this.received = {
+		const answer = {
 			status,
 			response
 		};
+		this.received = answer;
 		this.endPromises(answer);
 		for (const hook of this._hooks) callSafely(hook, answer);
-		this.channel.handleReply();
+		this._outbox().handleSettled();
+	}
+	_outbox() {
+		return this.channel.member.join.outbox;
 	}
 };
 // js/wingbeat/base64.js
@@ -390,6 +389,12 @@ function sendable(value) {
 	return value;
 }
 const stringify = (value) => JSON.stringify(value, (_, part) => sendable(part));
+function copyOf(value) {
+	if (typeof value !== "object" || value === null) return value;
+	if (Array.isArray(value)) return value.map(copyOf);
+	if (classOf(value) === "ArrayBuffer") return value.slice(0);
+	return !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) ? Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copyOf(part)])) : value;
+}
 // js/wingbeat/serializer.js
 const PUSH = 0;
 const REPLY = 1;
@@ -505,7 +510,56 @@ function decodeBinary(frame) {
 	];
 	throw new TypeError(`unknown kind of binary message: ${bytes[0]}`);
 }
-// js/wingbeat/request.js
+// js/wingbeat/page.js
+const isHidden = () => globalThis.document?.visibilityState === "hidden";
+function watchPage({ leave, see, hide, goOnline }) {
+	if (!globalThis.document) return;
+	const look = () => isHidden() ? hide?.() : see();
+	const listeners = [
+		[
+			document,
+			"visibilitychange",
+			look
+		],
+		[
+			document,
+			"resume",
+			look
+		],
+		[
+			window,
+			"pagehide",
+			leave
+		],
+		[
+			window,
+			"pageshow",
+			see
+		],
+		[
+			window,
+			"online",
+			() => goOnline?.()
+		]
+	];
+	for (const [target, event, listener] of listeners) target.addEventListener(event, listener);
+	return () => {
+		for (const [target, event, listener] of listeners) target.removeEventListener(event, listener);
+	};
+}
+function inNextTask(callback) {
+	if (!isHidden() || !globalThis.MessageChannel) {
+		setTimeout(callback, 0);
+		return;
+	}
+	const { port1, port2 } = new MessageChannel();
+	port1.onmessage = () => {
+		port1.close();
+		callback();
+	};
+	port2.postMessage(null);
+}
+// js/wingbeat/connection/request.js
 function nonce() {
 	return Math.random().toString(36).slice(2);
 }
@@ -536,9 +590,9 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
 		xhr.send(body);
 	});
 }
-// js/wingbeat/transport.js
+// js/wingbeat/connection/transport.js
 const BEARER = "base64url.bearer.phx.";
-// js/wingbeat/longpoll.js
+// js/wingbeat/connection/longpoll.js
 const MAX_BATCH_LINES = 100;
 const SAFE_BATCH_LENGTH = 131072;
 const BATCH_MS = 5e3;
@@ -568,15 +622,17 @@ var LongPoll = class {
 	onerror = null;
 	onclose = null;
 	onprogress;
-	_onsession;
+	onsession;
 	_address;
 	_retryAfterMs = 0;
 	_headers = {};
 	_token = null;
+	_hidesToken = false;
 	_cursor = 0;
 	_repeats = false;
 	_posts = 0;
 	_lines = [];
+	_received = [];
 	_flushing = null;
 	_waiting;
 	_posting;
@@ -587,7 +643,7 @@ var LongPoll = class {
 			const token = bearer.slice(21).replace(/-/g, "+").replace(/_/g, "/");
 			this._headers["X-Phoenix-AuthToken"] = atob(token);
 		}
-		setTimeout(() => this._poll(), 0);
+		inNextTask(() => this._poll());
 	}
 	send(frame) {
 		if (this.readyState > 1) return;
@@ -600,7 +656,7 @@ var LongPoll = class {
 			text,
 			alone
 		});
-		if (this._lines.length === 1) setTimeout(() => this._flush(), 0);
+		if (this._lines.length === 1) inNextTask(() => this._flush());
 	}
 	close(code = 1005, reason = "") {
 		if (this.readyState > 1) return;
@@ -625,16 +681,24 @@ var LongPoll = class {
 		if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
 		this._token = token ?? null;
 		if (status === 410) {
+			this._hidesToken = cursor !== void 0 && "X-Phoenix-AuthToken" in this._headers;
 			this.readyState = 1;
 			callSafely(() => this.onopen?.({}));
 		} else {
 			this._cursor = cursor;
 			this._repeats = cursor !== void 0;
-			this._onsession?.(true);
+			this.onsession?.(true);
 		}
-		for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
+		for (const message of messages ?? []) {
+			this._received.push({
+				message,
+				marksBytes: binary
+			});
+			inNextTask(() => this._deliverNext());
+		}
 	}
-	_deliver(message, marksBytes) {
+	_deliverNext() {
+		const { message, marksBytes } = this._received.shift();
 		const text = typeof message === "string" ? message : message.binary;
 		const isText = text === message && (marksBytes || /^[[{]/.test(text));
 		if (this.readyState === 1) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
@@ -672,6 +736,7 @@ var LongPoll = class {
 	async _request(body, contentType) {
 		const isPoll = body === void 0;
 		const headers = { ...this._headers };
+		if (this._hidesToken) headers["X-Phoenix-LongPoll-Token"] = String(this._token);
 		const controller = new AbortController();
 		if (isPoll) {
 			this._waiting = controller;
@@ -717,14 +782,14 @@ var LongPoll = class {
 		if (this._token === null) return withParam(this._address, `${CURSOR}=new-${nonce()}`);
 		const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
 		const cursor = isPoll && this._cursor !== void 0 ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
-		return withParam(address, `token=${encodeURIComponent(this._token)}${cursor}`);
+		return withParam(address, `${this._hidesToken ? `_wingbeat_nonce=${nonce()}` : `token=${encodeURIComponent(this._token)}`}${cursor}`);
 	}
 	_fail(status, code = 1011, reason = "internal server error") {
 		if (this.readyState > 1) return;
 		this.readyState = 2;
 		this._lines = [];
 		this._posting?.abort();
-		if (status === 410) this._onsession?.(false);
+		if (status === 410) this.onsession?.(false);
 		callSafely(() => this.onerror?.(status));
 		this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
 	}
@@ -748,6 +813,325 @@ function bytesFrom(message) {
 		return message;
 	}
 }
+// js/wingbeat/join/cursor.js
+const NONE = "none";
+var Cursor = class {
+	_option;
+	_at;
+	_self;
+	_request;
+	_replay;
+	_behind;
+	get history() {
+		if (this._option === false || !this._at) return this._option;
+		return this._ownRequest();
+	}
+	set history(option) {
+		this._option = option;
+		this._at = Object(option).at;
+		this._self = Object(option).self;
+	}
+	isOptedOut() {
+		return this._option === false;
+	}
+	position() {
+		return this._at === NONE ? void 0 : this._at;
+	}
+	isBehind() {
+		return this._behind !== void 0;
+	}
+	wantsBacklog() {
+		return Boolean(this.position()) || this._last() > 0;
+	}
+	isFiltering() {
+		const replay = this._replay;
+		return this.isBehind() || replay !== void 0 && (replay.keeps < replay.left || replay.after !== void 0);
+	}
+	request() {
+		return this._option || this._at ? this._ownRequest() : void 0;
+	}
+	isServedBy(request) {
+		if (this.position()) return request?.at === this._at;
+		if (this._last() > 0) return !isPosition(request?.at) && (request?.last ?? 0) >= this._last();
+		return !this._option || request !== void 0;
+	}
+	handleRequest(request) {
+		const isOwnPosition = request?.at === this._at;
+		this._request = {
+			isOwnPosition,
+			isOwn: isOwnPosition && (request?.last ?? 0) === this._last()
+		};
+	}
+	handleJoined(kind) {
+		if (this._request) this._request.kind = kind;
+	}
+	handleInterruption() {
+		this._replay = void 0;
+		this._behind = void 0;
+		if (this.isOptedOut()) this._at = void 0;
+	}
+	handleState(answer) {
+		const request = this._request;
+		if (!request?.kind) {
+			if (request) request.isOwnPosition = false;
+			if (answer.state === "gap" && this._last() > 0 && this.position()) {
+				this._behind = "gap";
+				return answer;
+			}
+			return this._startAt(answer, answer.state, 1e400);
+		}
+		this._request = void 0;
+		if (request.kind === "repeated" || request.kind === "handover") return this._continue(answer, request.kind === "handover", request.isOwnPosition);
+		const hasMissed = this._at !== void 0 || request.kind === "rejoin" && answer.kept !== false;
+		if (answer.state === "recovered" && request.isOwnPosition) return this._startAt(answer, "recovered", 1e400);
+		if (answer.state === "recovered" && this.position()) {
+			this._resume(answer);
+			return answer;
+		}
+		return this._startAt(answer, hasMissed ? "gap" : "new", request.isOwn ? 1e400 : this._last());
+	}
+	advance(position, isJoined) {
+		if (!isJoined || this.isBehind()) return false;
+		if (!this._at && !this._option) return true;
+		const replay = this._replay;
+		if (!replay) {
+			this._at = position;
+			return true;
+		}
+		replay.left -= 1;
+		if (replay.left === 0) this._replay = void 0;
+		if (replay.after && !isAfter(position, replay.after)) return false;
+		this._at = position;
+		return replay.left < replay.keeps;
+	}
+	handleHeartbeat(at) {
+		if (!this.position() || this._request || this.isBehind()) return;
+		this._at = at;
+		this._replay = void 0;
+	}
+	_continue(answer, isHandover, isOwnPosition) {
+		const position = this.position();
+		if (!position) {
+			this._startAt(answer, answer.state, 0);
+			return;
+		}
+		if (this._behind === "gap" && !isOwnPosition) return void 0;
+		const hasAll = isHandover && !this.isBehind() && !this._replay;
+		if (!hasAll && isOwnPosition && answer.state === "gap") return this._startAt(answer, "gap", this._last());
+		if (hasAll || !isAfter(answer.at, position)) this._resume(answer);
+		else this._behind = "replay";
+	}
+	_resume({ self, missed = 0 }) {
+		this._self = self ?? this._self;
+		this._behind = void 0;
+		this._replay = missed > 0 ? {
+			left: missed,
+			keeps: missed,
+			after: this._at
+		} : void 0;
+	}
+	_startAt(answer, state, keeps) {
+		const { at, self, missed = 0 } = answer;
+		this._at = at === NONE && !this._option ? void 0 : at;
+		this._self = self ?? this._self;
+		this._behind = void 0;
+		this._replay = missed > 0 ? {
+			left: missed,
+			keeps
+		} : void 0;
+		return missed > keeps ? {
+			...answer,
+			state,
+			missed: keeps
+		} : {
+			...answer,
+			state
+		};
+	}
+	_ownRequest() {
+		const option = typeof this._option === "object" ? this._option : void 0;
+		return this._at ? {
+			...option,
+			at: this._at,
+			self: this._self
+		} : { ...option };
+	}
+	_last() {
+		return Object(this._option).last ?? 0;
+	}
+};
+function widestRequest(cursors) {
+	let widest;
+	let last = 0;
+	for (const cursor of cursors) {
+		const request = cursor.request();
+		if (!request) continue;
+		last = Math.max(last, request.last ?? 0);
+		const isEarlier = isPosition(request.at) && (!isPosition(widest?.at) || isAfter(widest.at, request.at));
+		if (!widest || isEarlier) widest = request;
+	}
+	return last > 0 ? {
+		...widest,
+		last
+	} : widest;
+}
+function isPosition(at) {
+	return at !== void 0 && at !== NONE;
+}
+function isAfter(a, b) {
+	const [, offsetOfA, indexOfA] = a.split(".");
+	const [, offsetOfB, indexOfB] = b.split(".");
+	if (offsetOfA === offsetOfB) return Number(indexOfA) > Number(indexOfB);
+	return Number(offsetOfA) > Number(offsetOfB);
+}
+// js/wingbeat/join/member.js
+var JoinPush = class extends Push {
+	constructor(member) {
+		super(member.channel, "phx_join", {}, member.channel.timeout);
+		this._member = member;
+	}
+	resend(timeout) {
+		this.channel.timeout = timeout;
+		this.send();
+	}
+	send() {
+		this._member.join.rejoin();
+	}
+	cancel() {}
+	trigger(status, response) {
+		this._member.join.settle(status, response);
+	}
+};
+var Member = class {
+	id = Symbol();
+	cursor = new Cursor();
+	_stage = "unused";
+	_hasJoined = false;
+	_hasWarned = false;
+	_binary;
+	constructor(channel, join) {
+		this.channel = channel;
+		this.join = join;
+		this.joinPush = new JoinPush(this);
+	}
+	get stage() {
+		return this._stage;
+	}
+	get state() {
+		const { state } = this.join;
+		if (this._stage === "closed") return "closed";
+		return state === "joined" && (this._stage === "late" || this._stage === "next") ? "joining" : state;
+	}
+	hasJoined() {
+		return this._hasJoined;
+	}
+	needsJoin() {
+		return this._stage === "late" || this.cursor.isBehind();
+	}
+	moveTo(join) {
+		this.join = join;
+		this._stage = "late";
+	}
+	handleRestart() {
+		if (this._stage === "closed") return;
+		this._stage = "joining";
+		this._binary = void 0;
+		this.cursor.handleInterruption();
+	}
+	handleRequest(request, isRepeated) {
+		if (!this._hasJoined && !this.cursor.isServedBy(request)) {
+			this._stage = "late";
+			return;
+		}
+		if (this._stage !== "joined") this._stage = isRepeated ? "next" : "joining";
+		this.cursor.handleRequest(request);
+	}
+	admit(isHandover) {
+		if (this._stage === "late") return void 0;
+		let kind = this._hasJoined ? "rejoin" : "first";
+		if (this._stage === "joined") kind = isHandover ? "handover" : "repeated";
+		this._stage = "joined";
+		this._hasJoined = true;
+		this.cursor.handleJoined(kind);
+		return kind;
+	}
+	announce(kind, response) {
+		if (this._stage !== "joined") return;
+		const mustLoad = !this.cursor.position() || this.cursor.isOptedOut();
+		this._settle({
+			status: "ok",
+			response
+		});
+		if (mustLoad && this.state === "joined") this.channel.requestLoad(kind === "first" ? "join" : "rejoin");
+	}
+	handleFailure(answer, socket) {
+		if (this._stage === "closed") return;
+		this._settle(answer);
+		Promise.resolve().then(() => this._warnOfFailure(answer, socket.intent()));
+	}
+	close() {
+		this._stage = "closed";
+		this.joinPush.endPromises();
+		this.channel.socket.remove(this.channel);
+		if (this.join.state === "closed") this.join.outbox.close();
+	}
+	handleMessage(message) {
+		const { join_ref, ref, topic, event, payload } = message;
+		const stage = this._stage;
+		if (stage === "closed" || !this.channel.isMember(topic, event, payload, join_ref)) return;
+		if (event.startsWith("phx_")) return this._handleControl(message);
+		if (stage === "late" || stage === "next" || this.join.state === "leaving") return;
+		if (ref) {
+			if (!this.cursor.advance(ref, this.state === "joined")) return;
+		} else if (!join_ref && this.cursor.isFiltering() && bytesOf(payload)) {
+			this._binary = message;
+			return;
+		}
+		this.channel.trigger(event, payload, ref, join_ref);
+	}
+	_handleControl(message) {
+		if (this.state === "closed") return;
+		if (message.event !== "phx_history") this._deliver(message);
+		else if (this.state !== "joined") return;
+		else if (message.payload?.state) this._handleHistoryState(message);
+		else this._handlePosition(message);
+	}
+	_handleHistoryState(message) {
+		const hadPosition = Boolean(this.cursor.position());
+		const payload = this.cursor.handleState(message.payload);
+		if (this.cursor.isBehind()) this.join.handleProgress();
+		if (!payload || this.cursor.isOptedOut()) return;
+		this._deliver({
+			...message,
+			payload
+		});
+		if (payload.state !== "gap" || this.state !== "joined" || this.cursor.isBehind()) return;
+		if (hadPosition) this.channel.requestLoad("gap");
+		if (hadPosition || payload.kept !== false) this.join.members.warnOfGap(this);
+	}
+	_handlePosition(message) {
+		const binary = this._binary;
+		this._binary = void 0;
+		if (!message.payload?.at || !this.cursor.advance(message.payload.at, true)) return;
+		if (binary) this._deliver(binary);
+		if (!this.cursor.isOptedOut()) this._deliver(message);
+	}
+	_deliver({ join_ref, ref, event, payload }) {
+		this.channel.trigger(event, payload, ref, join_ref);
+	}
+	_settle({ status, response }) {
+		this.joinPush.reset();
+		this.joinPush.settle(status, response);
+	}
+	_warnOfFailure({ status, response }, intent) {
+		const isSocketStarted = intent === "started";
+		const isHandled = this.joinPush.handles("timeout") || this.joinPush.handles("error") && isSocketStarted;
+		if (this._hasWarned || isHandled || this.state !== "errored" || intent === "stopped") return;
+		this._hasWarned = true;
+		const hint = isSocketStarted ? `use join().receive("${status}", ..)` : "call socket.connect()";
+		console.warn("wingbeat:", `the join of "${this.channel.topic}" has ended with "${status}": ${hint}`, response);
+	}
+};
 // js/wingbeat/params.js
 const wrapped = new WeakSet();
 function isFunction(given) {
@@ -790,6 +1174,17 @@ function whenGiven(given, then, fail, skipCache) {
 		return false;
 	}
 }
+function identityOf(payload) {
+	const bytes = bytesOf(payload);
+	if (bytes) return `bytes ${bytes}`;
+	const value = JSON.parse(JSON.stringify(payload ?? {}));
+	if (isRecord(value)) delete value.token;
+	const sortKeys = (_, part) => isRecord(part) ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => a < b ? -1 : 1)) : part;
+	return JSON.stringify(value, sortKeys);
+}
+function isRecord(value) {
+	return typeof value === "object" && value !== null && !Array.isArray(value);
+}
 function pairs(params, nameOf = (key) => key) {
 	return Object.entries(params).flatMap(([key, given]) => {
 		const name = nameOf(key);
@@ -805,307 +1200,65 @@ function endPointURL(endPoint, params) {
 	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
-// js/wingbeat/refusal.js
-function refusalKind(response) {
-	if (response?.other_user === true) return "other user";
-	const stale = response?.stale || staleIn(response?.reason);
-	if (response?.right === "join") {
-		if (!stale) return "no right";
-		return stale === "socket" ? "revoked socket" : "revoked token";
-	}
-	if (stale) return "invalid token";
-	return response?.reason === "too many channels joined" ? "too many channels" : "other";
-}
-function isTemporary(response) {
-	return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
-}
-function staleIn(reason) {
-	if (/revoked for this topic$/.test(reason)) return "socket";
-	return /^token (is|has) /.test(reason) ? "token" : void 0;
-}
-// js/wingbeat/token.js
-const DOUBT_MS = 4e3;
-const FRESH_FOR_MS = 3e4;
-const BASE_PAUSE_MS = 1e3;
-const MAX_PAUSE_MS$1 = 3e5;
-const MAX_INVALID_PAUSE_MS = 3e4;
-const RETRY_WITHIN_MS = 16e3;
-var TokenState = class {
-	phase = "cached";
-	round = 0;
-	_calledAt = 0;
-	backoff;
-	takeSkipCache(now = Date.now()) {
-		if (this.phase === "fetching") this.phase = "failed";
-		if (!this.isDue(now)) return false;
-		this.phase = "fetching";
-		this.round += 1;
-		this._calledAt = now;
-		return true;
-	}
-	isNewest({ round, skipCache }) {
-		return skipCache && round === this.round && this.phase !== "stale";
-	}
-	isDue(now = Date.now()) {
-		return this.phase === "stale" || ["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now);
-	}
-	pauseLeft(now = Date.now()) {
-		const left = (this.backoff?.until ?? 0) - now;
-		return left > 0 && left <= MAX_PAUSE_MS$1 ? left : 0;
-	}
-	limit(delay, now = Date.now()) {
-		const { pause = 0, until = 0 } = this.backoff ?? {};
-		const left = until + BASE_PAUSE_MS / 2 - now;
-		return this.phase === "waiting" && pause <= DOUBT_MS && left > 0 ? Math.min(delay, left) : delay;
-	}
-	handleFetched() {
-		if (this.phase === "fetching") this.phase = "fresh";
-	}
-	handleFailure(now = Date.now()) {
-		const backoff = this._series(now);
-		backoff.since += Math.max(now - backoff.until - RETRY_WITHIN_MS, 0);
-		backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS$1);
-	}
-	handleRefusal(kind, now = Date.now()) {
-		if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
-		const { since } = this._series(now);
-		const isOutage = this.phase === "failed" && kind === "invalid";
-		if (kind === "temporary" || this.phase === "cached" || isOutage) this.phase = "stale";
-		else if ([
-			"fetching",
-			"failed",
-			"fresh"
-		].includes(this.phase)) {
-			this.backOff(kind, now);
-			const isFinal = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS;
-			this.phase = isFinal ? "refused" : "waiting";
-		}
-		return this.phase === "refused";
-	}
-	backOff(kind, now = Date.now()) {
-		const backoff = this._series(now);
-		if (this.pauseLeft(now)) return;
-		const cap = kind === "invalid" ? MAX_INVALID_PAUSE_MS : MAX_PAUSE_MS$1;
-		backoff.pause = Math.min(backoff.pause * (this.phase === "fresh" ? 4 : 2), cap);
-		backoff.until = now + backoff.pause;
-	}
-	handleInterruption() {
-		if ([
-			"fetching",
-			"failed",
-			"fresh"
-		].includes(this.phase)) this.phase = "stale";
-	}
-	handleEnd() {
-		this.backoff = void 0;
-		if (this.phase === "fetching") this.phase = "failed";
-		else if (this.phase === "fresh") this.phase = "cached";
-		else if (this.phase === "waiting" || this.phase === "refused") this.phase = "stale";
-	}
-	reset() {
-		this.backoff = void 0;
-		if (this.phase !== "stale") this.phase = "cached";
-	}
-	outdate() {
-		this.phase = "stale";
-	}
-	expire() {
-		this.backoff = void 0;
-		this.phase = "stale";
-	}
-	_series(now) {
-		this.backoff ??= {
-			since: now,
-			pause: BASE_PAUSE_MS,
-			until: now
-		};
-		return this.backoff;
-	}
-};
-// js/wingbeat/rights.js
-var Rights = class {
-	token = new TokenState();
-	sentToken;
-	held;
-	isFetched = false;
-	round;
-	constructor(channel) {
-		this._channel = channel;
-	}
-	renew(isAsked = false) {
-		const channel = this._channel;
-		const joinRef = channel.joinRef();
-		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
-		const fail = (cause) => {
-			if (isCurrent()) channel.socket._report("reauth_error", cause);
-		};
-		const serverTakesReauth = isAsked || channel.socket._renewal.renewsChannels;
-		if (!isCurrent() || !isFunction(channel.params) || !serverTakesReauth) return;
-		const failCall = (cause) => {
-			if (isCurrent() && !isAsked) {
-				this.token.handleFailure();
-				channel._rejoinTimer.scheduleTimeout();
-			}
-			fail(cause);
-		};
-		if (!isAsked) channel._rejoinTimer.scheduleTimeout(channel.socket.connectTimeoutMs);
-		whenGiven(channel.params, (payload) => {
-			if (!isCurrent()) return;
-			if (!isAsked) channel._rejoinTimer.reset();
-			this.token.handleFetched();
-			const token = payload?.token;
-			if (!token && !isAsked) return;
-			if (token === this.sentToken && /^eyJ/.test(token)) return;
-			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal("invalid")).receive("error", fail).send();
-		}, failCall, this.token.takeSkipCache());
-	}
-	renewAgain() {
-		this.token.outdate();
-		this.renew();
-	}
-	handleJoinReply({ status, response }) {
-		const channel = this._channel;
-		const wasSocketRenewed = channel.socket._renewal.acceptedRound > (this.round ?? 0);
-		const kind = status === "error" ? refusalKind(response) : "other";
-		if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
-		else this._handleRefused(kind);
-		if (this._mayRenewalHelp(kind, wasSocketRenewed)) {
-			if (this._demandRenewal()) {
-				this.held = {
-					joinRef: channel.joinRef(),
-					response
-				};
-				return channel.socket._renewal.begin();
-			}
-		}
-		channel._joinPush.settle(status, response);
-		if (wasSocketRenewed && this.token.phase === "stale") this.renew();
-	}
-	handleRenewal(isRenewed, endsPause) {
-		const { _channel: channel, held, token } = this;
-		this.held = void 0;
-		const hasWaitingJoin = held && channel.isJoining() && held.joinRef === channel.joinRef();
-		const needsFreshToken = token.phase === "stale" || token.backoff;
-		if (hasWaitingJoin) {
-			if (isRenewed) channel._rejoin();
-			else channel._joinPush.settle("error", held.response);
-		} else if (isRenewed && endsPause && needsFreshToken) {
-			if (channel.isErrored()) channel._rejoin();
-			else this.renew();
-		}
-	}
-	_handleAccepted(token) {
-		this.token.reset();
-		this.sentToken = token;
-		this.round = void 0;
-	}
-	_handleRefused(kind) {
-		const { token } = this;
-		switch (kind) {
-			case "no right": return token.phase === "fresh" ? token.backOff("no right") : token.handleRefusal("no right");
-			case "revoked token":
-			case "revoked socket": return token.handleRefusal("no right");
-			case "invalid token": return token.handleRefusal("invalid");
-			case "too many channels": return token.handleFailure();
-		}
-	}
-	_mayRenewalHelp(kind, wasSocketRenewed) {
-		const { socket } = this._channel;
-		if (!socket._canRenew()) return false;
-		const isUntried = socket._token.round === this.round;
-		const isRenewing = Boolean(socket._renewal.waiters);
-		switch (kind) {
-			case "no right": return isUntried || !wasSocketRenewed;
-			case "revoked token": return isUntried || !wasSocketRenewed && isRenewing;
-			default: return kind === "revoked socket";
-		}
-	}
-	_demandRenewal() {
-		const { _renewal: renewal, _token: token } = this._channel.socket;
-		const isUntried = token.round === this.round;
-		const isRenewing = Boolean(renewal.waiters);
-		if (isUntried) token.expire();
-		else if (!isRenewing) token.handleRefusal("no right");
-		return isRenewing || token.isDue();
-	}
-};
 // js/wingbeat/channel.js
-var Channel = class {
-	state = "closed";
-	history;
-	_id = Symbol();
+var Channel = class Channel {
+	wasReplaced = false;
+	member;
 	_callbacks = new Callbacks();
 	_answers = new Map();
-	_questions = new Set();
-	_awaitsAnswers = false;
-	_pending = new Map();
-	_buffer = [];
-	_isFull = false;
-	_joinedOnce = false;
-	_joins = 0;
-	_hasWarned = false;
-	_hasReplaced = false;
-	_joinPush;
-	_rejoinTimer;
-	_rights = new Rights(this);
 	constructor(topic, params, socket) {
 		this.topic = topic;
 		this.params = callable(params ?? {});
 		this.socket = socket;
 		this.timeout = socket.timeout;
-		const delayOf = (tries) => {
-			const { token, isFetched } = this._rights;
-			const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
-			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
-		};
-		this._rejoinTimer = new Timer(() => {
-			if (this.isJoined()) this._rights.renewAgain();
-			else if (socket.isConnected()) this._rejoin();
-		}, delayOf);
-		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
-		this._joinPush.cancel();
-		this._joinPush.whenAnswered(({ status, response }) => {
-			if (status === "ok") return this._handleJoined();
-			if (status === "error") this._retryLater(response?.retry_after_ms);
-			if (status === "timeout") this._handleJoinTimeout();
-			Promise.resolve().then(() => this._warnOfFailure(status, response));
-		});
+		const join = socket.joins.create(topic);
+		this.member = new Member(this, join);
+		join.members.add(this.member, true);
+	}
+	get state() {
+		return this.member.state;
+	}
+	set state(state) {
+		this.member.join.state = state;
+	}
+	get history() {
+		return this.member.cursor.history;
+	}
+	set history(history) {
+		this.member.cursor.history = history;
 	}
 	join(timeout = this.timeout) {
-		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
-		this._joinedOnce = true;
+		const { member } = this;
+		if (member.stage !== "unused") throw new Error("tried to join multiple times: a channel is joined once; make another");
 		this.timeout = timeout;
-		this._rejoin();
-		return this._joinPush;
+		member.joinPush.timeout = timeout;
+		member.join.rejoin();
+		return member.joinPush;
 	}
 	leave(timeout = this.timeout) {
-		const isKnownToServer = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-		const hasWaitingPushes = !this.isErrored() && this._buffer.length;
-		this.awaitAnswers();
-		this._rejoinTimer.reset();
-		this._joinPush.cancel();
-		if (!this._hasEnded()) this.state = "leaving";
-		this._joinedOnce = true;
-		const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-		if (isKnownToServer || hasWaitingPushes) this._buffer.push(leave);
-		else leave.settle("ok", {});
-		if (isKnownToServer && !this._awaitsAnswers) this._flush();
-		return leave;
+		return this.member.join.leave(this.member, timeout);
 	}
 	push(event, ...[payload = {}, timeout = this.timeout]) {
-		if (!this._joinedOnce) throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
-		const push = new Push(this, event, payload, timeout);
-		this.sendOrBuffer(push);
+		if (this.member.stage === "unused") throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
+		const push = new Push(this, event, payload, timeout).start();
+		this.member.join.outbox.add(push);
 		return push;
+	}
+	setPresence(state) {
+		const { id, join, stage } = this.member;
+		if (stage !== "closed") join.presence.set(id, state);
 	}
 	on(event, callback) {
 		return this._callbacks.add(event, callback);
 	}
 	off(event, ref) {
-		this._callbacks.remove((entry) => entry.event === event && (ref === void 0 || entry.ref === ref));
+		this._callbacks.remove(event, ref);
 	}
 	answer(event, handler) {
 		this._answers.set(event, handler);
+	}
+	onLoad(callback) {
+		return this._callbacks.add("phx_load", callback);
 	}
 	onClose(callback) {
 		return this._callbacks.add("phx_close", callback);
@@ -1123,24 +1276,11 @@ var Channel = class {
 		return !isOutdated;
 	}
 	trigger(event, payload, ref, joinRef) {
-		if (event === "phx_error" && this.isLeaving()) return this._finishLeave();
-		const transform = () => {
-			const changed = this.onMessage(event, payload, ref, joinRef);
-			if (payload && !changed) throw new Error("onMessage must return the payload");
-			payload = changed;
-		};
-		if (event === "phx_error" || event === "phx_close") callSafely(transform);
-		else transform();
-		const answered = event === "phx_reply" ? this._pending.get(ref) : void 0;
-		if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload ?? {});
-		else answered?.settle(payload?.status, payload?.response);
-		if (event === "phx_error") this._handleError();
-		if (event === "phx_close") this._close();
-		if (event === "phx_ask" && payload?.id && this.isJoined()) {
-			if (this._takeQuestion(payload)) return;
-		}
-		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
-		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
+		if (event === "phx_error" || event === "phx_close") return this._handleEnd(event, payload, ref, joinRef);
+		const seen = this._intercept(event, payload, ref, joinRef);
+		if (event === "phx_reply") this.member.join.handleReply(ref, seen);
+		if (event === "phx_ask" && seen?.id && this.isJoined() && this._takeQuestion(seen)) return;
+		this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
 	}
 	isClosed() {
 		return this.state === "closed";
@@ -1161,220 +1301,55 @@ var Channel = class {
 		return this.isJoined() && this.socket.isConnected();
 	}
 	joinRef() {
-		return this._joinPush.ref;
+		return this.member.join.ref;
 	}
-	handleOpen() {
-		this._rejoinTimer.reset();
-		if (!this.isErrored()) this._sendJoin();
-		else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) this._retryLater();
-		else this._rejoin();
+	listensTo(event) {
+		return this._callbacks.has(event);
 	}
-	handleDown(reason) {
-		if (!this.socket.isConnected()) {
-			this._rejoinTimer.cancel();
-			this._rights.token.handleInterruption();
-		}
-		if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
+	reads(event) {
+		return this.listensTo(event) || this.onMessage !== Channel.prototype.onMessage;
 	}
-	handleReply() {
-		if (this._isFull && this.canPush() && !this._pushes().length) {
-			this._cancelJoin();
-			this.handleDown({
-				source: "client",
-				reason: "buffer_full"
-			});
-			this.handleOpen();
-		}
-		this.socket._disconnect();
+	answers(event) {
+		return Boolean(this._answers.get(event));
 	}
-	isWaiting() {
-		return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
+	requestLoad(reason) {
+		this._callbacks.call("phx_load", reason);
 	}
-	awaitAnswers() {
-		if (!this._questions.size || !this.canPush() || this._awaitsAnswers) return;
-		this._awaitsAnswers = true;
-		setTimeout(() => {
-			this._awaitsAnswers = false;
-			if (this.isLeaving() && this.socket.isConnected()) this._flush();
-			for (const next of this.socket.channels) if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
-			this.socket._disconnect();
-		}, 0);
+	_intercept(event, payload, ref, joinRef) {
+		const changed = this.onMessage(event, payload, ref, joinRef);
+		if (payload && !changed) throw new Error("onMessage must return the payload");
+		return changed;
 	}
-	sendOrBuffer(push) {
-		if (push._user !== this.socket._renewal.user) push.fail("user_changed");
-		else if (this.canPush()) push.send();
-		else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-		else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
-		else push.fail("buffer_full");
-	}
-	unanswered() {
-		return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
-	}
-	handleMessage({ join_ref, ref, topic, event, payload }) {
-		if (!this.isMember(topic, event, payload, join_ref)) return;
-		const isControl = event.startsWith("phx_");
-		if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
-		let place;
-		if (event === "phx_history") place = payload;
-		else if (!isControl && ref) place = { at: ref };
-		if (place && this.history) {
-			if (!this.follow(place)) return;
-		}
-		this.trigger(event, payload, ref, join_ref);
-	}
-	follow({ at, self = this.history?.self }) {
-		const follows = at && this.history && this.isJoined();
-		if (follows) this.history = {
-			...this.history,
-			at,
-			self
-		};
-		return follows;
-	}
-	followHeartbeat(place) {
-		if (this.history?.at !== "none") this.follow(place);
-	}
-	expect(ref, push) {
-		this._pending.set(ref, push);
-	}
-	forget(push) {
-		this._pending.delete(push.ref);
-		this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
-	}
-	_pushes() {
-		return [...this._pending.values(), ...this._buffer];
-	}
-	_flush() {
-		for (const push of this._buffer) {
-			if (push.ref || push.received) continue;
-			push.startTimeout(push.timeout);
-			push.send();
-		}
+	_handleEnd(event, payload, ref, joinRef) {
+		const { member } = this;
+		const { join } = member;
+		if (event === "phx_error" && this.isLeaving()) return join.finishLeave();
+		let seen = payload;
+		callSafely(() => {
+			seen = this._intercept(event, payload, ref, joinRef);
+		});
+		if (event === "phx_close") member.close();
+		else if (member.stage !== "closed") join.handleError();
+		this._callbacks.call(event, seen, ref, joinRef || this.joinRef());
+		if (event === "phx_close") join.handleChannelClosed();
 	}
 	_takeQuestion({ id, event, payload }) {
-		const { socket, topic } = this;
-		const join_ref = this.joinRef();
+		const { questions } = this.member.join;
 		const handler = this._answers.get(event);
-		const send = (status, response) => {
-			if (!(this.isJoined() || this.isLeaving() && this._awaitsAnswers) || !socket.isConnected() || join_ref !== this.joinRef()) return;
-			this._questions.delete(id);
-			socket.push({
-				join_ref,
-				ref: socket.makeRef(),
-				topic,
-				event: "phx_answer",
-				payload: {
-					id,
-					status,
-					response
-				}
-			}, this);
-		};
-		const fail = (error) => send("error", { reason: String(error?.message ?? error) });
-		if (handler) {
-			this._questions.add(id);
-			whenGiven(() => handler(payload), (response) => send("ok", response), fail);
-		} else if (!this._callbacks.of("phx_ask").length) fail("no handler");
-		return !!handler;
-	}
-	_rejoin() {
-		if (this.isLeaving()) return;
-		this._rejoinTimer.cancel();
-		this.socket.leaveOpenTopic(this);
-		this.state = "joining";
-		this._isFull = false;
-		this._questions.clear();
-		const unanswered = this.unanswered();
-		this._joinPush.startTimeout(this.timeout);
-		this._sendJoin();
-		for (const push of unanswered) push.giveUp();
-	}
-	_sendJoin() {
-		const join = ++this._joins;
-		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
-		const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
-		if (!isCurrent() || isBehind) return;
-		this._rights.round ??= this.socket._token.round;
-		this._rights.isFetched = whenGiven(this.params, (payload) => {
-			if (!isCurrent()) return;
-			this._rights.token.handleFetched();
-			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
-			if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
-			this._joinPush.payload = this.history ? {
-				...sendable(payload),
-				phx_history: { ...this.history }
-			} : payload ?? {};
-			this._joinPush.send();
-			if (this.isLeaving()) {
-				this._joinPush.cancel();
-				this._flush();
-			}
-		}, (error) => {
-			if (!isCurrent()) return;
-			this._rights.token.handleFailure();
-			this._joinPush.fail("params_error", { error });
-		}, this._rights.token.takeSkipCache());
-	}
-	_handleJoined() {
-		this.state = "joined";
-		this._rejoinTimer.handleSuccess();
-		this._flush();
-	}
-	_handleJoinTimeout() {
-		this._cancelJoin();
-		this._retryLater();
-	}
-	_warnOfFailure(status, response) {
-		const { socket, topic } = this;
-		const isHandled = this._joinPush._handlesTimeout || this._joinPush._handlesError && socket._connector._wanted;
-		if (this._hasWarned || isHandled || !this.isErrored() || socket._connector.isStopped()) return;
-		this._hasWarned = true;
-		const hint = socket._connector._wanted ? `use join().receive("${status}", ..)` : "call socket.connect()";
-		console.warn("wingbeat:", `the join of "${topic}" has ended with "${status}": ${hint}`, response);
-	}
-	_cancelJoin() {
-		if (this.socket.isConnected() && this.joinRef() !== null) {
-			const leave = new Push(this, "phx_leave", {}, this.timeout);
-			leave.send();
-			leave.cancel();
-		}
-		this._joinPush.ref = null;
-	}
-	_retryLater(retryAfterMs) {
-		if (this.isLeaving()) return this._finishLeave();
-		this.state = "errored";
-		if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
-	}
-	_handleError() {
-		this._joinPush.cancel();
-		if (this.isJoining()) this._joinPush.ref = null;
-		this._retryLater();
-	}
-	_hasEnded() {
-		return this._joinedOnce && this.isClosed();
-	}
-	_finishLeave() {
-		if (!this.isClosed()) this.trigger("phx_close", "leave");
-	}
-	_close() {
-		this.state = "closed";
-		this._rejoinTimer.reset();
-		this._joinPush.cancel();
-		this._joinPush.endPromises();
-		this.socket.remove(this);
-		for (const push of this.unanswered()) push.giveUp();
-		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
+		if (handler) questions.answer(this, id, () => handler(payload));
+		else if (!this.listensTo("phx_ask")) questions.answer(this, id, () => {
+			throw new Error("no handler");
+		});
+		return Boolean(handler);
 	}
 };
-// js/wingbeat/fallback.js
+// js/wingbeat/connection/fallback.js
 const KEY = "phx:fallback:LongPoll";
 var Fallback = class {
-	_socket;
-	_store;
-	_handleOverdue;
 	_active;
 	_onTrial = false;
 	_proven = false;
+	_isServerUp = false;
 	_opened = false;
 	_deadline = new Deadline();
 	constructor(socket, store, handleOverdue) {
@@ -1393,6 +1368,12 @@ var Fallback = class {
 	isActive() {
 		return this._active;
 	}
+	takeRetry() {
+		if (!this._active || !this._proven || this._isServerUp) return false;
+		this._isServerUp = true;
+		this._active = false;
+		return true;
+	}
 	handleOpen() {
 		if (this._onTrial) {
 			this._startDeadline();
@@ -1405,6 +1386,7 @@ var Fallback = class {
 	handleFrame() {
 		if (!this._onTrial) return;
 		this._proven = true;
+		this._isServerUp = false;
 		this._memory("removeItem");
 		this.cancel();
 	}
@@ -1414,6 +1396,7 @@ var Fallback = class {
 		if (this._active && !this._opened) this._memory("removeItem");
 		const keepsPolling = this._active && this._opened && !this._proven;
 		this._active = hasFailedTrial || keepsPolling;
+		if (!hasFailedTrial) this._isServerUp = false;
 		return hasFailedTrial;
 	}
 	cancel() {
@@ -1453,17 +1436,15 @@ function publicAddress(address) {
 function kindOf(cause) {
 	return typeof cause === "number" ? cause : cause?.name ?? cause?.type;
 }
-// js/wingbeat/login.js
+// js/wingbeat/connection/login.js
 const REFUSAL = "wingbeat.refusal";
 var Login = class {
-	hasToken = false;
 	mayOpenToRefuse = false;
 	_asksInUrl = false;
 	_hasAsked = false;
-	dial(socket, url, token) {
-		const { transport } = socket;
-		const params = Object(socket._connector.params);
-		this.hasToken = Boolean(token || params.token);
+	dial(transport, url, credentials, { canRenew, hasAuthToken }) {
+		const token = credentials.authToken;
+		const params = Object(credentials.params);
 		if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
 		this.mayOpenToRefuse = false;
 		if (token) return new transport(url, [
@@ -1471,8 +1452,8 @@ var Login = class {
 			BEARER + encodeToken(token),
 			REFUSAL
 		]);
-		const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
-		const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
+		const mayGetToken = canRenew && (hasAuthToken || "token" in params || !Object.keys(params).length);
+		const asks = this._asksInUrl && transport !== LongPoll && (params.token || mayGetToken);
 		this.mayOpenToRefuse = Boolean(asks);
 		return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, void 0);
 	}
@@ -1481,9 +1462,9 @@ var Login = class {
 		return code === 3003 || code === 4401 || code === 4403 || code === 1008 && !hasOpened;
 	}
 };
-// js/wingbeat/outage.js
+// js/wingbeat/connection/outage.js
 const REQUEST_TIMEOUT_MS = 2e3;
-const MAX_PAUSE_MS = 18e4;
+const MAX_PAUSE_MS$1 = 18e4;
 var Outage = class {
 	_address;
 	_isReadable = false;
@@ -1500,7 +1481,7 @@ var Outage = class {
 		if (this._address && !this._isReadable) this._isDown();
 	}
 	lasts(url) {
-		return this._address && this._address === addressOf(url) && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
+		return this._address && this._address === addressOf(url) && Date.now() - this._triedAt < MAX_PAUSE_MS$1 ? this._isDown() : false;
 	}
 	async _isDown() {
 		try {
@@ -1520,23 +1501,7 @@ function addressOf(url) {
 	const folder = new URL(".", url.replace(/^ws/, "http"));
 	return folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
 }
-// js/wingbeat/page.js
-const isHidden = () => globalThis.document?.visibilityState === "hidden";
-function watchPage(leave, see, goOnline) {
-	if (!globalThis.document) return;
-	const watch = new AbortController();
-	const options = { signal: watch.signal };
-	const look = () => {
-		if (!isHidden()) see();
-	};
-	document.addEventListener("visibilitychange", look, options);
-	document.addEventListener("resume", look, options);
-	window.addEventListener("pagehide", leave, options);
-	window.addEventListener("pageshow", see, options);
-	window.addEventListener("online", goOnline, options);
-	return () => watch.abort();
-}
-// js/wingbeat/stickiness.js
+// js/wingbeat/connection/stickiness.js
 const LOSSES = 4;
 var Stickiness = class {
 	_losses = 0;
@@ -1548,11 +1513,10 @@ var Stickiness = class {
 		console.warn("wingbeat: long-poll sessions keep vanishing, so the load balancer is probably not sticky; a sticky cookie needs a browser, and withCredentials from another origin");
 	}
 };
-// js/wingbeat/connector.js
+// js/wingbeat/connection/connector.js
 const CLOSE_TIMEOUT_MS = 2e3;
 const ignore = () => {};
 var Connector = class {
-	_socket;
 	_wanted = false;
 	_attempt = 0;
 	needsParams = false;
@@ -1560,21 +1524,17 @@ var Connector = class {
 	params;
 	_deadline = new Deadline();
 	_unwatch;
-	_stopCode;
-	_transport;
-	_demand = 0;
 	_hasOpened = false;
-	login = new Login();
-	_fallback;
+	_login = new Login();
 	_outage = new Outage();
 	_stickiness = new Stickiness();
-	_timer;
-	constructor(socket, options) {
+	constructor(socket, options, context) {
 		this._socket = socket;
+		this._context = context;
 		this._transport = socket.transport;
 		this._stopCode = options.reconnectAfterNormalClose === false ? 1e3 : void 0;
 		this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-		const delayOf = (tries) => socket._token.limit(socket.reconnectAfterMs(tries));
+		const delayOf = (tries) => context.token.limit(socket.reconnectAfterMs(tries));
 		this._timer = new Timer(() => {
 			if (this._isVisible()) this._open();
 		}, delayOf);
@@ -1582,31 +1542,42 @@ var Connector = class {
 	start() {
 		const { endPoint } = this._socket;
 		if (endPoint.startsWith("/") && !globalThis.location) {
-			this._socket._report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
+			this._context.report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
 			return;
 		}
 		this._wanted = true;
 		this._unwatch?.();
-		this._unwatch = watchPage(() => {
-			if (!this._timer.isWaiting()) this._hangUp();
-		}, () => this._handleVisible(), () => this._handleOnline());
+		this._unwatch = watchPage({
+			leave: () => {
+				if (!this._timer.isWaiting()) this._hangUp();
+			},
+			see: () => this._handleVisible(),
+			hide: () => this._context.heartbeat.reportHidden(),
+			goOnline: () => this._handleOnline()
+		});
 		this._connect();
 	}
 	stop(code, reason) {
 		this._wanted = false;
-		this._endToken(!this._socket.isConnected());
+		this._context.token.handleEnd(!this._socket.isConnected());
 		this._unwatch?.();
 		this._hangUp(code, reason);
 	}
 	replaceTransport(transport) {
-		this._transport = this._socket.transport = transport;
+		this._transport = transport;
+		this._socket.transport = transport;
 		this._fallback.reset();
 		this._isDown = true;
 		this._hangUp();
 		this._connect();
 	}
-	isStopped() {
-		return !this._wanted && this._attempt > 0;
+	intent() {
+		if (this._wanted) return "started";
+		return this._attempt > 0 ? "stopped" : "unused";
+	}
+	watchAttempt() {
+		const attempt = this._attempt;
+		return () => attempt === this._attempt;
 	}
 	isLive() {
 		return this.needsParams || this._socket.conn?.readyState <= 1;
@@ -1615,11 +1586,11 @@ var Connector = class {
 		return this._socket.reconnectWhenHidden || !isHidden();
 	}
 	_handleOnline() {
-		this._socket._heartbeat.probe();
+		this._context.heartbeat.probe();
 		this._handleVisible();
 	}
 	_handleVisible() {
-		this._socket._heartbeat.handleVisible();
+		this._context.heartbeat.handleVisible();
 		if (this._isVisible() && !this._timer.isWaiting()) this._connect();
 	}
 	_connect() {
@@ -1637,60 +1608,47 @@ var Connector = class {
 		this._timer.cancel();
 		this._await("the params");
 		const fail = (cause) => this._fail(cause);
-		this.withCredentials((params, token, call) => {
-			this.params = params;
-			this._demand = call.demand;
+		this._context.token.fetch((credentials) => {
+			this.params = credentials.params;
 			const url = this._socket.endPointURL();
 			const proceed = (isDown) => {
 				if (attempt !== this._attempt) return;
 				if (isDown) this._skipHandshake();
-				else this._dial(url, token);
+				else this._dial(url, credentials);
 			};
 			whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
 		}, fail);
 	}
+	_redial() {
+		this._detach()?.close();
+		this._open();
+	}
 	_skipHandshake() {
 		this._fail(new Error("the server is still unavailable"));
-		this._socket._callbacks.call("close", {
+		this._context.handleClose({
 			code: 1006,
 			reason: "",
 			wasClean: false
 		});
 	}
-	withCredentials(then, handleFailure) {
-		const attempt = this._attempt;
-		const { demands } = this._socket._renewal;
-		if (demands.isCacheOutdated()) this._socket._token.outdate();
-		const skipCache = this._socket._token.takeSkipCache();
-		const { round } = this._socket._token;
-		const demand = skipCache ? demands.latest : demands.cached;
-		const fail = (cause) => {
-			if (attempt === this._attempt) handleFailure(cause, round);
+	_dial(url, credentials) {
+		const { token } = this._context;
+		const transport = this._fallback.choose(this._transport);
+		const source = {
+			canRenew: token.canRenew(),
+			hasAuthToken: Boolean(this._socket.authToken)
 		};
-		const withParams = (params) => {
-			const withToken = (token) => {
-				demands.cached = demand;
-				if (attempt !== this._attempt) return;
-				if (round === this._socket._token.round) this._socket._token.handleFetched();
-				then(sendable(params), token ?? void 0, {
-					round,
-					skipCache,
-					demand
-				});
-			};
-			whenGiven(this._socket.authToken, withToken, fail, skipCache);
-		};
-		whenGiven(this._socket.params, withParams, fail, skipCache);
-	}
-	_dial(url, token) {
-		this._socket.transport = this._fallback.choose(this._transport);
-		const conn = this.login.dial(this._socket, url, token);
+		this._socket.transport = transport;
+		token.handleDial(credentials);
+		const conn = this._login.dial(transport, url, credentials, source);
 		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
 		this._hasOpened = false;
 		conn.binaryType = this._socket.binaryType;
 		conn.timeout = this._socket.longpollerTimeout;
 		conn.onopen = () => {
-			if (conn.protocol !== "wingbeat.refusal") this._handleOpen();
+			if (conn.protocol === "wingbeat.refusal") return;
+			if (this._fallback.takeRetry()) this._redial();
+			else this._handleOpen();
 		};
 		conn.onerror = (event) => {
 			if (!(this._hasOpened || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
@@ -1698,13 +1656,13 @@ var Connector = class {
 		};
 		conn.onmessage = (event) => {
 			this._fallback.handleFrame();
-			this._socket._handleFrame(event.data);
+			this._context.handleFrame(event.data);
 		};
-		conn.onprogress = () => this._socket._heartbeat.handleFrame();
+		conn.onprogress = () => this._context.heartbeat.handleFrame();
 		conn.onclose = (event) => this._handleClose(event);
 		if (conn instanceof LongPoll) {
 			conn.withCredentials = this._socket.withCredentials;
-			conn._onsession = (isFound) => this._stickiness.handleSession(isFound);
+			conn.onsession = (isFound) => this._stickiness.handleSession(isFound);
 		}
 		this._socket.conn = conn;
 		this.needsParams = false;
@@ -1728,16 +1686,17 @@ var Connector = class {
 		this._hasOpened = true;
 		this._deadline.cancel();
 		this._socket.log("transport", `connected to ${publicAddress(this._socket.endPoint)}`);
-		this._socket._established += 1;
 		this._timer.handleSuccess();
-		if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
+		if (!this._socket.conn?.skipHeartbeat) this._context.heartbeat.start();
 		this._outage.handleOpen();
 		this._fallback.handleOpen();
-		this._socket._handleOpen(this._demand);
+		this._context.token.handleOpen(this._login.mayOpenToRefuse);
+		this._context.handleOpen();
+		this._context.heartbeat.reportHidden();
 	}
 	_handleError(cause) {
 		const attempt = this._attempt;
-		this._socket._report("connection_error", cause);
+		this._context.report("connection_error", cause);
 		if (attempt === this._attempt) this._down("connection_error");
 	}
 	_handleClose(closed, reason = "connection_closed") {
@@ -1748,56 +1707,52 @@ var Connector = class {
 			wasClean: closed?.wasClean
 		});
 		this._deadline.cancel();
-		this._socket._heartbeat.stop();
+		this._context.heartbeat.stop();
 		this._detach();
 		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-		const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
-		const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
-		if (isFinal) this._socket._renewal.demands.handleRefusal(this._demand, closed.reason);
-		if (this._hasOpened && !isRefusal) this._endToken(false);
+		const isRefusal = this._login.handleClose(closed?.code, this._hasOpened);
+		const isFinal = isRefusal && this._context.token.handleRefusal(retryAfterMs ? "temporary" : "invalid", closed.reason);
+		if (this._hasOpened && !isRefusal) this._context.token.handleEnd(false);
 		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
 		let fallsBack = false;
 		if (this._wanted && !hasAnswered) fallsBack = this._fallback.handleClose();
 		else this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
-		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
+		const unanswered = this._context.joins.unanswered();
 		this._down(reason);
 		for (const push of unanswered) push.giveUp();
-		this._socket._renewal.finish();
-		if (closed?.code === 3003) {
-			if (isFinal) closed = {
-				code: 4403,
-				reason: closed.reason,
-				wasClean: true
-			};
-			else {
-				this._socket._report("connection_error", new Error(closed.reason));
-				closed = {
-					code: 1006,
-					reason: "",
-					wasClean: false
-				};
-			}
-		}
-		if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
-		this._socket._callbacks.call("close", closed);
+		this._context.token.handleClosed();
+		this._reportClose(closed, isFinal);
 		if (fallsBack && attempt === this._attempt) this._open();
 	}
-	_endToken(isAttempt) {
-		const { _renewal: renewal, _token: token } = this._socket;
-		if (isAttempt || renewal.waiters) token.handleInterruption();
-		token.handleEnd();
+	_reportClose(closed, isFinal) {
+		const { report, handleClose } = this._context;
+		if (isFinal) report("token_refused", { reason: closed.reason });
+		if (closed?.code !== 3003) handleClose(closed);
+		else if (isFinal) handleClose({
+			code: 4403,
+			reason: closed.reason,
+			wasClean: true
+		});
+		else {
+			report("connection_error", new Error(closed.reason));
+			handleClose({
+				code: 1006,
+				reason: "",
+				wasClean: false
+			});
+		}
 	}
 	_down(reason) {
 		const attempt = this._attempt;
-		const affected = this._socket.channels.filter((channel) => channel.joinRef() || !this._isDown && !channel.isClosed());
+		const affected = this._context.joins.all().filter((join) => join.ref || !this._isDown && join.state !== "closed");
 		this._isDown = !this._socket.isConnected();
-		for (const channel of affected) if (channel.joinRef() || attempt === this._attempt) channel.handleDown({
+		for (const join of affected) if (join.ref || attempt === this._attempt) join.handleDown({
 			source: "transport",
 			reason
 		});
-		this._socket._disconnect();
+		this._context.handleDown();
 	}
 	_hangUp(code, reason) {
 		const { conn } = this._socket;
@@ -1805,7 +1760,7 @@ var Connector = class {
 		this.needsParams = false;
 		this._timer.reset();
 		this._fallback.cancel();
-		this._socket._heartbeat.stop();
+		this._context.heartbeat.stop();
 		this._deadline.cancel();
 		if (!conn) return;
 		const hasOpened = conn.readyState !== 0;
@@ -1834,17 +1789,20 @@ var Connector = class {
 	}
 	_detach() {
 		const { conn } = this._socket;
-		if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
+		if (conn) Object.assign(conn, {
+			onopen: ignore,
+			onerror: ignore,
+			onmessage: ignore,
+			onclose: ignore
+		});
 		this._socket.conn = null;
 		return conn;
 	}
 };
-// js/wingbeat/heartbeat.js
+// js/wingbeat/connection/heartbeat.js
 const MIN_PROBE_MS = 3e3;
 const BYTES_PER_MS = 2;
 var Heartbeat = class {
-	_socket;
-	_handleTimeout;
 	_deadline = new Deadline();
 	_ref;
 	_hasHeard = false;
@@ -1889,6 +1847,9 @@ var Heartbeat = class {
 		});
 		this._send(this._socket.makeRef());
 	}
+	reportHidden() {
+		if (isHidden() && this._socket.isConnected() && !this._polls()) this._send(this._socket.makeRef());
+	}
 	handleVisible() {
 		const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
 		const leftMs = this._heardAt + heartbeatIntervalMs + heartbeatTimeoutMs - Date.now();
@@ -1899,9 +1860,12 @@ var Heartbeat = class {
 	}
 	ping(callback) {
 		const since = Date.now();
+		this.ask({}, () => callback(Date.now() - since));
+	}
+	ask(fields, callback) {
 		const ref = this._socket.makeRef();
-		this._pings.set(ref, () => callback(Date.now() - since));
-		this._send(ref);
+		this._pings.set(ref, callback);
+		this._send(ref, fields);
 	}
 	send(conn, frame, ref) {
 		if (!this._polls()) {
@@ -1916,7 +1880,8 @@ var Heartbeat = class {
 	}
 	handleFrame() {
 		this._hasHeard = true;
-		this._heardAt = Date.now();
+		if (this._ref) this._heardAt = Date.now();
+		if (this._probeEndsAt === 1e400) return;
 		this._probe.cancel();
 		this._probeEndsAt = 1e400;
 	}
@@ -1959,17 +1924,1126 @@ var Heartbeat = class {
 	_waiting() {
 		return this._socket.conn?.bufferedAmount ?? 0;
 	}
-	_send(ref) {
+	_send(ref, fields = {}) {
+		const payload = isHidden() ? {
+			...fields,
+			hidden: true
+		} : fields;
 		this._socket.push({
 			join_ref: null,
 			ref,
 			topic: "phoenix",
 			event: "heartbeat",
-			payload: {}
+			payload
 		});
 	}
 };
-// js/wingbeat/demands.js
+// js/wingbeat/token/refusal.js
+function refusalKind(response) {
+	if (response?.other_user === true) return "other user";
+	const stale = response?.stale || staleIn(response?.reason);
+	if (response?.right === "join") {
+		if (!stale) return "no right";
+		return stale === "socket" ? "revoked socket" : "revoked token";
+	}
+	if (stale) return "invalid token";
+	return response?.reason === "too many channels joined" ? "too many channels" : "other";
+}
+function isTemporary(response) {
+	return typeof response?.retry_after_ms === "number" || /^reauth (timeout|crashed)$/.test(response?.reason);
+}
+function staleIn(reason) {
+	if (/revoked for this topic$/.test(reason)) return "socket";
+	return /^token (is|has) /.test(reason) ? "token" : void 0;
+}
+// js/wingbeat/token/token_state.js
+const DOUBT_MS = 4e3;
+const FRESH_FOR_MS = 3e4;
+const BASE_PAUSE_MS = 1e3;
+const MAX_PAUSE_MS = 3e5;
+const MAX_INVALID_PAUSE_MS = 3e4;
+const RETRY_WITHIN_MS = 16e3;
+var TokenState = class {
+	phase = "cached";
+	round = 0;
+	_calledAt = 0;
+	backoff;
+	takeSkipCache(now = Date.now()) {
+		if (this.phase === "fetching") this.phase = "failed";
+		if (!this.isDue(now)) return false;
+		this.phase = "fetching";
+		this.round += 1;
+		this._calledAt = now;
+		return true;
+	}
+	isNewest({ round, skipCache }) {
+		return skipCache && round === this.round && this.phase !== "stale";
+	}
+	isDue(now = Date.now()) {
+		return this.phase === "stale" || ["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now);
+	}
+	pauseLeft(now = Date.now()) {
+		const left = (this.backoff?.until ?? 0) - now;
+		return left > 0 && left <= MAX_PAUSE_MS ? left : 0;
+	}
+	limit(delay, now = Date.now()) {
+		const { pause = 0, until = 0 } = this.backoff ?? {};
+		const left = until + BASE_PAUSE_MS / 2 - now;
+		return this.phase === "waiting" && pause <= DOUBT_MS && left > 0 ? Math.min(delay, left) : delay;
+	}
+	handleFetched() {
+		if (this.phase === "fetching") this.phase = "fresh";
+	}
+	handleFailure(now = Date.now()) {
+		const backoff = this._series(now);
+		backoff.since += Math.max(now - backoff.until - RETRY_WITHIN_MS, 0);
+		backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS);
+	}
+	handleRefusal(kind, now = Date.now()) {
+		if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
+		const { since } = this._series(now);
+		const isOutage = this.phase === "failed" && kind === "invalid";
+		if (kind === "temporary" || this.phase === "cached" || isOutage) this.phase = "stale";
+		else if ([
+			"fetching",
+			"failed",
+			"fresh"
+		].includes(this.phase)) {
+			this.backOff(kind, now);
+			const isFinal = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS;
+			this.phase = isFinal ? "refused" : "waiting";
+		}
+		return this.phase === "refused";
+	}
+	backOff(kind, now = Date.now()) {
+		const backoff = this._series(now);
+		if (this.pauseLeft(now)) return;
+		const cap = kind === "invalid" ? MAX_INVALID_PAUSE_MS : MAX_PAUSE_MS;
+		backoff.pause = Math.min(backoff.pause * (this.phase === "fresh" ? 4 : 2), cap);
+		backoff.until = now + backoff.pause;
+	}
+	handleInterruption() {
+		if ([
+			"fetching",
+			"failed",
+			"fresh"
+		].includes(this.phase)) this.phase = "stale";
+	}
+	handleEnd() {
+		this.backoff = void 0;
+		if (this.phase === "fetching") this.phase = "failed";
+		else if (this.phase === "fresh") this.phase = "cached";
+		else if (this.phase === "waiting" || this.phase === "refused") this.phase = "stale";
+	}
+	reset() {
+		this.backoff = void 0;
+		if (this.phase !== "stale") this.phase = "cached";
+	}
+	outdate() {
+		this.phase = "stale";
+	}
+	expire() {
+		this.backoff = void 0;
+		this.phase = "stale";
+	}
+	_series(now) {
+		this.backoff ??= {
+			since: now,
+			pause: BASE_PAUSE_MS,
+			until: now
+		};
+		return this.backoff;
+	}
+};
+// js/wingbeat/token/join_token.js
+var JoinToken = class {
+	_state = new TokenState();
+	_accepted;
+	_held;
+	_isFetched = false;
+	_socketRound;
+	constructor(join, context) {
+		this._join = join;
+		this._context = context;
+		const retry = () => {
+			this._state.outdate();
+			this._renew(false);
+		};
+		this._retryTimer = new Timer(retry, (tries) => this.retryDelay(tries));
+	}
+	isWaiting() {
+		return this._held !== void 0;
+	}
+	retryDelay(tries) {
+		const { socket, token } = this._context;
+		const pause = this._isFetched ? this._state.pauseLeft() * (1 + Math.random() / 4) : 0;
+		return token.limit(this._state.limit(socket.rejoinAfterMs(tries) + pause));
+	}
+	fetch(isCurrent, then, fail, params = this._join.params) {
+		this._socketRound ??= this._context.token.round;
+		const handlePayload = (payload) => {
+			if (!isCurrent()) return;
+			this._state.handleFetched();
+			then(payload);
+		};
+		const handleError = (error) => {
+			if (!isCurrent()) return;
+			this._state.handleFailure();
+			fail(error);
+		};
+		this._isFetched = whenGiven(params, handlePayload, handleError, this._state.takeSkipCache());
+	}
+	handleDemand() {
+		this._state.expire();
+	}
+	handleConnectionLoss() {
+		this._state.handleInterruption();
+	}
+	handleEnd() {
+		this._retryTimer.reset();
+	}
+	handleExpiring(expiresInMs) {
+		if (expiresInMs === 0 && !this._accepted) return this._context.token.handleRevocation();
+		if (expiresInMs < 2e4) this._state.expire();
+		this._renew(true);
+	}
+	handleJoinReply({ status, response }, sentToken) {
+		const socketToken = this._context.token;
+		const isUntried = socketToken.round === this._socketRound;
+		const wasSocketRenewed = socketToken.wasRenewedSince(this._socketRound ?? 0);
+		const kind = status === "error" ? refusalKind(response) : "other";
+		if (status === "ok") this._handleAccepted(sentToken);
+		else this._handleRefused(kind);
+		if (this._mayRenewalHelp(kind, isUntried, wasSocketRenewed) && socketToken.handleMissingRight(isUntried)) {
+			this._held = {
+				ref: this._join.ref,
+				response
+			};
+			socketToken.renew();
+			return;
+		}
+		this._join.settle(status, response);
+		if (wasSocketRenewed && this._state.phase === "stale") this._renew(false);
+	}
+	handleSocketRenewal(isRenewed, endsPause) {
+		const join = this._join;
+		const held = this._held;
+		this._held = void 0;
+		const needsFreshToken = this._state.phase === "stale" || this._state.backoff;
+		if (held && join.state === "joining" && held.ref === join.ref) {
+			if (isRenewed) join.rejoin();
+			else join.settle("error", held.response);
+		} else if (isRenewed && endsPause && needsFreshToken) {
+			if (join.state === "errored") join.rejoin();
+			else this._renew(false);
+		}
+	}
+	_renew(isAsked) {
+		const { socket, token: socketToken, report } = this._context;
+		const join = this._join;
+		const { generation } = join;
+		const isCurrent = () => join.canPush() && generation === join.generation;
+		if (!isCurrent() || !isFunction(join.params)) return;
+		if (!isAsked && !socketToken.renewsChannels()) return;
+		const handlePayload = (payload) => {
+			if (!isCurrent()) return;
+			if (!isAsked) this._retryTimer.reset();
+			this._state.handleFetched();
+			const token = payload?.token;
+			if (!token && !isAsked) return;
+			if (token === this._accepted && /^eyJ/.test(token)) return;
+			join.sendReauth(payload ?? {}, ({ status, response }) => {
+				if (status === "ok") this._handleAccepted(token);
+				if (status === "error") this._state.handleRefusal("invalid");
+				if (status === "error" && isCurrent()) report("reauth_error", response);
+			});
+		};
+		const handleError = (error) => {
+			if (!isCurrent()) return;
+			if (!isAsked) {
+				this._state.handleFailure();
+				this._retryTimer.scheduleTimeout();
+			}
+			report("reauth_error", error);
+		};
+		if (!isAsked) this._retryTimer.scheduleTimeout(socket.connectTimeoutMs);
+		whenGiven(join.params, handlePayload, handleError, this._state.takeSkipCache());
+	}
+	_handleAccepted(token) {
+		this._state.reset();
+		this._accepted = token;
+		this._socketRound = void 0;
+	}
+	_handleRefused(kind) {
+		if (kind === "no right" && this._state.phase === "fresh") this._state.backOff("no right");
+		else if (kind === "no right" || kind === "revoked token" || kind === "revoked socket") this._state.handleRefusal("no right");
+		else if (kind === "invalid token") this._state.handleRefusal("invalid");
+		else if (kind === "too many channels") this._state.handleFailure();
+	}
+	_mayRenewalHelp(kind, isUntried, wasSocketRenewed) {
+		const socketToken = this._context.token;
+		if (!socketToken.canRenew()) return false;
+		switch (kind) {
+			case "no right": return isUntried || !wasSocketRenewed;
+			case "revoked token": return isUntried || !wasSocketRenewed && socketToken.isRenewing();
+			default: return kind === "revoked socket";
+		}
+	}
+};
+// js/wingbeat/join/members.js
+var Members = class {
+	_all = [];
+	_speaker;
+	_speakers = [];
+	get all() {
+		return this._all;
+	}
+	get speaker() {
+		return this._speaker.channel;
+	}
+	add(member, speaks) {
+		this._all = [...this._all, member];
+		if (!speaks) return;
+		this._speakers.push(member);
+		this._speaker = member;
+	}
+	clearSpeakers() {
+		this._speakers = [];
+	}
+	remove(member) {
+		this._all = this._all.filter(({ id }) => id !== member.id);
+		this._speakers = this._speakers.filter(({ id }) => id !== member.id);
+		if (this._speaker?.id === member.id) this._speaker = this._speakers[0] ?? this._all[0] ?? member;
+	}
+	changeSpeaker() {
+		const next = this._speakers.findIndex(({ id }) => id === this._speaker?.id) + 1;
+		this._speaker = this._speakers[next] ?? this._speakers[0] ?? this._speaker;
+	}
+	takeRequest(isRepeated) {
+		const request = widestRequest(this._mostUrgent(isRepeated).map(({ cursor }) => cursor));
+		for (const member of this._all) member.handleRequest(request, isRepeated);
+		return request;
+	}
+	admit(response, isHandover) {
+		const admitted = this._all.map((member) => ({
+			member,
+			kind: member.admit(isHandover)
+		}));
+		return () => {
+			for (const { member, kind } of admitted) if (kind && kind !== "handover") member.announce(kind, admitted.length > 1 ? copyOf(response) : response);
+		};
+	}
+	deliver(message, recipients = this._all) {
+		const isShared = recipients.length > 1;
+		for (const member of recipients) try {
+			const needsCopy = isShared && member.channel.reads(message.event);
+			member.handleMessage(needsCopy ? {
+				...message,
+				payload: copyOf(message.payload)
+			} : message);
+		} catch (error) {
+			throwLater(error);
+		}
+	}
+	deliverQuestion(message) {
+		const joined = this._all.filter(({ state }) => state === "joined");
+		const recipient = joined.find(({ channel }) => channel.answers(message.payload?.event)) ?? joined.find(({ channel }) => channel.listensTo("phx_ask")) ?? joined[0];
+		this.deliver(message, recipient ? [recipient] : this._all);
+	}
+	trigger(event, payload) {
+		for (const member of this._all) if (member.stage !== "closed") member.channel.trigger(event, payload);
+	}
+	warnOfGap(member) {
+		const following = this._all.filter(({ cursor, state }) => state === "joined" && !cursor.isOptedOut());
+		if (following[0]?.id !== member.id) return;
+		if (following.some(({ channel }) => channel.listensTo("phx_load") || channel.listensTo("phx_history"))) return;
+		console.warn(`wingbeat: a gap in "${member.channel.topic}": messages were lost; reload the page's data in channel.onLoad`);
+	}
+	_mostUrgent(isRepeated) {
+		const catchingUp = this._all.filter((member) => {
+			const { cursor } = member;
+			return isRepeated ? cursor.isBehind() : member.hasJoined() && cursor.position();
+		});
+		if (catchingUp.length) return catchingUp;
+		const backlogs = this._all.filter((member) => !member.hasJoined() && member.cursor.wantsBacklog());
+		const resuming = backlogs.find(({ cursor }) => cursor.position());
+		if (resuming) return [resuming];
+		return backlogs.length ? backlogs : this._all;
+	}
+};
+// js/wingbeat/join/outbox.js
+var Outbox = class {
+	_buffer = [];
+	_sent = new Map();
+	_isFull = false;
+	constructor(join, context) {
+		this._join = join;
+		this._context = context;
+	}
+	get user() {
+		return this._context.token.user;
+	}
+	find(ref) {
+		return this._sent.get(ref)?.push;
+	}
+	all() {
+		return [...this._sentPushes(), ...this._buffer];
+	}
+	buffered() {
+		return [...this._buffer];
+	}
+	unanswered() {
+		return this._sentPushes().filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
+	}
+	isStuck() {
+		return this._isFull && this.all().length === 0;
+	}
+	handleRejoin() {
+		this._isFull = false;
+	}
+	add(push) {
+		const join = this._join;
+		const { channel } = push;
+		if (push.user !== this.user) push.fail("user_changed");
+		else if (channel.isClosed() || channel.isLeaving()) push.fail("channel_closed");
+		else if (join.canPush() && (!join.holdsPushes() || isControl(push.event))) push.send();
+		else if (channel.canPush() || this._bufferedBy(push) < this._context.socket.maxBufferedPushes) this.buffer(push);
+		else push.fail("buffer_full");
+	}
+	buffer(push) {
+		this._buffer.push(push);
+	}
+	flush() {
+		for (const push of this.buffered()) {
+			if (push.ref || push.received) continue;
+			push.restart(push.timeout);
+			push.send();
+		}
+	}
+	moveTo(other) {
+		for (const push of this._buffer.splice(0)) other.buffer(push);
+	}
+	send(push) {
+		const { socket, heartbeat } = this._context;
+		const { event, payload } = push;
+		const ref = socket.makeRef();
+		push.ref = ref;
+		this._sent.set(ref, {
+			push,
+			halfTime: setTimeout(() => heartbeat.confirm(ref), push.timeout / 2)
+		});
+		try {
+			const message = {
+				join_ref: event === "phx_join" ? ref : this._join.ref,
+				ref,
+				topic: this._join.topic,
+				event,
+				payload
+			};
+			if (!(this._isFull && !isControl(event)) && socket.push(message, push.channel) !== false) return;
+			this._isFull = true;
+			push.fail("buffer_full");
+		} catch (error) {
+			push.fail("cannot_encode", { error });
+		}
+	}
+	forget(push) {
+		clearTimeout(this._sent.get(push.ref)?.halfTime);
+		this._sent.delete(push.ref);
+		this._buffer = this._buffer.filter((buffered) => buffered.id !== push.id);
+	}
+	handleSettled() {
+		this._join.handleProgress();
+	}
+	close() {
+		for (const push of this.unanswered()) push.giveUp();
+		for (const push of this.all()) if (push.event !== "phx_leave") push.fail("channel_closed");
+	}
+	_sentPushes() {
+		return [...this._sent.values()].map(({ push }) => push);
+	}
+	_bufferedBy({ channel }) {
+		return this._buffer.filter((buffered) => buffered.channel.member.id === channel.member.id).length;
+	}
+};
+// js/wingbeat/join/own_presence.js
+const INTERVAL_MS$1 = 125;
+const NO_STATE = "null";
+var OwnPresence = class {
+	_states = new Map();
+	_answered = NO_STATE;
+	_stage = "idle";
+	_timer;
+	_paidUntil = 0;
+	_isSupported = false;
+	constructor(join) {
+		this._join = join;
+	}
+	set(id, state) {
+		const json = stringify(state);
+		this._states.delete(id);
+		if (json !== void 0) this._states.set(id, json);
+		this.sync();
+	}
+	moveTo(other) {
+		for (const [id, json] of this._states) other.set(id, JSON.parse(json));
+	}
+	joinFields() {
+		const json = this._wanted();
+		return this._isSupported && json !== NO_STATE ? { phx_presence: { state: JSON.parse(json) } } : void 0;
+	}
+	handleJoined() {
+		if (this._answered !== NO_STATE) this._answered = void 0;
+		this.sync();
+	}
+	handleCrash() {
+		if (this._stage !== "sent" || this._isSupported) return;
+		this.clear();
+		this._warn({ reason: "the server's channel has crashed" });
+	}
+	clear() {
+		this._states.clear();
+		this._answered = NO_STATE;
+		clearTimeout(this._timer);
+		if (this._stage === "scheduled") this._stage = "idle";
+	}
+	sync() {
+		if (this._stage !== "idle" || !this._isDue()) return;
+		this._sendAfter(Math.min(this._paidUntil - Date.now() - 1250, INTERVAL_MS$1));
+	}
+	_wanted() {
+		return [...this._states.values()].at(-1) ?? NO_STATE;
+	}
+	_isDue() {
+		return this._wanted() !== this._answered && this._join.canPush() && !this._join.holdsPushes();
+	}
+	_sendAfter(ms) {
+		this._stage = "scheduled";
+		if (ms > 0) this._timer = setTimeout(() => this._send(), ms);
+		else Promise.resolve().then(() => this._send());
+	}
+	_send() {
+		if (this._stage !== "scheduled") return;
+		this._stage = "idle";
+		if (!this._isDue()) return;
+		const json = this._wanted();
+		this._stage = "sent";
+		this._answered = void 0;
+		this._paidUntil = Math.max(this._paidUntil, Date.now()) + INTERVAL_MS$1;
+		this._join.sendOwn("phx_presence", { state: JSON.parse(json) }, (answer) => this._handleAnswer(json, answer));
+	}
+	_handleAnswer(json, { status, response }) {
+		this._stage = "idle";
+		if (status === "error" && response?.retry_after_ms >= 0) return this._sendAfter(Math.max(response.retry_after_ms, INTERVAL_MS$1));
+		if (status === "ok") this._isSupported = true;
+		if (status === "error") this._warn(response);
+		if (response?.reason !== "no_reply") this._answered = json;
+		this.sync();
+	}
+	_warn(response) {
+		console.warn("wingbeat:", `the server has rejected the presence state in "${this._join.topic}"`, response);
+	}
+};
+// js/wingbeat/join/questions.js
+var Questions = class {
+	_open = new Map();
+	_isFinishing = false;
+	constructor(join) {
+		this._join = join;
+	}
+	hasOpen() {
+		return [...this._open.values()].some((channel) => !channel.isClosed());
+	}
+	isFinishing() {
+		return this._isFinishing;
+	}
+	clear() {
+		this._open.clear();
+	}
+	answer(channel, id, handler) {
+		const { socket } = channel;
+		const join = this._join;
+		const join_ref = join.ref;
+		const send = (status, response) => {
+			if (!(join.state === "joined" || join.state === "leaving" && this._isFinishing) || !socket.isConnected() || join_ref !== join.ref) return;
+			this._open.delete(id);
+			const payload = {
+				id,
+				status,
+				response
+			};
+			socket.push({
+				join_ref,
+				ref: socket.makeRef(),
+				topic: join.topic,
+				event: "phx_answer",
+				payload
+			}, channel);
+			join.handleProgress();
+		};
+		this._open.set(id, channel);
+		whenGiven(handler, (response) => send("ok", response), (error) => send("error", { reason: String(error?.message ?? error) }));
+	}
+	finish(resume) {
+		if (!this._open.size || !this._join.canPush() || this._isFinishing) return;
+		this._isFinishing = true;
+		setTimeout(() => {
+			this._isFinishing = false;
+			resume();
+		}, 0);
+	}
+};
+// js/wingbeat/join/repetition.js
+const MAX_WAITING_MS = 6e4;
+const MAX_DRAINING_MS = 1e3;
+const INTERVAL_MS = 50;
+var Pace = class {
+	_paidUntil = 0;
+	take() {
+		const now = Date.now();
+		this._paidUntil = Math.min(Math.max(this._paidUntil, now), now + 6e3) + INTERVAL_MS;
+		return this._paidUntil - now - 5e3;
+	}
+};
+var Repetition = class {
+	_stage = "idle";
+	_patience = new Limit(() => this._join.handleProgress());
+	_limit = new Limit(() => this._join.handleProgress());
+	_slow = [];
+	_isUnconfirmed = false;
+	_pings = 0;
+	constructor(join, outbox, questions, context) {
+		this._join = join;
+		this._outbox = outbox;
+		this._questions = questions;
+		this._context = context;
+	}
+	holdsPushes() {
+		return this._stage === "draining" || this._stage === "pinging" || this._stage === "joining";
+	}
+	isJoining() {
+		return this._stage === "joining";
+	}
+	advance() {
+		if (this._stage === "joining" || this._stage === "pinging") return;
+		if (!this._join.hasLatecomers()) return this._release();
+		if (this._stage === "idle") {
+			this._stage = "resting";
+			this._patience.start(MAX_WAITING_MS);
+			this._limit.start(this._context.pace.take());
+		}
+		if (this._stage === "resting" && !this._limit.isOver) return;
+		if (this._stage !== "draining") {
+			this._stage = "waiting";
+			if ((this._questions.hasOpen() || this._slow.some((push) => !push.received)) && !this._patience.isOver) return;
+			this._questions.clear();
+			this._stage = "draining";
+			this._isUnconfirmed = false;
+			this._limit.start(MAX_DRAINING_MS);
+		}
+		this._drain();
+	}
+	reset() {
+		this._stage = "idle";
+		this._slow = [];
+		this._patience.cancel();
+		this._limit.cancel();
+	}
+	_drain() {
+		if (this._questions.hasOpen()) {
+			this._release();
+			return this.advance();
+		}
+		const unanswered = this._outbox.unanswered();
+		const awaited = unanswered.filter((push) => push.isAwaited());
+		if (!awaited.length) {
+			if (!(unanswered.length > 0 && this._isUnconfirmed && !this._limit.isOver)) this._ping(unanswered.length > 0);
+		} else if (this._limit.isOver && !this._patience.isOver) {
+			this._slow = awaited;
+			this._stage = "waiting";
+			this._outbox.flush();
+		}
+	}
+	_ping(hasUnanswered) {
+		const ping = ++this._pings;
+		this._stage = "pinging";
+		const handleReply = (response) => {
+			if (this._stage !== "pinging" || ping !== this._pings) return;
+			const unanswered = this._outbox.unanswered();
+			const areHandled = unanswered.length === 0 || response?.idle === true;
+			if ((areHandled || this._limit.isOver) && !unanswered.some((push) => push.isAwaited()) && this._join.hasLatecomers() && !this._questions.hasOpen()) {
+				this.reset();
+				this._stage = "joining";
+				return this._join.repeat(areHandled);
+			}
+			this._stage = "draining";
+			this._isUnconfirmed = true;
+			this._join.handleProgress();
+		};
+		this._context.heartbeat.ask(hasUnanswered ? { topic: this._join.topic } : {}, handleReply);
+	}
+	_release() {
+		const hasHeldPushes = this.holdsPushes();
+		this.reset();
+		if (hasHeldPushes) this._outbox.flush();
+	}
+};
+var Limit = class {
+	isOver = false;
+	_deadline = new Deadline();
+	constructor(handleEnd) {
+		this._handleEnd = handleEnd;
+	}
+	start(ms) {
+		this.isOver = ms <= 0;
+		if (this.isOver) return;
+		this._deadline.start(ms, () => {
+			this.isOver = true;
+			this._handleEnd();
+		});
+	}
+	cancel() {
+		this._deadline.cancel();
+	}
+};
+// js/wingbeat/join/join.js
+var Join = class {
+	id = Symbol();
+	state = "closed";
+	hasTopic = false;
+	generation = 0;
+	payload;
+	members = new Members();
+	_request;
+	_history;
+	_previous;
+	constructor(topic, joins, context) {
+		this.topic = topic;
+		this._joins = joins;
+		this._context = context;
+		this.outbox = new Outbox(this, context);
+		this.questions = new Questions(this);
+		this.presence = new OwnPresence(this);
+		this.token = new JoinToken(this, context);
+		this._repetition = new Repetition(this, this.outbox, this.questions, context);
+		const retry = () => {
+			if (this._isConnected()) this.rejoin();
+		};
+		this._rejoinTimer = new Timer(retry, (tries) => this.token.retryDelay(tries));
+	}
+	get ref() {
+		return this._previous?.ref ?? this._request?.ref ?? null;
+	}
+	get params() {
+		return this.members.speaker.params;
+	}
+	canPush() {
+		return this.state === "joined" && this._isConnected();
+	}
+	holdsPushes() {
+		return this._repetition.holdsPushes();
+	}
+	hasLatecomers() {
+		return this.members.all.some((member) => member.needsJoin());
+	}
+	isWaiting() {
+		return (this.state === "joining" || this.state === "leaving" || this.holdsPushes()) && this.outbox.all().some((push) => !push.event.startsWith("phx_"));
+	}
+	rejoin() {
+		if (this.state === "leaving" || !this.members.all.length) return;
+		this._rejoinTimer.cancel();
+		this._interrupt("joining");
+		for (const member of this.members.all) member.joinPush.reset();
+		this.outbox.handleRejoin();
+		this.questions.clear();
+		const unanswered = this.outbox.unanswered();
+		this._startRequest();
+		if (this.hasTopic) this.send();
+		else this._joins.claimTopic(this);
+		for (const push of unanswered) push.giveUp();
+	}
+	send() {
+		if (!this.hasTopic || !this._isDue() || this._joins.mustWait(this)) return;
+		const generation = ++this.generation;
+		const isCurrent = () => generation === this.generation && this._isDue();
+		const handlePayload = (payload) => {
+			if (this.state === "leaving" && this._joins.hasSuccessor(this)) return this.finishLeave();
+			this.payload = payload;
+			this._sendRequest(false);
+			if (this.state !== "leaving") return;
+			this._request?.cancel();
+			this.outbox.flush();
+		};
+		this.token.fetch(isCurrent, handlePayload, (error) => this.failParams(error));
+	}
+	repeat(arePushesHandled) {
+		if (!arePushesHandled) this._sendLeave();
+		this._previous = {
+			ref: this.ref,
+			isHandedOver: false
+		};
+		this._startRequest();
+		this._sendRequest(true);
+	}
+	adopt(other) {
+		const { token } = Object(other.payload);
+		if (Boolean(token) && !Object(this.payload).token) this.members.clearSpeakers();
+		if (token) this.payload = other.payload;
+		const canShareRequest = (this.state === "joining" || this._repetition.isJoining()) && (!token || Boolean(this._request?.payload.token));
+		other.outbox.moveTo(this.outbox);
+		other.presence.moveTo(this.presence);
+		const members = other.members.all;
+		for (const member of members) other.remove(member);
+		for (const member of members) {
+			member.moveTo(this);
+			this.members.add(member, Boolean(token));
+			if (canShareRequest) member.handleRequest(this._history, this.canPush());
+		}
+		if (this.state === "errored" && !this._rejoinTimer.isWaiting()) this.rejoin();
+		this.handleProgress();
+		if (this.canPush() && !this.holdsPushes()) this.outbox.flush();
+	}
+	settle(status, response) {
+		this._request?.settle(status, response);
+	}
+	failParams(error) {
+		this._request?.fail("params_error", { error });
+	}
+	sendOwn(event, payload, handleAnswer) {
+		this._createPush(event, payload).whenAnswered(handleAnswer).send();
+	}
+	sendReauth(payload, handleAnswer) {
+		const push = this._createPush("reauth", payload).whenAnswered((answer) => {
+			if (answer.status === "ok") this.payload = payload;
+			handleAnswer(answer);
+		});
+		if (this._repetition.isJoining()) this.outbox.buffer(push);
+		else push.send();
+	}
+	leave(member, timeout) {
+		const leave = new Push(member.channel, "phx_leave", {}, timeout).start();
+		if (member.stage === "closed" || this.members.all.length > 1) {
+			if (member.stage !== "closed") member.channel.trigger("phx_close", "leave");
+			leave.settle("ok", {});
+			return leave;
+		}
+		const isKnownToServer = this._isConnected() && this.ref !== null && (this.state === "joined" || this.state === "joining");
+		const hasWaitingPushes = this.state !== "errored" && this.outbox.buffered().length > 0;
+		this.finishAnswers();
+		this._rejoinTimer.reset();
+		this._request?.cancel();
+		this._interrupt("leaving");
+		leave.whenAnswered(() => this.finishLeave());
+		if (isKnownToServer || hasWaitingPushes) this.outbox.buffer(leave);
+		else leave.settle("ok", {});
+		if (isKnownToServer && !this.questions.isFinishing()) this.outbox.flush();
+		return leave;
+	}
+	finishLeave() {
+		this.members.trigger("phx_close", "leave");
+	}
+	finishAnswers() {
+		this.questions.finish(() => {
+			if (this.state === "leaving" && this._isConnected()) this.outbox.flush();
+			this._joins.resumeTopic(this.topic);
+			this._context.handleProgress();
+		});
+	}
+	remove(member) {
+		this.members.remove(member);
+		this.presence.set(member.id, void 0);
+		if (this.members.all.length) return;
+		this.state = "closed";
+		this._repetition.reset();
+		this._rejoinTimer.reset();
+		this._request?.cancel();
+		this.token.handleEnd();
+		this.presence.clear();
+		this._joins.remove(this);
+	}
+	handleOpen() {
+		this._rejoinTimer.reset();
+		if (this.state !== "errored") this.send();
+		else if (this._context.token.expectsRefusal()) this._retryLater();
+		else this.rejoin();
+	}
+	handleDown(reason) {
+		if (!this._isConnected()) {
+			this._rejoinTimer.cancel();
+			this.token.handleConnectionLoss();
+		}
+		if (this.state !== "closed" && this.state !== "errored") this.members.trigger("phx_error", reason);
+	}
+	handleError() {
+		const request = this._request;
+		request?.cancel();
+		if (request && (this.state === "joining" || this._repetition.isJoining())) request.ref = null;
+		this._retryLater();
+	}
+	handleChannelClosed() {
+		if (this.state !== "closed") return this.handleProgress();
+		for (const leave of this.outbox.all()) leave.settle("ok", {});
+	}
+	handleProgress() {
+		if (this.canPush() && this.outbox.isStuck()) {
+			this._cancelRequest();
+			this.handleDown({
+				source: "client",
+				reason: "buffer_full"
+			});
+			this.handleOpen();
+		}
+		if (this.canPush()) this._repetition.advance();
+		this.presence.sync();
+		this._context.handleProgress();
+	}
+	handleMessage(message) {
+		const { join_ref, ref, event, payload } = message;
+		if (this._previous && join_ref && join_ref === this._request?.ref) this._previous.ref = join_ref;
+		switch (event) {
+			case "phx_handover":
+				if (this._previous && join_ref === this._previous.ref) this._previous.isHandedOver = true;
+				return;
+			case "phx_ask": return this.members.deliverQuestion(message);
+			case "phx_error":
+				if (join_ref === this.ref) this.presence.handleCrash();
+				break;
+			case "phx_close":
+				if (this._previous && join_ref !== this._request?.ref && !payload?.reason) return;
+				break;
+			case "phx_reply": {
+				const push = this.outbox.find(ref);
+				if (!push || push.event === "phx_join") break;
+				if (push.channel.isClosed()) return push.settle(payload?.status, payload?.response);
+				return this.members.deliver(message, [push.channel.member]);
+			}
+		}
+		this.members.deliver(message);
+	}
+	handleReply(ref, reply) {
+		const push = this.outbox.find(ref);
+		if (!push || push.id !== this._request?.id) return push?.settle(reply?.status, reply?.response);
+		if (this._previous && reply?.status !== "ok") {
+			if (reply?.response?.reason === "rate_limited") {
+				const { socket } = this._context;
+				socket.push({
+					join_ref: null,
+					ref: socket.makeRef(),
+					topic: this.topic,
+					event: "phx_leave",
+					payload: {}
+				});
+			}
+			this._interrupt("joining");
+		}
+		this.token.handleJoinReply(reply ?? {}, push.payload.token);
+	}
+	_isDue() {
+		return (this.state === "joining" || this.state === "leaving" && this.isWaiting()) && this._isConnected();
+	}
+	_interrupt(state) {
+		this.state = state;
+		this._previous = void 0;
+		this._repetition.reset();
+		this.token.handleEnd();
+		for (const member of this.members.all) member.handleRestart();
+	}
+	_startRequest() {
+		this._request?.cancel();
+		this._request = this._createPush("phx_join", {}).whenAnswered((answer) => {
+			if (answer.status === "ok") this._handleJoined(answer.response);
+			else this._handleFailure(answer);
+		});
+	}
+	_sendRequest(isRepeated) {
+		const request = this._request;
+		this._history = this.members.takeRequest(isRepeated);
+		const fields = {
+			...this._history && { phx_history: this._history },
+			...this.presence.joinFields()
+		};
+		request.payload = Object.keys(fields).length ? {
+			...sendable(this.payload),
+			...fields
+		} : this.payload ?? {};
+		request.send();
+		for (const { joinPush } of this.members.all) joinPush.ref = request.ref;
+	}
+	_handleJoined(response) {
+		const unanswered = this._previous ? this.outbox.unanswered() : [];
+		const announce = this.members.admit(response, this._previous?.isHandedOver ?? false);
+		this.state = "joined";
+		this._previous = void 0;
+		this._repetition.reset();
+		this._rejoinTimer.handleSuccess();
+		this.questions.clear();
+		this.outbox.flush();
+		this.presence.handleJoined();
+		for (const push of unanswered) push.giveUp();
+		announce();
+	}
+	_handleFailure(answer) {
+		const { status, response } = answer;
+		const members = this.members.all;
+		this._previous = void 0;
+		if (status === "timeout") this._cancelRequest();
+		if (status === "error") this.members.changeSpeaker();
+		if (status === "timeout" || status === "error") this._retryLater(response?.retry_after_ms);
+		for (const member of members) member.handleFailure(answer, this._context);
+	}
+	_cancelRequest() {
+		if (this._isConnected() && this.ref !== null) this._sendLeave();
+		if (this._request) this._request.ref = null;
+	}
+	_sendLeave() {
+		const leave = this._createPush("phx_leave", {});
+		leave.send();
+		leave.cancel();
+	}
+	_retryLater(retryAfterMs) {
+		if (this.state === "leaving") return this.finishLeave();
+		this._interrupt("errored");
+		if (this._isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
+	}
+	_createPush(event, payload) {
+		const { speaker } = this.members;
+		return new Push(speaker, event, payload, speaker.timeout).start();
+	}
+	_isConnected() {
+		return this._context.socket.isConnected();
+	}
+};
+// js/wingbeat/join/joins.js
+var JoinContext = class {
+	pace = new Pace();
+	constructor(socket, token, heartbeat, { intent, report, handleProgress }) {
+		this.socket = socket;
+		this.token = token;
+		this.heartbeat = heartbeat;
+		this.intent = intent;
+		this.report = report;
+		this.handleProgress = handleProgress;
+	}
+};
+var Joins = class {
+	_all = new Map();
+	_byTopic = new Map();
+	_replacers = new Set();
+	constructor(context) {
+		this._context = context;
+	}
+	create(topic) {
+		const join = new Join(topic, this, this._context);
+		this._all.set(join.id, join);
+		if (!this._byTopic.has(topic)) this._byTopic.set(topic, []);
+		this._byTopic.get(topic)?.push(join);
+		return join;
+	}
+	remove(join) {
+		const others = this._of(join.topic).filter(({ id }) => id !== join.id);
+		if (others.length) this._byTopic.set(join.topic, others);
+		else this._byTopic.delete(join.topic);
+		this._all.delete(join.id);
+		this._replacers.delete(join.id);
+	}
+	all() {
+		return [...this._all.values()];
+	}
+	claimTopic(join) {
+		const holder = this._holderOf(join.topic);
+		if (!holder) return this._giveTopic(join);
+		const generation = ++join.generation;
+		const isCurrent = () => generation === join.generation && (join.state === "joining" || join.state === "leaving");
+		const fail = (error) => join.state === "leaving" ? join.finishLeave() : join.failParams(error);
+		const fetchPayload = (owner, then) => {
+			const handlePayload = (payload) => {
+				if (this._holderOf(join.topic)?.id !== holder.id) return this.claimTopic(join);
+				owner.payload = payload ?? {};
+				then();
+			};
+			join.token.fetch(isCurrent, handlePayload, fail, owner.params);
+		};
+		const haveEqualParams = () => identityOf(join.payload) === identityOf(holder.payload);
+		fetchPayload(join, () => {
+			if (holder.payload && haveEqualParams()) return this._merge(join, holder);
+			fetchPayload(holder, () => haveEqualParams() ? this._merge(join, holder) : this._replace(join, holder));
+		});
+	}
+	mustWait(join) {
+		return this._of(join.topic).some((other) => other.questions.isFinishing());
+	}
+	resumeTopic(topic) {
+		for (const join of this._of(topic)) if (!join.ref) join.send();
+	}
+	hasSuccessor(join) {
+		return Boolean(this._holderOf(join.topic)?.ref);
+	}
+	handleMessage(message) {
+		const joins = this._byTopic.get(message.topic);
+		if (!joins) return;
+		for (const join of joins) join.handleMessage(message);
+	}
+	handlePosition(at) {
+		for (const join of this._all.values()) {
+			if (join.state !== "joined") continue;
+			for (const { cursor } of join.members.all) cursor.handleHeartbeat(at);
+		}
+	}
+	handleExpiring(payload) {
+		this._of(payload?.topic).find(({ state }) => state === "joined")?.token.handleExpiring(payload.expires_in_ms);
+	}
+	handleDemand() {
+		for (const join of this.all()) join.token.handleDemand();
+	}
+	handleUserChange(endConnection) {
+		const buffered = this.all().flatMap((join) => join.outbox.buffered());
+		for (const join of this.all()) join.presence.clear();
+		this.handleDemand();
+		endConnection();
+		for (const push of buffered) push.fail("user_changed");
+	}
+	finishLeaves() {
+		for (const join of this.all()) if (join.state === "leaving") join.finishLeave();
+	}
+	hasUnsent() {
+		return this.all().some((join) => join.isWaiting() || join.questions.isFinishing());
+	}
+	unanswered() {
+		return this.all().flatMap((join) => join.outbox.unanswered());
+	}
+	_of(topic) {
+		return this._byTopic.get(topic) ?? [];
+	}
+	_holderOf(topic) {
+		return this._of(topic).find((join) => join.hasTopic && join.state !== "leaving");
+	}
+	_giveTopic(join) {
+		join.hasTopic = true;
+		join.send();
+	}
+	_merge(join, holder) {
+		if (join.state !== "leaving") return holder.adopt(join);
+		const members = join.members.all;
+		const leaves = join.outbox.buffered().filter(({ event }) => event === "phx_leave");
+		for (const leave of leaves) leave.cancel();
+		holder.adopt(join);
+		for (const { channel } of members) channel.leave();
+		for (const leave of leaves) leave.settle("ok", {});
+	}
+	_replace(join, holder) {
+		if (join.state === "leaving") return join.finishLeave();
+		if (!this._replacers.has(holder.id)) console.warn(`wingbeat: a second channel for "${join.topic}" closes the first: give both the same params, or leave it first`);
+		this._replacers.add(join.id);
+		holder.hasTopic = false;
+		join.hasTopic = true;
+		for (const { channel } of holder.members.all) {
+			channel.wasReplaced = true;
+			channel.leave();
+		}
+		join.send();
+	}
+};
+// js/wingbeat/token/demands.js
 var Demands = class {
 	latest = 0;
 	accepted = 0;
@@ -2021,151 +3095,227 @@ var Demands = class {
 		for (const end of this._waiters) end(error);
 	}
 };
-// js/wingbeat/renewal.js
-const URGENT_MS = 2e4;
-var Renewal = class {
-	waiters;
-	acceptedRound = 0;
-	renewsChannels = false;
-	user = 0;
+// js/wingbeat/token/socket_token.js
+var SocketToken = class {
+	_state = new TokenState();
+	_demands = new Demands();
+	_connection = {
+		demand: 0,
+		isGuest: true
+	};
+	_waiters;
 	_sent;
 	_deadline = new Deadline();
-	demands = new Demands();
-	constructor(socket) {
-		this._socket = socket;
+	_acceptedRound = 0;
+	_renewsChannels = false;
+	_user = 0;
+	constructor(settings, actions) {
+		this._settings = settings;
+		this._actions = actions;
 		const retry = () => {
-			socket._token.outdate();
-			this.begin(() => {});
+			this._state.outdate();
+			this.renew(() => {});
 		};
-		this._retryTimer = new Timer(retry, (tries) => socket._token.pauseLeft() + socket.reconnectAfterMs(tries));
+		this._retryTimer = new Timer(retry, (tries) => this._state.pauseLeft() + settings.reconnectAfterMs(tries));
 	}
-	handleOpen(demand) {
-		if (this._socket._connector.login.mayOpenToRefuse && demand > this.demands.accepted) this._socket.ping(() => this._handleAccepted(demand));
+	get user() {
+		return this._user;
+	}
+	get round() {
+		return this._state.round;
+	}
+	wasRenewedSince(round) {
+		return this._acceptedRound > round;
+	}
+	isRenewing() {
+		return this._waiters !== void 0;
+	}
+	canRenew() {
+		return isFunction(this._settings.authToken) || isFunction(this._settings.params);
+	}
+	renewsChannels() {
+		return this._renewsChannels;
+	}
+	expectsRefusal() {
+		return Boolean(this._state.backoff) && this._connection.isGuest;
+	}
+	limit(delay) {
+		return this._state.limit(delay);
+	}
+	handleDemand(isLogin) {
+		this._demands.add(isLogin);
+		this._state.expire();
+	}
+	handleDisconnect() {
+		this._demands.handleDisconnect();
+	}
+	renew(...waiters) {
+		if (this._waiters) this._waiters.push(...waiters);
+		else this._sendReauth(waiters);
+	}
+	whenAccepted(timeout) {
+		return this._demands.wait(timeout);
+	}
+	fetch(then, handleFailure) {
+		const isCurrent = this._actions.watchConnection();
+		if (this._demands.isCacheOutdated()) this._state.outdate();
+		const skipCache = this._state.takeSkipCache();
+		const { round } = this._state;
+		const demand = skipCache ? this._demands.latest : this._demands.cached;
+		const fail = (cause) => {
+			if (isCurrent()) handleFailure(cause, round);
+		};
+		const withParams = (params) => {
+			const withToken = (token) => {
+				this._demands.cached = demand;
+				if (!isCurrent()) return;
+				if (round === this._state.round) this._state.handleFetched();
+				then({
+					params: sendable(params),
+					authToken: token ?? void 0,
+					call: {
+						round,
+						skipCache,
+						demand
+					}
+				});
+			};
+			whenGiven(this._settings.authToken, withToken, fail, skipCache);
+		};
+		whenGiven(this._settings.params, withParams, fail, skipCache);
+	}
+	handleDial(credentials) {
+		this._connection = {
+			demand: credentials.call.demand,
+			isGuest: !hasToken(credentials)
+		};
+	}
+	handleOpen(mayBeRefused) {
+		const { demand } = this._connection;
+		if (mayBeRefused && demand > this._demands.accepted) this._actions.ping(() => this._handleAccepted(demand));
 		else this._handleAccepted(demand);
 	}
-	_handleAccepted(demand) {
-		const { _token: token } = this._socket;
-		this.demands.handleAccepted(demand);
-		if (token.phase === "failed" && !token.backoff) token.expire();
-		if (token.phase === "stale") this.begin();
-		else this._retryLater();
+	handleRefusal(kind, reason) {
+		const isFinal = this._state.handleRefusal(kind);
+		if (isFinal) this._demands.handleRefusal(this._connection.demand, reason);
+		return isFinal;
+	}
+	handleEnd(isAttempt) {
+		if (isAttempt || this.isRenewing()) this._state.handleInterruption();
+		this._state.handleEnd();
+	}
+	handleClosed() {
+		this._finish();
 	}
 	handleMessage({ event, ref, payload }) {
-		const socket = this._socket;
-		const isUrgent = payload?.expires_in_ms < URGENT_MS;
+		const sent = this._sent;
 		if (event === "phx_expiring") {
-			if (isUrgent) socket._token.expire();
-			this._fetch();
-		} else if (event === "phx_channel_expiring") {
-			const channel = socket.channels.find((channel) => channel.topic === payload?.topic && channel.isJoined());
-			const isForSocket = channel && payload.expires_in_ms === 0 && !channel._rights.sentToken;
-			const token = isForSocket ? socket._token : channel?._rights.token;
-			if (isUrgent) token?.expire();
-			if (isForSocket) this.begin();
-			else channel?._rights.renew(true);
-		} else if (this._sent && ref === this._sent.ref) {
-			const sent = this._sent;
+			if (payload?.expires_in_ms < 2e4) this._state.expire();
+			this._sendReauth();
+		} else if (sent && ref === sent.ref) {
 			this._sent = void 0;
 			this._handleReply(sent, payload);
 		}
 	}
-	begin(...waiters) {
-		if (this.waiters) this.waiters.push(...waiters);
-		else this._fetch(waiters);
+	handleRevocation() {
+		this._state.expire();
+		this.renew();
 	}
-	finish(round, reply) {
-		const { _socket: socket, waiters = [] } = this;
-		const { _connector: connector, _token: token } = socket;
-		if (!socket.isConnected()) this._sent = void 0;
-		const isRenewed = reply?.status === "ok";
-		const isRefused = reply?.status === "error";
-		const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
-		this.renewsChannels = reply?.response?.renews_channels === true;
-		const isExpected = isForJoins && !connector.login.hasToken;
-		if (isRefused && !isExpected) socket._report("reauth_error", reply.response);
-		if (round !== void 0 && round !== token.round) return;
-		if (token.phase === "stale" && socket.isConnected()) return this._fetch();
-		if (isRefused) {
-			const kind = isTemporary(reply.response) ? "temporary" : "invalid";
-			token.handleRefusal(isForJoins ? "no right" : kind);
-		}
-		if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
-		this.waiters = void 0;
-		this._deadline.cancel();
-		const graceMs = round === void 0 ? socket.connectTimeoutMs - socket.timeout : 0;
-		this._retryLater(isRefused ? reply.response?.retry_after_ms : graceMs);
-		for (const waiter of waiters) waiter(isRenewed);
-		for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
+	handleMissingRight(isFirstTime) {
+		if (isFirstTime) this._state.expire();
+		else if (!this.isRenewing()) this._state.handleRefusal("no right");
+		return this.isRenewing() || this._state.isDue();
 	}
-	_retryLater(extraMs) {
-		const { demands } = this;
-		if (demands.isMet() || demands.refusal || !this._socket.isConnected()) this._retryTimer.reset();
-		else this._retryTimer.scheduleTimeout(extraMs);
+	_handleAccepted(demand) {
+		this._demands.handleAccepted(demand);
+		if (this._state.phase === "failed" && !this._state.backoff) this._state.expire();
+		if (this._state.phase === "stale") this.renew();
+		else this._retryLater();
 	}
-	_handleReply({ call, lacksToken }, reply) {
-		const socket = this._socket;
-		if (reply?.status === "ok") this.demands.handleAccepted(call.demand);
-		const kind = reply?.status === "error" && refusalKind(reply.response);
-		const isOtherUser = kind === "other user";
-		if (kind && !isOtherUser && !isTemporary(reply.response)) {
-			if (kind !== "invalid token" || lacksToken) this.demands.handleRefusal(call.demand, reply.response?.reason ?? JSON.stringify(reply.response));
-		}
-		if (!isOtherUser || !socket.isConnected()) this.finish(call.round, reply);
-		else if (socket._token.isNewest(call)) this._changeUser();
-		else if (call.round === socket._token.round) {
-			socket._token.expire();
-			this._fetch();
-		}
-	}
-	_changeUser() {
-		const socket = this._socket;
-		const buffered = socket.channels.flatMap((channel) => channel._buffer);
-		this.user += 1;
-		socket._expireTokens();
-		socket._connector.abandon("user changed");
-		for (const push of buffered) push.fail("user_changed");
-	}
-	_fetch(waiters = this.waiters ?? []) {
-		const socket = this._socket;
-		const { _connector: connector, _token: token } = socket;
-		this.waiters = waiters;
+	_sendReauth(waiters = this._waiters ?? []) {
+		this._waiters = waiters;
 		this._retryTimer.cancel();
-		if (!socket.isConnected()) return this.finish();
-		this._deadline.start(socket.timeout, () => this.finish());
-		connector.withCredentials((params, auth_token, call) => {
-			if (!socket.isConnected()) return;
-			const hasToken = auth_token || params?.token;
-			if (!connector.login.hasToken && hasToken) {
-				token.expire();
-				return connector.abandon();
-			}
-			if (this._sent && token.isNewest(this._sent.call)) return;
-			const payload = {
-				auth_query: queryOf({
-					...params,
-					vsn: socket.vsn
-				}),
-				auth_token
-			};
-			const lacksToken = connector.login.hasToken && !hasToken;
-			this._sent = {
-				ref: socket.makeRef(),
-				call,
-				lacksToken
-			};
-			socket.push({
-				join_ref: null,
-				ref: this._sent.ref,
-				topic: "phoenix",
-				event: "reauth",
-				payload
-			});
-		}, (cause, round) => {
-			this.finish(round);
-			socket._report("reauth_error", cause);
+		if (!this._settings.isConnected()) return this._finish();
+		this._deadline.start(this._settings.timeout, () => this._finish());
+		this.fetch((credentials) => this._handleCredentials(credentials), (cause, round) => {
+			this._finish(round);
+			this._actions.reportFailure(cause);
 		});
 	}
+	_handleCredentials(credentials) {
+		const { params, authToken, call } = credentials;
+		const { isGuest } = this._connection;
+		if (!this._settings.isConnected()) return;
+		if (isGuest && hasToken(credentials)) {
+			this._state.expire();
+			this._actions.reconnect();
+			return;
+		}
+		if (this._sent && this._state.isNewest(this._sent.call)) return;
+		const payload = {
+			auth_query: queryOf({
+				...params,
+				vsn: this._settings.vsn
+			}),
+			auth_token: authToken
+		};
+		this._sent = {
+			ref: this._actions.makeRef(),
+			call,
+			lacksToken: !isGuest && !hasToken(credentials)
+		};
+		this._actions.sendReauth(this._sent.ref, payload);
+	}
+	_handleReply({ call, lacksToken }, reply) {
+		if (reply?.status === "ok") this._demands.handleAccepted(call.demand);
+		const kind = reply?.status === "error" && refusalKind(reply.response);
+		if (kind === "other user" && this._settings.isConnected()) return this._handleOtherUser(call);
+		if (kind && kind !== "other user" && !isTemporary(reply.response)) {
+			if (kind !== "invalid token" || lacksToken) this._demands.handleRefusal(call.demand, reply.response?.reason ?? JSON.stringify(reply.response));
+		}
+		this._finish(call.round, reply);
+	}
+	_handleOtherUser(call) {
+		if (this._state.isNewest(call)) {
+			this._user += 1;
+			this._state.expire();
+			this._actions.reconnectAsOtherUser();
+		} else if (call.round === this._state.round) {
+			this._state.expire();
+			this._sendReauth();
+		}
+	}
+	_finish(round, reply) {
+		const waiters = this._waiters ?? [];
+		if (!this._settings.isConnected()) this._sent = void 0;
+		const isRenewed = reply?.status === "ok";
+		const isRefused = reply?.status === "error";
+		const isForJoins = !waiters.length && this._actions.hasWaitingJoins();
+		this._renewsChannels = reply?.response?.renews_channels === true;
+		const isExpected = isForJoins && this._connection.isGuest;
+		if (isRefused && !isExpected) this._actions.reportFailure(reply.response);
+		if (round !== void 0 && round !== this._state.round) return;
+		if (this._state.phase === "stale" && this._settings.isConnected()) return this._sendReauth();
+		if (isRefused) {
+			const kind = isTemporary(reply.response) ? "temporary" : "invalid";
+			this._state.handleRefusal(isForJoins ? "no right" : kind);
+		}
+		if (isRenewed && this._state.phase === "fresh") this._acceptedRound = this._state.round;
+		this._waiters = void 0;
+		this._deadline.cancel();
+		const graceMs = round === void 0 ? this._settings.connectTimeoutMs - this._settings.timeout : 0;
+		this._retryLater(isRefused ? reply.response?.retry_after_ms : graceMs);
+		for (const waiter of waiters) waiter(isRenewed);
+		this._actions.resumeJoins(isRenewed, !isForJoins);
+	}
+	_retryLater(extraMs) {
+		if (this._demands.isMet() || this._demands.refusal || !this._settings.isConnected()) this._retryTimer.reset();
+		else this._retryTimer.scheduleTimeout(extraMs);
+	}
 };
+function hasToken({ params, authToken }) {
+	return Boolean(authToken || params?.token);
+}
 // js/wingbeat/socket.js
 const STATES = [
 	"connecting",
@@ -2180,9 +3330,9 @@ var Socket = class {
 	_buffer = [];
 	_ref = 0;
 	_established = 0;
-	_token = new TokenState();
-	_renewal = new Renewal(this);
 	_disconnects = [];
+	joins;
+	_token;
 	_connector;
 	_heartbeat;
 	constructor(endPoint, options = {}) {
@@ -2199,7 +3349,8 @@ var Socket = class {
 		this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
 		this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
 		this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
-		this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
+		this.reconnectWhenHidden = options.reconnectWhenHidden ?? true;
+		this.history = options.history ?? true;
 		this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
 		this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
 		this.maxBufferedBytes = options.maxBufferedBytes ?? 16777216;
@@ -2210,12 +3361,33 @@ var Socket = class {
 		this.encode = encode ?? serializer.encode;
 		this.decode = decode ?? serializer.decode;
 		this.logger = options.logger ?? (options.debug ? console.debug : null);
-		this._connector = new Connector(this, options);
-		this._heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
+		const token = new SocketToken(this, this._tokenActions());
+		const heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
+		const report = (reason, cause) => this._report(reason, cause);
+		const handleProgress = () => this._disconnect();
+		const intent = () => this._connector.intent();
+		const joins = new Joins(new JoinContext(this, token, heartbeat, {
+			intent,
+			report,
+			handleProgress
+		}));
+		this._token = token;
+		this._heartbeat = heartbeat;
+		this.joins = joins;
+		this._connector = new Connector(this, options, {
+			token,
+			heartbeat,
+			joins,
+			report,
+			handleOpen: () => this._handleOpen(),
+			handleFrame: (frame) => this._handleFrame(frame),
+			handleDown: handleProgress,
+			handleClose: (closed) => this._callbacks.call("close", closed)
+		});
 	}
 	connect(params) {
 		this._disconnect(true);
-		if (this._connector.isStopped()) this._finishLeaves();
+		if (this._connector.intent() === "stopped") this.joins.finishLeaves();
 		if (params) this.params = callable(params);
 		this._connector.start();
 	}
@@ -2230,35 +3402,25 @@ var Socket = class {
 			this._connector.stop(code, reason);
 			if (!conn) callSafely(done);
 		});
-		this._renewal.demands.handleDisconnect();
-		for (const channel of this.channels) channel.awaitAnswers();
+		this._token.handleDisconnect();
+		for (const join of this.joins.all()) join.finishAnswers();
 		this._disconnect();
 	}
 	reauth() {
-		const isLogin = this._disconnects.length > 0 || !this._connector._wanted;
-		this._renewal.demands.add(isLogin);
-		this._expireTokens();
-		if (isLogin || !this.isConnected()) this._finishLeaves();
+		const isLogin = this._disconnects.length > 0 || this._connector.intent() !== "started";
+		this._token.handleDemand(isLogin);
+		this.joins.handleDemand();
+		if (isLogin || !this.isConnected()) this.joins.finishLeaves();
 		this._disconnect();
-		if (this._connector.isStopped()) this._connector.abandon();
-		return new Promise((resolve) => this._renewal.begin(resolve));
+		if (this._connector.intent() === "stopped") this._connector.abandon();
+		return new Promise((resolve) => this._token.renew(resolve));
 	}
 	renewed(timeout = this.timeout) {
-		return this._renewal.demands.wait(timeout);
-	}
-	_finishLeaves() {
-		for (const channel of this.channels) if (channel.isLeaving()) channel._finishLeave();
-	}
-	_expireTokens() {
-		this._token.expire();
-		for (const channel of this.channels) channel._rights.token.expire();
-	}
-	_canRenew() {
-		return isFunction(this.authToken) || isFunction(this.params);
+		return this._token.whenAccepted(timeout);
 	}
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
-		channel.history = options?.history;
+		channel.history = options?.history ?? (this.history ? void 0 : false);
 		this.channels.push(channel);
 		return channel;
 	}
@@ -2287,7 +3449,12 @@ var Socket = class {
 		return this._callbacks.add("message", callback);
 	}
 	off(refs) {
-		this._callbacks.remove((entry) => refs.includes(entry.ref));
+		for (const event of [
+			"open",
+			"close",
+			"error",
+			"message"
+		]) for (const ref of refs) this._callbacks.remove(event, ref ?? 0);
 	}
 	ping(callback) {
 		const connected = this.isConnected();
@@ -2301,10 +3468,14 @@ var Socket = class {
 		return STATES[this.conn?.readyState ?? (this._connector.needsParams ? 0 : 3)] ?? "closed";
 	}
 	endPointURL() {
-		return endPointURL(this.endPoint, {
+		const params = {
 			...this._connector.params ?? this.params,
 			vsn: this.vsn
-		});
+		};
+		return endPointURL(this.endPoint, this.history ? {
+			...params,
+			phx_history: 1
+		} : params);
 	}
 	protocol() {
 		return this.endPointURL().split(":")[0];
@@ -2325,26 +3496,40 @@ var Socket = class {
 		callSafely(() => this.logger?.(kind, message, data));
 	}
 	remove(channel) {
-		this.channels = this.channels.filter((other) => other._id !== channel._id);
-	}
-	leaveOpenTopic(channel) {
-		for (const other of this.channels) {
-			if (!(other._id !== channel._id && other.topic === channel.topic) || other.isClosed() || other.isLeaving()) continue;
-			if (!other._hasReplaced) console.warn(`wingbeat: a second channel for "${channel.topic}" closes the first: share it, or leave it first`);
-			channel._hasReplaced = true;
-			other.leave();
-		}
+		const { member } = channel;
+		this.channels = this.channels.filter((other) => other.member.id !== member.id);
+		member.join.remove(member);
 	}
 	_disconnect(now) {
 		if (!this._disconnects.length) return;
-		const waits = this.channels.some((channel) => channel.isWaiting() || channel._awaitsAnswers);
-		if (!now && waits && this._connector.isLive()) return;
+		if (!now && this.joins.hasUnsent() && this._connector.isLive()) return;
 		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
-	_handleOpen(demand) {
-		this._renewal.handleOpen(demand);
+	_tokenActions() {
+		return {
+			watchConnection: () => this._connector.watchAttempt(),
+			makeRef: () => this.makeRef(),
+			sendReauth: (ref, payload) => this.push({
+				join_ref: null,
+				ref,
+				topic: "phoenix",
+				event: "reauth",
+				payload
+			}),
+			ping: (callback) => this.ping(callback),
+			reconnect: () => this._connector.abandon(),
+			reconnectAsOtherUser: () => this.joins.handleUserChange(() => this._connector.abandon("user changed")),
+			reportFailure: (cause) => this._report("reauth_error", cause),
+			hasWaitingJoins: () => this.joins.all().some((join) => join.token.isWaiting()),
+			resumeJoins: (isRenewed, endsPauses) => {
+				for (const join of this.joins.all()) join.token.handleSocketRenewal(isRenewed, endsPauses);
+			}
+		};
+	}
+	_handleOpen() {
+		this._established += 1;
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
-		for (const channel of [...this.channels]) channel.handleOpen();
+		for (const join of this.joins.all()) join.handleOpen();
 		this._callbacks.call("open");
 	}
 	_report(reason, cause) {
@@ -2368,14 +3553,15 @@ var Socket = class {
 	}
 	_handleMessage(message) {
 		this._logMessage("receive", message);
-		const finishPing = this._heartbeat.handleReply(message.ref);
-		for (const channel of this.channels) {
-			if (message.topic === "phoenix") channel.followHeartbeat(message.payload?.response ?? {});
-			callSafely(() => channel.handleMessage(message));
-		}
+		const finishPing = message.event === "phx_reply" && this._heartbeat.handleReply(message.ref);
+		const isForSocket = message.topic === "phoenix";
+		if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
+		this.joins.handleMessage(message);
 		this._callbacks.call("message", message);
-		if (finishPing) callSafely(finishPing);
-		if (message.topic === "phoenix") this._renewal.handleMessage(message);
+		if (finishPing) callSafely(finishPing, message.payload?.response);
+		if (!isForSocket) return;
+		if (message.event === "phx_channel_expiring") this.joins.handleExpiring(message.payload);
+		else this._token.handleMessage(message);
 	}
 	_logMessage(kind, { topic, event, ref, payload }) {
 		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
@@ -2386,7 +3572,10 @@ const MAX_SILENCE_MS = 35e3;
 const MAX_RETRY_MS = 36e5;
 function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	const follower = new Follower(url, token, onEvent, onError);
-	const unwatch = watchPage(() => follower.suspend(), () => follower.resume(), () => {});
+	const unwatch = watchPage({
+		leave: () => follower.suspend(),
+		see: () => follower.resume()
+	});
 	follower.open();
 	return () => {
 		unwatch?.();
@@ -2399,7 +3588,7 @@ var Follower = class {
 	lastId = "";
 	begun = new Set();
 	retryMs = 0;
-	state = new TokenState();
+	_state = new TokenState();
 	suspended;
 	constructor(url, token, onEvent, onError) {
 		this.url = url;
@@ -2417,13 +3606,14 @@ var Follower = class {
 		});
 	}
 	async read(signal) {
-		const { lastId, state, token } = this;
+		const { lastId, token } = this;
+		const state = this._state;
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
 		const fresh = await (state.takeSkipCache() ? token(true) : token());
 		if (!signal.aborted) state.handleFetched();
-		if (fresh) query.set("token", fresh);
 		query.set("_wingbeat_nonce", nonce());
 		const headers = { Accept: `text/event-stream; nonce=${nonce()}` };
+		if (fresh) headers.Authorization = `Bearer ${fresh}`;
 		const response = await fetch(`${this.url}&${query}`, {
 			headers,
 			signal,
@@ -2454,8 +3644,8 @@ var Follower = class {
 	}
 	handleEvent(message) {
 		const { topic, event, payload } = message;
-		if (event === "phx_close" && payload?.reason) this.state.expire();
-		if (event === "phx_reply" && payload?.response?.right) this.state.expire();
+		if (event === "phx_close" && payload?.reason) this._state.expire();
+		if (event === "phx_reply" && payload?.response?.right) this._state.expire();
 		if (event === "phx_history") {
 			if (!this.begun.has(topic) && !/[?&]last_event_id=[^&]/.test(this.url) && payload?.state === "recovered") payload.state = "new";
 			this.begun.add(topic);
@@ -2472,7 +3662,7 @@ var Follower = class {
 		callSafely(this.onError, error);
 	}
 	openLater() {
-		this.deadline.start(this.state.limit(this.retryMs), () => this.open(), () => false);
+		this.deadline.start(this._state.limit(this.retryMs), () => this.open(), () => false);
 	}
 	hangUp() {
 		this.request.abort();
@@ -2480,7 +3670,7 @@ var Follower = class {
 	}
 	suspend() {
 		this.suspended ??= this.request.signal.aborted ? "delay" : "request";
-		if (this.suspended === "request") this.state.handleInterruption();
+		if (this.suspended === "request") this._state.handleInterruption();
 		this.hangUp();
 	}
 	resume() {
@@ -2507,7 +3697,7 @@ function blockParser() {
 		}
 	};
 }
-// js/wingbeat/cache.js
+// js/wingbeat/token/cache.js
 function cachedToken(request, { user, onLogout }) {
 	if (!isId(user)) throw new TypeError(`expected a string or a safe integer as user, got ${typeof user}`);
 	let requests = 0;

@@ -1,7 +1,7 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
 import { Buffer } from "node:buffer";
 import { createHmac, randomUUID } from "node:crypto";
-import { a as connectionFailure, i as MAX_TIMEOUT_MS, s as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
+import { c as AnswerFailed, i as connectionFailure, l as WingbeatError, n as MAX_TIMEOUT_MS, t as BaseApi } from "./backend/api.shared.js";
 import http from "node:http";
 import https from "node:https";
 import timers from "node:timers";
@@ -37,6 +37,7 @@ var Pool = class {
 };
 // backend/node_transport.js
 var NodeTransport = class {
+	isShareable = true;
 	#client;
 	#pool;
 	#address;
@@ -55,8 +56,8 @@ var NodeTransport = class {
 	newKey() {
 		return randomUUID();
 	}
-	announce({ body }) {
-		if (body !== void 0 && !globalThis.fetch?.__nextPatched) return void 0;
+	announce({ body, isRead }) {
+		if (body !== void 0 && !isRead && !globalThis.fetch?.__nextPatched) return void 0;
 		return fetchNothing();
 	}
 	start({ route, body, idempotencyKey }, report) {
@@ -133,4 +134,4 @@ async function signToken(secret, user, options) {
 	const signed = `${TOKEN_HEADER}.${Buffer.from(tokenClaims(user, options)).toString("base64url")}`;
 	return `${signed}.${createHmac("sha256", key).update(signed).digest("base64url")}`;
 }
-export { Api, WingbeatError, signToken };
+export { AnswerFailed, Api, WingbeatError, signToken };

@@ -1,5 +1,9 @@
 import { BaseApi } from "./backend/api.js";
-export { WingbeatError } from "./backend/error.js";
+export { AnswerFailed, WingbeatError } from "./backend/error.js";
+export type Ticket = import("./backend/lifecycle.js").Ticket;
+export type Ending = import("./backend/lifecycle.js").Ending;
+/** @typedef {import("./backend/lifecycle.js").Ticket} Ticket */
+/** @typedef {import("./backend/lifecycle.js").Ending} Ending */
 /**
  * A client of the HTTP API. Create one, and share it.
  *

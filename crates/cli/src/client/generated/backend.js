@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { a as connectionFailure, s as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
+import { c as AnswerFailed, i as connectionFailure, l as WingbeatError, t as BaseApi } from "./backend/api.shared.js";
 import { a as apiUrl, c as responseOutcome, n as tokenClaims, o as authorization, r as tokenSecret, s as isSignal, t as TOKEN_HEADER } from "./backend/token.shared.js";
 // backend/fetch_transport.js
 var FetchTransport = class {
@@ -78,4 +78,4 @@ async function signToken(secret, user, options) {
 }
 const utf8 = (string) => new TextEncoder().encode(string);
 const base64url = (bytes) => encodeBase64(bytes).replaceAll("=", "").replaceAll("+", "-").replaceAll("/", "_");
-export { Api, WingbeatError, signToken };
+export { AnswerFailed, Api, WingbeatError, signToken };

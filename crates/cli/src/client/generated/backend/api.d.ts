@@ -12,6 +12,9 @@ export type Message = {
     event: string;
     payload?: object | null;
 };
+export type Ticket = import("./lifecycle.js").Ticket;
+export type Ending = import("./lifecycle.js").Ending;
+export type Chunks = AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array> | ReadableStream<string | Uint8Array>;
 export type Presences = Record<string, {
     metas: ({
         phx_ref: string;
@@ -73,6 +76,13 @@ export type UserInfo = {
 /** @typedef {User | readonly User[] | ReadonlySet<User>} Users */
 /** @typedef {string | readonly string[] | ReadonlySet<string>} Topics */
 /** @typedef {{ topic: string, event: string, payload?: object | null }} Message */
+/** @typedef {import("./lifecycle.js").Ticket} Ticket */
+/** @typedef {import("./lifecycle.js").Ending} Ending */
+/**
+ * Text, or bytes of UTF-8.
+ * @typedef {AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>
+ *   | ReadableStream<string | Uint8Array>} Chunks
+ */
 /** @typedef {Record<string, { metas: ({ phx_ref: string } & Record<string, any>)[] }>} Presences */
 /**
  * @typedef {object} TopicInfo
@@ -167,14 +177,55 @@ export declare class BaseApi {
      */
     userInfo(user: User): Promise<UserInfo>;
     /**
-     * Sends text to a new topic with a history, as the numbered pieces that `resumableFetch` reads.
-     *
-     * It always reads `chunks` to the end, even while Wingbeat is down, and buffers up to 16 MiB. It rejects afterwards
-     * if the iterator has thrown, or if text was not delivered. An `AbortError` of the iterator is a normal end.
+     * Begins an answer in a chat's topic, which ends any running one. Returns its ticket, for `stream` and pages.
+     * @param {string} topic a topic with a history; use the same one for all answers of a chat
+     * @param {{ continues?: boolean }} [options] `continues` says that the answer adds to the message of the previous
+     *   one, such as after a tool's approval
+     * @returns {Promise<Ticket>}
+     */
+    beginAnswer(topic: string, options?: {
+        continues?: boolean;
+    }): Promise<Ticket>;
+    /**
+     * Returns a ticket with which a page can read the topic's running answer, or `null` if no answer is running.
      * @param {string} topic
-     * @param {AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>
-     *   | ReadableStream<string | Uint8Array>} chunks text, or bytes of UTF-8
+     * @returns {Promise<Ticket | null>}
+     */
+    findAnswer(topic: string): Promise<Ticket | null>;
+    /**
+     * Stops a topic's latest answer, or the answer of a ticket, in whichever process it runs. Stop is final: a job that
+     * starts later, or is retried, does nothing. It has no effect on a complete answer.
+     * @param {Ticket | string} ticket
+     * @param {string} [reason] for pages and `onEnd`; up to 256 bytes, and `user` by default
      * @returns {Promise<void>}
      */
-    stream(topic: string, chunks: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array> | ReadableStream<string | Uint8Array>): Promise<void>;
+    stopAnswer(ticket: Ticket | string, reason?: string): Promise<void>;
+    /**
+     * Sends an answer while it is produced, for pages that read it with `resumableFetch`. Returns how it ended.
+     *
+     * The answer is `ok` only if `chunks` ends normally. If it throws, the answer fails and the call rejects with that
+     * error. Pages learn only the reason `error` or `cancelled`, or that of an `AnswerFailed`.
+     *
+     * A Stop, a newer answer, a retry of the same ticket and `close` abort the signal of a `chunks` function, which then
+     * has a second to end. Any other `chunks` is closed at once. Neither is read if the ticket's answer is already
+     * stopped, complete or superseded.
+     *
+     * While Wingbeat is down, it keeps reading and buffers up to 16 MiB. If text was not delivered, it rejects with a
+     * `WingbeatError` after `chunks` has ended and `onEnd` has run.
+     * @param {Ticket | string} ticket the result of `beginAnswer`; a topic instead begins a new answer in that topic
+     * @param {Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>)} chunks
+     * @param {{ onEnd?: (ending: Ending) => unknown }} [options] `onEnd` gets the ending before pages do, so store the
+     *   answer there. It is skipped if `chunks` was never read, or a retry has replaced this attempt. If it throws, the
+     *   answer is not `ok`.
+     * @returns {Promise<Ending>}
+     */
+    stream(ticket: Ticket | string, chunks: Chunks | ((signal: AbortSignal) => Chunks | null | Promise<Chunks | null>), options?: {
+        onEnd?: (ending: Ending) => unknown;
+    }): Promise<Ending>;
+    /**
+     * Fails the answers that are still streaming, such as before a deploy ends the process. It waits up to twice the
+     * timeout for their `onEnd` and their last pieces. Later calls still work.
+     * @returns {Promise<void>}
+     */
+    close(): Promise<void>;
 }

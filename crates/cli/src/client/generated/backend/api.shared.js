@@ -41,51 +41,6 @@ function checkOptions(options, known) {
 	const unknown = Object.keys(options).find((name) => !known.includes(name));
 	if (unknown !== void 0) throw new TypeError(`expected only the options ${known.join(", ")}, found ${unknown}`);
 }
-// backend/attempts.js
-var Attempts = class {
-	#transport;
-	#request;
-	#running = [];
-	#outcomes = [];
-	#wake;
-	constructor(transport, request) {
-		this.#transport = transport;
-		this.#request = request;
-	}
-	get isPending() {
-		return this.#running.length > 0 || this.#outcomes.length > 0;
-	}
-	get isSent() {
-		return this.#outcomes.length > 0 || this.#running.some((attempt) => attempt.isSent);
-	}
-	start() {
-		const attempt = this.#transport.start(this.#request, (outcome) => {
-			if (!this.#running.includes(attempt)) return;
-			this.#running = this.#running.filter((other) => other !== attempt);
-			this.#outcomes.push(outcome);
-			this.#wake?.();
-		});
-		this.#running.push(attempt);
-	}
-	next(waitMs, isBackground = false) {
-		return new Promise((resolve) => {
-			if (this.#outcomes.length > 0) return resolve(this.#outcomes.shift());
-			const wake = () => {
-				clearTimeout(timer);
-				this.#wake = void 0;
-				resolve(this.#outcomes.shift());
-			};
-			const timer = setTimeout(wake, Math.max(0, Math.ceil(waitMs)));
-			this.#wake = wake;
-			if (!isBackground) return;
-			timer.unref?.();
-			for (const attempt of this.#running) attempt.unref?.();
-		});
-	}
-	abort() {
-		for (const attempt of this.#running.splice(0)) attempt.abort();
-	}
-};
 // backend/error.js
 const NEVER_SENT = "the request was never sent";
 var WingbeatError = class extends Error {
@@ -98,6 +53,78 @@ var WingbeatError = class extends Error {
 		this.maybeDone = maybeDone;
 	}
 };
+var AnswerFailed = class extends Error {
+	constructor(reason, options) {
+		super(text("a reason", reason), options);
+		this.name = "AnswerFailed";
+		this.reason = this.message;
+	}
+};
+// backend/utf8.js
+const NOT_ASCII = /[\u0080-\uffff]/;
+function utf8Prefix(text, maxBytes) {
+	const start = text.slice(0, maxBytes);
+	const asciiLength = start.search(NOT_ASCII);
+	if (asciiLength < 0) return {
+		length: start.length,
+		bytes: start.length
+	};
+	let length = asciiLength;
+	let bytes = asciiLength;
+	while (length < text.length) {
+		const code = text.codePointAt(length) ?? 0;
+		const size = code < 128 ? 1 : code < 2048 ? 2 : code < 65536 ? 3 : 4;
+		if (bytes + size > maxBytes) break;
+		bytes += size;
+		length += size === 4 ? 2 : 1;
+	}
+	return {
+		length,
+		bytes
+	};
+}
+const utf8Length = (text) => NOT_ASCII.test(text) ? utf8Prefix(text, 3 * text.length).bytes : text.length;
+const wellFormed = (text) => text.replace(/[\ud800-\udfff]/gu, "�");
+const UNKNOWN_ID = "0".repeat(20);
+const isId = (value) => typeof value === "string" && /^[0-9a-f]{20}$/.test(value);
+function newId(above, random) {
+	return Math.max(Date.now(), Number.parseInt(above.slice(0, 12) || "0", 16) + 1).toString(16).padStart(12, "0") + random.slice(0, 8);
+}
+function parseStates({ answers }, count) {
+	const isIdOrEmpty = (value) => value === "" || isId(value);
+	const isState = (it) => it === null || isIdOrEmpty(it.answer) && isIdOrEmpty(it.attempt);
+	if (Array.isArray(answers) && answers.length === count && answers.every(isState)) return answers;
+	throw new WingbeatError("expected a state for each topic, found other JSON", {
+		code: "connection",
+		status: 200
+	});
+}
+function failureReason(error) {
+	if (error instanceof AnswerFailed) {
+		const reason = wellFormed(error.reason);
+		return reason.slice(0, utf8Prefix(reason, 256).length);
+	}
+	return error?.name === "AbortError" || error?.name === "TimeoutError" ? "cancelled" : "error";
+}
+// backend/pause.js
+function pause(ms, signal) {
+	return new Promise((resolve) => {
+		if (ms <= 0 || signal?.aborted) return resolve();
+		const end = () => {
+			clearTimeout(timer);
+			signal?.removeEventListener("abort", end);
+			resolve();
+		};
+		const timer = setTimeout(end, ms);
+		signal?.addEventListener("abort", end);
+	});
+}
+function within(ms, promise) {
+	return new Promise((resolve, reject) => {
+		const timer = setTimeout(() => resolve(void 0), ms);
+		promise.finally(() => clearTimeout(timer)).then(resolve, reject);
+	});
+}
 // backend/failure.js
 const REPEATED_STATUSES = [
 	408,
@@ -106,6 +133,7 @@ const REPEATED_STATUSES = [
 	503,
 	504
 ];
+const MAX_BACKGROUND_DELAY_MS = 1e4;
 const CERTIFICATE_CODE = /CERT|UNABLE_TO_VERIFY|INVALID_CA|INVALID_PURPOSE|HOSTNAME_MISMATCH/;
 const CERTIFICATE_MESSAGE = /invalid peer certificate/;
 const NOT_CONNECTED_CODE = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused)$/;
@@ -163,193 +191,106 @@ function publicError(error, { maybeDone, wasSent }) {
 		cause
 	});
 }
+function backgroundDelayMs(error) {
+	return error instanceof Failure ? Math.min(error.retryAfterMs ?? 0, MAX_BACKGROUND_DELAY_MS) : 0;
+}
 function retryAfterMs(field) {
 	if (field === null) return null;
 	if (/^\d+$/.test(field)) return Number(field) * 1e3;
 	const date = field.endsWith("GMT") ? Date.parse(field) : NaN;
 	return Number.isNaN(date) ? null : Math.max(0, date - Date.now());
 }
-// backend/call.js
-const MAX_TIMEOUT_MS = 6e4;
-const OUTAGE_DIVISOR = 10;
-const FIRST_PAUSE_MS = 100;
-const MAX_PAUSE_MS = 1e3;
-const STALL_MS = 100;
-var Call = class {
-	maybeDone = false;
-	wasSent = false;
-	deadline = 0;
-	#link;
-	#rules;
-	#createdAt = performance.now();
-	#maxWaitMs;
-	#beganAt = 0;
-	#isCutShort = false;
-	#wasStalled = false;
-	constructor(link, rules) {
-		this.#link = link;
-		this.#rules = rules;
-		this.#maxWaitMs = this.#allowedMs();
-	}
-	begin() {
-		const allowedMs = this.#allowedMs();
-		this.#beganAt = performance.now();
-		this.#isCutShort = allowedMs < this.#link.timeoutMs;
-		this.deadline = this.#beganAt + allowedMs;
-		if (this.#link.outage.timedOutAt <= this.#createdAt) return;
-		const expiresAt = this.#createdAt + this.#maxWaitMs;
-		if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
-	}
-	async send(request) {
-		const startedAt = performance.now();
-		if (startedAt >= this.deadline) throw timeoutFailure();
-		const isWrite = request.body !== void 0;
-		const attempts = new Attempts(this.#link.transport, request);
-		try {
-			const json = await this.#repeat(attempts, isWrite, startedAt);
-			this.wasSent = true;
-			this.maybeDone ||= isWrite;
-			return json;
-		} finally {
-			this.wasSent ||= attempts.isSent;
-			this.maybeDone ||= isWrite && attempts.isSent;
-			if (this.#isCutShort && attempts.isPending) this.#link.outage.probe(attempts);
-			else attempts.abort();
-		}
-	}
-	async #repeat(attempts, isWrite, startedAt) {
-		const { transport, outage, timeoutMs } = this.#link;
-		let longestPauseMs = FIRST_PAUSE_MS;
-		let now = startedAt;
-		let retryAt = now + timeoutMs / 2;
-		attempts.start();
-		for (;;) {
-			const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
-			const outcome = await attempts.next(wakeAt - now);
-			if (outcome) outage.handleOutcome(outcome);
-			if (outcome && "json" in outcome) return outcome.json;
-			now = Math.max(performance.now(), outcome ? now : wakeAt);
-			if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
-			if (outcome) {
-				const failure = this.#handleError(outcome.error, isWrite);
-				retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
-				longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
-				if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
-				if (!failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs) outage.handleTimeout();
-				throw failure;
-			} else if (now < this.deadline) {
-				if (now < retryAt) continue;
-				if (attempts.isPending) transport.closeIdle?.();
-				attempts.start();
-			} else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
-				this.#wasStalled = true;
-				this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
-			} else {
-				transport.closeIdle?.();
-				outage.handleTimeout();
-				throw timeoutFailure();
-			}
-			retryAt = now + timeoutMs / 2;
-		}
-	}
-	#mayRetryAt(time) {
-		return time < Math.min(this.deadline, this.#beganAt + MAX_TIMEOUT_MS) - 1;
-	}
-	#restoreTimeout() {
-		this.#isCutShort = false;
-		this.deadline = Math.max(this.deadline, this.#beganAt + this.#link.timeoutMs);
-	}
-	#handleError(failure, isWrite) {
-		if (!(failure instanceof Failure)) throw failure;
-		const { transport, outage, timeoutMs } = this.#link;
-		const isPartial = failure.status === 503 && this.#rules.isRemoval === true;
-		this.wasSent ||= failure.isUncertain || failure.status !== void 0;
-		this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
-		if (failure.status === void 0) transport.closeIdle?.();
-		if (!this.#rules.repeats(failure)) throw failure;
-		if (failure.status === 429 && this.#rules.queue.isInBurst && outage.succeededAt > this.#beganAt) this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
-		return failure;
-	}
-	#allowedMs() {
-		const { outage, timeoutMs } = this.#link;
-		return outage.isOn && !this.#rules.isPatient ? timeoutMs / OUTAGE_DIVISOR : timeoutMs;
-	}
-};
-// backend/pause.js
-function pause(ms, signal) {
-	return new Promise((resolve) => {
-		if (ms <= 0 || signal?.aborted) return resolve();
-		const end = () => {
-			clearTimeout(timer);
-			signal?.removeEventListener("abort", end);
-			resolve();
-		};
-		const timer = setTimeout(end, ms);
-		signal?.addEventListener("abort", end);
-	});
-}
-// backend/utf8.js
-function utf8Prefix(text, maxBytes) {
-	let length = 0;
-	let bytes = 0;
-	while (length < text.length) {
-		const code = text.codePointAt(length) ?? 0;
-		const size = code < 128 ? 1 : code < 2048 ? 2 : code < 65536 ? 3 : 4;
-		if (bytes + size > maxBytes) break;
-		bytes += size;
-		length += size === 4 ? 2 : 1;
-	}
-	return {
-		length,
-		bytes
-	};
-}
-const utf8Length = (text) => utf8Prefix(text, Number.POSITIVE_INFINITY).bytes;
 // backend/pieces.js
 const MAX_PIECE_BYTES = 32768;
 const MAX_BUFFER_BYTES = 16777216;
+const FAR_AHEAD_BYTES = 4194304;
+const QUICK_PIECES = 2;
+const KEEP_ALIVE_MS = 1e4;
 var Pieces = class {
-	hasHole = false;
+	failure;
+	#answer = "";
+	#attempt = "";
+	#continues;
 	#next = 0;
 	#text = "";
 	#bytes = 0;
 	#half = "";
 	#decoder;
-	#end;
-	get hasNews() {
-		return this.#text !== "" || this.#end !== void 0;
+	#ending;
+	#isOver = false;
+	#keepAliveAt = Number.NEGATIVE_INFINITY;
+	#lastChunkAt = Number.NEGATIVE_INFINITY;
+	#quickPieces = 0;
+	get isUrgent() {
+		if (this.#ending) return !this.#isOver;
+		return this.#bytes >= MAX_PIECE_BYTES || this.#bytes > 0 && this.#quickPieces > 0;
 	}
-	get hasFullPiece() {
-		return this.#bytes >= MAX_PIECE_BYTES;
+	get isFarAhead() {
+		return this.#bytes > FAR_AHEAD_BYTES;
 	}
-	add(chunk) {
+	start(answer, attempt, continues) {
+		this.#answer = answer;
+		this.#attempt = attempt;
+		this.#continues = continues;
+	}
+	add(chunk, now) {
 		const text = this.#half + this.#decode(chunk);
-		this.#half = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.slice(-1) : "";
+		if (text === "") return;
+		if (now - this.#lastChunkAt >= 100) this.#quickPieces = QUICK_PIECES;
+		this.#lastChunkAt = now;
+		const last = text.charCodeAt(text.length - 1);
+		this.#half = last >= 55296 && last <= 56319 ? text.slice(-1) : "";
 		this.#append(text.slice(0, text.length - this.#half.length));
 	}
-	finish(end) {
-		this.#append(this.#half + this.#flush());
-		this.#end = end;
-	}
-	leaveHole() {
-		this.hasHole = true;
+	limitBuffer() {
+		if (this.#bytes <= 16777216) return;
+		const why = `expected at most ${MAX_BUFFER_BYTES} bytes waiting to be sent, found more, and dropped the rest`;
+		this.handleRejected(new Failure(why, { code: "too_large" }));
 		this.#next += 1;
+	}
+	finish(ending) {
+		this.#append(this.#half + this.#flush());
+		this.#ending = ending;
+	}
+	hasPiece(now) {
+		return !this.#isOver && (this.#bytes > 0 || this.#ending !== void 0 || now >= this.#keepAliveAt);
+	}
+	take(now) {
+		const isAll = this.#bytes <= MAX_PIECE_BYTES;
+		const size = isAll ? {
+			length: this.#text.length,
+			bytes: this.#bytes
+		} : utf8Prefix(this.#text, MAX_PIECE_BYTES);
+		const text = this.#text.slice(0, size.length);
+		const piece = {
+			answer: this.#answer,
+			attempt: this.#attempt,
+			n: this.#next,
+			text
+		};
+		if (this.#continues && this.#next === 0) piece.continues = this.#continues;
+		this.#next += 1;
+		this.#text = this.#text.slice(size.length);
+		this.#bytes -= size.bytes;
+		this.#keepAliveAt = now + KEEP_ALIVE_MS;
+		if (text !== "" && this.#quickPieces > 0) this.#quickPieces -= 1;
+		if (isAll && this.#ending) {
+			this.#isOver = true;
+			piece.end = this.#ending.end;
+			if (this.#ending.reason !== null) piece.reason = this.#ending.reason;
+		}
+		return piece;
+	}
+	handleRejected(failure) {
+		this.failure ??= failure;
 		this.#text = "";
 		this.#bytes = 0;
 	}
-	take() {
-		const { length, bytes } = utf8Prefix(this.#text, MAX_PIECE_BYTES);
-		const piece = {
-			n: this.#next,
-			text: this.#text.slice(0, length)
-		};
-		this.#next += 1;
-		this.#text = this.#text.slice(length);
-		this.#bytes -= bytes;
-		return this.#text === "" && this.#end ? {
-			...piece,
-			end: this.#end
-		} : piece;
+	repeatEnding() {
+		this.#isOver = false;
+	}
+	hurryKeepAlive() {
+		this.#keepAliveAt = Number.NEGATIVE_INFINITY;
 	}
 	#decode(chunk) {
 		if (typeof chunk === "string") return chunk === "" ? "" : this.#flush() + chunk;
@@ -362,10 +303,10 @@ var Pieces = class {
 		return this.#decoder?.decode() ?? "";
 	}
 	#append(text) {
-		if (this.hasHole) return;
-		this.#text += text.replace(/[\ud800-\udfff]/gu, "�");
-		this.#bytes += utf8Length(text);
-		if (this.#bytes > 16777216) this.leaveHole();
+		if (this.failure || this.#ending) return;
+		const bytes = utf8Length(text);
+		this.#text += bytes === text.length ? text : wellFormed(text);
+		this.#bytes += bytes;
 	}
 };
 // backend/json_value.js
@@ -443,12 +384,35 @@ function batch(messages) {
 	if (messages.length === 0) return void 0;
 	return post("batch", { messages: Array.from(messages, numberedMessage) });
 }
-function piece(topic, payload) {
-	return post("broadcast", {
-		topic: ownTopic(topic),
-		event: "piece",
-		payload
-	});
+const piece = (topic, payload) => post("broadcast", {
+	topic,
+	event: "piece",
+	payload
+});
+const answerStates = (topics) => ({
+	...post("answers", { topics }),
+	isRead: true
+});
+function target(ticket) {
+	if (classOf(ticket) === "String") return { topic: ownTopic(ticket) };
+	if (classOf(ticket) !== "Object") throw wrongType("a ticket from beginAnswer, or a topic as a string", ticket);
+	const topic = ownTopic(ticket.topic);
+	const answer = answerId("answer", ticket.answer);
+	if (ticket.continues === void 0 || ticket.continues === null) return {
+		topic,
+		answer
+	};
+	return {
+		topic,
+		answer,
+		continues: answerId("continues", ticket.continues)
+	};
+}
+function stopReason(value) {
+	const reason = wellFormed(text("a reason", value));
+	const bytes = utf8Length(reason);
+	if (bytes > 256) throw invalid(`reason: expected at most 256 bytes, found ${bytes}`);
+	return reason;
 }
 function revoke(users) {
 	const ids = oneOrMany(users, id);
@@ -508,6 +472,11 @@ const id = (user) => name("id", userId(user));
 const anyTopic = (topic) => name("topic", text("a topic", topic));
 const ownTopic = (topic) => unreserved("topic", anyTopic(topic), RESERVED_TOPIC);
 const ownEvent = (event) => unreserved("event", name("event", text("an event", event)), RESERVED_EVENT);
+function answerId(field, value) {
+	const id = text(`the ticket's ${field}`, value);
+	if (!isId(id)) throw invalid(`ticket.${field}: expected an ID from beginAnswer, found other text`);
+	return id;
+}
 function revokedTopic(value) {
 	const topic = ownTopic(value);
 	if (PATTERN.test(topic)) throw invalid(`topic: expected one topic, found the pattern ${quote(topic)}`);
@@ -523,7 +492,7 @@ function unreserved(field, value, reserved) {
 	return value;
 }
 function checkCount(what, count) {
-	if (count <= MAX_ITEMS) return;
+	if (count <= 1e3) return;
 	throw new WingbeatError(`expected at most ${MAX_ITEMS} ${what}, found ${count}; ${NEVER_SENT}`, {
 		code: "too_large",
 		status: 413
@@ -533,78 +502,687 @@ const invalid = (why) => new WingbeatError(`${why}; ${NEVER_SENT}`, {
 	code: "invalid",
 	status: 400
 });
-// backend/relay.js
-const INTERVAL_MS = 100;
-const KEEP_ALIVE_MS = 1e4;
-const RETRY_MS = 500;
-const MAX_RETRY_AFTER_MS = 12e4;
-const REFUSALS = [
+// backend/piece_sender.js
+const MAX_BATCH_BYTES = 262144;
+const MAX_PIECES_PER_MS = 5;
+const TICK_PIECES_PER_MS = 4;
+const GAP_MS = 5;
+const FIRST_PAUSE_MS$1 = 100;
+const MAX_PAUSE_MS$1 = 1e3;
+const STATUSES_OF_ONE_MESSAGE = [
 	400,
 	403,
 	413
 ];
-const isOutage = ({ status }) => status === void 0 || !REFUSALS.includes(status);
-var Relay = class {
-	maybeDone = false;
-	wasSent = false;
-	#pieces = new Pieces();
-	#reading = new AbortController();
-	#refusal;
-	#topic;
+var PieceSender = class {
 	#sender;
-	constructor(topic, sender) {
-		this.#topic = text("a topic", topic);
+	#timeoutMs;
+	#isPaced;
+	#streams = new Set();
+	#due = new Set();
+	#unsent = [];
+	#outage;
+	#isSending = false;
+	#readyAt = Number.NEGATIVE_INFINITY;
+	#paidUntil = Number.NEGATIVE_INFINITY;
+	#ticker;
+	#activity = new AbortController();
+	constructor(sender, timeoutMs, isPaced) {
 		this.#sender = sender;
+		this.#timeoutMs = timeoutMs;
+		this.#isPaced = isPaced;
 	}
-	async run(chunks) {
-		const [sent, read] = await Promise.allSettled([this.#sendAll(), this.#read(chunks)]);
-		if (read.status === "rejected") throw read.reason;
-		if (sent.status === "rejected") throw sent.reason;
-		if (this.#refusal) throw this.#refusal;
-		if (this.#pieces.hasHole) throw new Failure(`expected at most ${MAX_BUFFER_BYTES} bytes waiting to be sent, found more, and dropped the rest`, { code: "too_large" });
-	}
-	async #read(chunks) {
-		try {
-			for await (const chunk of chunks) this.#pieces.add(chunk);
-			this.#pieces.finish("ok");
-		} catch (error) {
-			const isStop = error?.name === "AbortError";
-			this.#pieces.finish(isStop ? "ok" : "failed");
-			if (!isStop) throw error;
-		} finally {
-			this.#reading.abort();
+	open(topic, pieces) {
+		const stream = {
+			prefix: `{"topic":${JSON.stringify(topic)},"event":"piece","payload":`,
+			pieces,
+			maybeDone: false,
+			wasSent: false,
+			endedAt: Number.POSITIVE_INFINITY
+		};
+		if (this.#streams.size === 0) {
+			this.#activity = new AbortController();
+			this.#ticker = setTimeout(() => this.#tick(), 100);
 		}
+		this.#streams.add(stream);
+		this.#hurry(stream);
+		return stream;
+	}
+	write(stream, chunk) {
+		const { pieces } = stream;
+		pieces.add(chunk, performance.now());
+		if (pieces.isUrgent || !this.#isPaced) this.#hurry(stream);
+		if (this.#outage || stream.error) pieces.limitBuffer();
+		else if (pieces.isFarAhead) return new Promise((resolve) => Object.assign(stream, { release: resolve }));
+	}
+	async finish(stream, ending) {
+		stream.pieces.finish(ending);
+		stream.endedAt = performance.now();
+		this.#hurry(stream);
+		if (this.#streams.has(stream)) await new Promise((resolve) => Object.assign(stream, { onRemoved: resolve }));
+		return stream.error ?? stream.pieces.failure;
+	}
+	#hurry(stream) {
+		if (!this.#streams.has(stream)) return;
+		this.#due.add(stream);
+		if (!this.#isSending) this.#sendAll();
+	}
+	#tick() {
+		const now = performance.now();
+		const outage = this.#outage;
+		this.#ticker = setTimeout(() => this.#tick(), Math.max(100, this.#streams.size / TICK_PIECES_PER_MS));
+		for (const stream of this.#streams) if (outage && now >= Math.max(stream.endedAt, outage.beganAt) + this.#timeoutMs) this.#remove(stream, outage.failure);
+		else if (stream.pieces.hasPiece(now)) this.#hurry(stream);
 	}
 	async #sendAll() {
-		let sentAt = Number.NEGATIVE_INFINITY;
-		for (;;) {
-			const now = performance.now();
-			if (this.#pieces.hasNews || now - sentAt >= KEEP_ALIVE_MS) {
-				sentAt = now;
-				const piece = this.#pieces.take();
-				await this.#deliver(piece);
-				if (piece.end) return;
+		this.#isSending = true;
+		await this.#pause(1);
+		while (this.#due.size > 0 || this.#unsent.length > 0) {
+			await this.#pause(this.#readyAt - performance.now());
+			const batch = this.#nextBatch();
+			if (batch.length > 0) await this.#send(batch);
+		}
+		this.#isSending = false;
+	}
+	#pause(ms) {
+		return pause(this.#isPaced ? ms : 0, this.#activity.signal);
+	}
+	#nextBatch() {
+		const now = performance.now();
+		const unsent = this.#unsent.filter(({ stream }) => this.#streams.has(stream));
+		this.#unsent = unsent;
+		let bytes = batchBody([]).length;
+		for (const message of unsent) bytes += message.bytes;
+		for (const stream of this.#due) {
+			if (bytes > MAX_BATCH_BYTES || unsent.length >= 1e3) break;
+			this.#due.delete(stream);
+			if (!stream.pieces.hasPiece(now)) continue;
+			const message = this.#cutMessage(stream, now);
+			unsent.push(message);
+			bytes += message.bytes;
+		}
+		if (bytes > MAX_BATCH_BYTES && unsent.length > 1) return unsent.slice(0, -1);
+		if (this.#due.size === 0) this.#readyAt = now + GAP_MS;
+		return unsent.slice();
+	}
+	#cutMessage(stream, now) {
+		const { pieces } = stream;
+		const piece = pieces.take(now);
+		if (pieces.isUrgent) this.#due.add(stream);
+		if (!pieces.isFarAhead) stream.release?.();
+		const json = `${stream.prefix}${JSON.stringify(piece)}}`;
+		return {
+			stream,
+			json,
+			bytes: utf8Length(json) + 1,
+			hasText: piece.text !== "",
+			isLast: piece.end !== void 0
+		};
+	}
+	async #send(batch) {
+		const beganAt = performance.now();
+		const earliest = beganAt - MAX_ITEMS / MAX_PIECES_PER_MS;
+		this.#paidUntil = Math.max(this.#paidUntil, earliest) + batch.length / MAX_PIECES_PER_MS;
+		this.#readyAt = Math.max(this.#readyAt, this.#paidUntil);
+		const { error, maybeDone, wasSent } = await this.#sender.sendPieces({
+			route: "batch",
+			body: batchBody(batch)
+		});
+		for (const { stream } of batch) {
+			stream.maybeDone ||= maybeDone;
+			stream.wasSent ||= wasSent;
+		}
+		if (error !== void 0 && !(error instanceof Failure)) {
+			for (const { stream } of batch) this.#remove(stream, error);
+			return false;
+		}
+		if (error && !STATUSES_OF_ONE_MESSAGE.includes(error.status ?? 0)) {
+			this.#handleOutage(error, beganAt);
+			return false;
+		}
+		this.#outage = void 0;
+		if (error && batch.length > 1) {
+			const half = Math.floor(batch.length / 2);
+			return await this.#send(batch.slice(0, half)) && this.#send(batch.slice(half));
+		}
+		this.#settle(batch, error);
+		return true;
+	}
+	#handleOutage(failure, beganAt) {
+		if (this.#streams.size === 0) return;
+		const pauseMs = this.#outage ? Math.min(2 * this.#outage.pauseMs, MAX_PAUSE_MS$1) : FIRST_PAUSE_MS$1;
+		this.#outage = {
+			failure,
+			beganAt: this.#outage?.beganAt ?? beganAt,
+			pauseMs
+		};
+		const retryAt = performance.now() + pauseMs * (1 - Math.random() / 2) + backgroundDelayMs(failure);
+		this.#readyAt = Math.max(this.#readyAt, retryAt);
+		for (const stream of this.#streams) stream.release?.();
+	}
+	#settle(batch, rejection) {
+		this.#unsent.splice(0, batch.length);
+		for (const { stream, hasText, isLast } of batch) {
+			if (rejection) {
+				stream.pieces.handleRejected(rejection);
+				stream.release?.();
 			}
-			if (!this.#pieces.hasFullPiece) await pause(now + INTERVAL_MS - performance.now(), this.#reading.signal);
+			if (isLast && rejection && hasText) {
+				stream.pieces.repeatEnding();
+				this.#hurry(stream);
+			} else if (isLast) this.#remove(stream);
 		}
 	}
-	async #deliver(piece$1) {
-		const request = piece(this.#topic, piece$1);
-		for (;;) {
-			const isLastCall = this.#reading.signal.aborted;
-			try {
-				await this.#sender.sendPiece(request, isOutage, this);
-				return;
-			} catch (failure) {
-				if (!(failure instanceof Failure) || isOutage(failure) && isLastCall) throw failure;
-				if (!isOutage(failure)) {
-					this.#refusal ??= failure;
-					this.#pieces.leaveHole();
-					return;
-				}
-				await pause(RETRY_MS + Math.min(failure.retryAfterMs ?? 0, MAX_RETRY_AFTER_MS), this.#reading.signal);
-			}
+	#remove(stream, error) {
+		if (!this.#streams.delete(stream)) return;
+		this.#due.delete(stream);
+		stream.error = error;
+		stream.release?.();
+		stream.onRemoved?.();
+		if (this.#streams.size > 0) return;
+		clearTimeout(this.#ticker);
+		this.#activity.abort();
+		this.#outage = void 0;
+		this.#readyAt = Number.NEGATIVE_INFINITY;
+	}
+};
+const batchBody = (batch) => `{"messages":[${batch.map(({ json }) => json).join()}]}`;
+// backend/poller.js
+const POLL_MS = 250;
+const PAUSE_AFTER_FAILURE_MS = 1e3;
+const MAX_REQUEST_CHARACTERS = 8e4;
+var HttpPoller = class {
+	#sender;
+	#watchers = new Set();
+	#reads = [];
+	#isReading = false;
+	#isPolling = false;
+	#timer;
+	constructor(sender) {
+		this.#sender = sender;
+	}
+	read(topic) {
+		return new Promise((resolve) => {
+			this.#reads.push({
+				topic,
+				resolve
+			});
+			if (!this.#isReading) this.#serveReads();
+		});
+	}
+	watch(watcher) {
+		this.#watchers.add(watcher);
+		if (this.#watchers.size === 1 && !this.#isPolling) this.#timer = setTimeout(() => this.#poll(), POLL_MS);
+	}
+	unwatch(watcher) {
+		this.#watchers.delete(watcher);
+		if (this.#watchers.size === 0) clearTimeout(this.#timer);
+	}
+	async #serveReads() {
+		this.#isReading = true;
+		await void 0;
+		while (this.#reads.length > 0) {
+			const reads = this.#reads.splice(0);
+			const { states } = await this.#fetch(reads);
+			for (const { topic, resolve } of reads) resolve(states.get(topic) ?? null);
 		}
+		this.#isReading = false;
+	}
+	async #poll() {
+		this.#isPolling = true;
+		const beganAt = performance.now();
+		const watchers = [...this.#watchers];
+		const { states, pauseMs } = await this.#fetch(watchers);
+		for (const watcher of watchers) {
+			const state = states.get(watcher.topic);
+			if (state !== void 0 && this.#watchers.has(watcher)) watcher.handleState(state);
+		}
+		this.#isPolling = false;
+		if (this.#watchers.size === 0) return;
+		this.#timer = setTimeout(() => this.#poll(), Math.max(pauseMs, beganAt + POLL_MS - performance.now()));
+	}
+	async #fetch(askers) {
+		const states = new Map();
+		try {
+			for (const topics of split(new Set(askers.map(({ topic }) => topic)))) {
+				const parsed = parseStates(await this.#sender.poll(answerStates(topics)), topics.length);
+				for (const [index, topic] of topics.entries()) states.set(topic, parsed[index] ?? null);
+			}
+			return {
+				states,
+				pauseMs: 0
+			};
+		} catch (error) {
+			return {
+				states,
+				pauseMs: PAUSE_AFTER_FAILURE_MS + backgroundDelayMs(error)
+			};
+		}
+	}
+};
+function* split(topics) {
+	let request = [];
+	let characters = 0;
+	for (const topic of topics) {
+		if (request.length === 1e3 || characters + topic.length > MAX_REQUEST_CHARACTERS) {
+			yield request;
+			request = [];
+			characters = 0;
+		}
+		request.push(topic);
+		characters += topic.length;
+	}
+	yield request;
+}
+// backend/source.js
+function openSource(chunks) {
+	if (typeof chunks?.getReader === "function") {
+		const reader = chunks.getReader();
+		return {
+			next: () => reader.read(),
+			close: () => quietly(() => reader.cancel())
+		};
+	}
+	const iterator = chunks?.[Symbol.asyncIterator]?.() ?? awaitingIterator(chunks);
+	return {
+		next: () => iterator.next(),
+		close: () => quietly(() => {
+			if (typeof chunks.pipe === "function") chunks.destroy?.();
+			return iterator.return?.();
+		})
+	};
+}
+async function* awaitingIterator(chunks) {
+	if (typeof chunks?.[Symbol.iterator] !== "function") throw wrongType("the chunks as an iterable", chunks);
+	yield* chunks;
+}
+async function quietly(close) {
+	try {
+		await close();
+	} catch {}
+}
+// backend/relay.js
+const FIRST_CHECK_MS = 250;
+const LAST_CHECK_MS = 1e3;
+const GRACE_MS = 1e3;
+var Relay = class {
+	#target;
+	#carriers;
+	#pieces = new Pieces();
+	#answer = "";
+	#attempt = "";
+	#ending;
+	#interruption = new AbortController();
+	#source;
+	#isSourceClosed = false;
+	#isReplaced = false;
+	#hadState = false;
+	#wasClosed = false;
+	constructor(target, carriers) {
+		this.topic = target.topic;
+		this.#target = target;
+		this.#carriers = carriers;
+	}
+	async run(chunks, onEnd) {
+		const { sender, poller } = this.#carriers;
+		const needless = this.#start(await within(FIRST_CHECK_MS, poller.read(this.topic)));
+		if (needless) {
+			if (typeof chunks !== "function") await within(GRACE_MS, openSource(chunks).close());
+			return needless;
+		}
+		const stream = sender.open(this.topic, this.#pieces);
+		poller.watch(this);
+		let thrown = await this.#catch(this.#readUntilInterrupted(chunks, stream));
+		if (onEnd) this.handleState(await within(LAST_CHECK_MS, poller.read(this.topic)));
+		poller.unwatch(this);
+		if (onEnd && !this.#isReplaced) thrown = await this.#catch(this.#reportEnding(onEnd)) ?? thrown;
+		const ending = this.#ending;
+		const unsent = await sender.finish(stream, ending);
+		if (thrown) throw thrown.error;
+		if (this.#wasClosed) throw new WingbeatError("the Api was closed before the answer ended", {
+			code: "connection",
+			maybeDone: stream.maybeDone
+		});
+		if (unsent) throw publicError(unsent, stream);
+		return ending;
+	}
+	handleState(state) {
+		if (this.#hadState && !state) this.#pieces.hurryKeepAlive();
+		this.#hadState = Boolean(state);
+		if (!state || state.answer < this.#answer) return;
+		if (state.answer > this.#answer) {
+			if (!this.#ending) this.#interrupt({
+				end: "stopped",
+				reason: "superseded"
+			});
+		} else if (state.attempt > this.#attempt) {
+			this.#isReplaced = true;
+			this.#interrupt({
+				end: "failed",
+				reason: "superseded"
+			});
+		} else if (state.end === "stopped") this.#interrupt({
+			end: "stopped",
+			reason: state.reason
+		});
+	}
+	handleClose() {
+		if (this.#ending) return;
+		this.#wasClosed = true;
+		this.#interrupt({
+			end: "failed",
+			reason: "cancelled"
+		});
+	}
+	#start(state) {
+		const { random } = this.#carriers;
+		this.#answer = this.#target.answer ?? newId(state?.answer ?? "", random());
+		if (state && state.answer > this.#answer) return {
+			end: "stopped",
+			reason: "superseded"
+		};
+		const own = state?.answer === this.#answer ? state : void 0;
+		if (own?.end === "ok" || own?.end === "stopped") return {
+			end: own.end,
+			reason: own.reason
+		};
+		this.#attempt = newId(own?.attempt ?? "", random());
+		this.#pieces.start(this.#answer, this.#attempt, this.#target.continues);
+	}
+	#interrupt(ending) {
+		const wasReading = !this.#ending;
+		this.#ending = ending;
+		if (wasReading) this.#interruption.abort();
+	}
+	async #readUntilInterrupted(chunks, stream) {
+		const { signal } = this.#interruption;
+		const takesSignal = typeof chunks === "function";
+		if (signal.aborted) return takesSignal ? void 0 : within(GRACE_MS, openSource(chunks).close());
+		const interrupted = new Promise((resolve) => signal.addEventListener("abort", resolve));
+		const reading = this.#read(chunks, stream);
+		await Promise.race([reading, interrupted]);
+		if (!signal.aborted) return void 0;
+		await within(GRACE_MS, Promise.all([reading, takesSignal ? void 0 : this.#closeSource()]));
+		this.#closeSource();
+	}
+	async #read(chunks, stream) {
+		const { signal } = this.#interruption;
+		try {
+			const source = openSource(typeof chunks === "function" ? await chunks(signal) : chunks);
+			this.#source = source;
+			if (this.#isSourceClosed) await source.close();
+			while (!this.#isSourceClosed) {
+				const { done, value } = await source.next();
+				if (done) break;
+				const room = this.#carriers.sender.write(stream, value);
+				if (room) await room;
+			}
+			this.#ending ??= {
+				end: "ok",
+				reason: null
+			};
+		} catch (error) {
+			if (signal.aborted) return;
+			this.#handleError(error);
+			await within(GRACE_MS, this.#closeSource());
+			throw error;
+		}
+	}
+	async #closeSource() {
+		if (this.#isSourceClosed) return;
+		this.#isSourceClosed = true;
+		await this.#source?.close();
+	}
+	async #reportEnding(onEnd) {
+		await onEnd({ ...this.#ending });
+	}
+	async #catch(step) {
+		try {
+			await step;
+			return;
+		} catch (error) {
+			this.#handleError(error);
+			return { error };
+		}
+	}
+	#handleError(error) {
+		if (!this.#ending || this.#ending.end === "ok") this.#ending = {
+			end: "failed",
+			reason: failureReason(error)
+		};
+	}
+};
+// backend/answers.js
+var Answers = class {
+	#sender;
+	#transport;
+	#timeoutMs;
+	#shared;
+	#running = new Map();
+	constructor(sender, transport, timeoutMs) {
+		this.#sender = sender;
+		this.#transport = transport;
+		this.#timeoutMs = timeoutMs;
+	}
+	async begin(given, options) {
+		const topic = ownTopic(given);
+		checkOptions(options, ["continues"]);
+		const { continues = false } = options;
+		if (typeof continues !== "boolean") throw wrongType("continues as a boolean", continues);
+		return this.#sender.converse(answerStates([topic]), async (response, publish) => {
+			const current = parseStates(response, 1)[0]?.answer ?? "";
+			const answer = newId(current, this.#transport.newKey());
+			const ask = continues ? {
+				answer,
+				continues: current || UNKNOWN_ID
+			} : { answer };
+			await publish(piece(topic, ask));
+			return {
+				topic,
+				...ask
+			};
+		});
+	}
+	async find(given) {
+		const topic = ownTopic(given);
+		const [state] = parseStates(await this.#sender.read(answerStates([topic])), 1);
+		return state?.answer && !state.end ? {
+			topic,
+			answer: state.answer
+		} : null;
+	}
+	async stop(ticket, givenReason) {
+		const { topic, answer } = target(ticket);
+		const reason = stopReason(givenReason);
+		const stop = (answer) => piece(topic, {
+			answer,
+			end: "stopped",
+			reason
+		});
+		if (answer) return this.#sender.publish(stop(answer));
+		return this.#sender.converse(answerStates([topic]), async (response, publish) => {
+			const [state] = parseStates(response, 1);
+			if (state?.answer && state.end !== "ok" && state.end !== "stopped") await publish(stop(state.answer));
+		});
+	}
+	async stream(ticket, chunks, options) {
+		const target$1 = target(ticket);
+		checkOptions(options, ["onEnd"]);
+		const { onEnd } = options;
+		if (onEnd !== void 0 && typeof onEnd !== "function") throw wrongType("onEnd as a function", onEnd);
+		const relay = new Relay(target$1, this.#carriers());
+		const result = relay.run(chunks, onEnd);
+		this.#running.set(relay, result);
+		try {
+			return await result;
+		} finally {
+			this.#running.delete(relay);
+		}
+	}
+	async close() {
+		for (const relay of this.#running.keys()) relay.handleClose();
+		await within(2 * this.#timeoutMs, Promise.allSettled(this.#running.values()));
+	}
+	#carriers() {
+		const transport = this.#transport;
+		const carriers = this.#shared ?? {
+			sender: new PieceSender(this.#sender, this.#timeoutMs, !transport.poller),
+			poller: transport.poller ?? new HttpPoller(this.#sender),
+			random: () => transport.newKey()
+		};
+		if (transport.isShareable) this.#shared = carriers;
+		return carriers;
+	}
+};
+// backend/attempts.js
+var Attempts = class {
+	#transport;
+	#request;
+	#running = [];
+	#outcomes = [];
+	#wake;
+	constructor(transport, request) {
+		this.#transport = transport;
+		this.#request = request;
+	}
+	get isPending() {
+		return this.#running.length > 0 || this.#outcomes.length > 0;
+	}
+	get isSent() {
+		return this.#outcomes.length > 0 || this.#running.some((attempt) => attempt.isSent);
+	}
+	start() {
+		const attempt = this.#transport.start(this.#request, (outcome) => {
+			if (!this.#running.includes(attempt)) return;
+			this.#running = this.#running.filter((other) => other !== attempt);
+			this.#outcomes.push(outcome);
+			this.#wake?.();
+		});
+		this.#running.push(attempt);
+	}
+	next(waitMs, isBackground = false) {
+		return new Promise((resolve) => {
+			if (this.#outcomes.length > 0) return resolve(this.#outcomes.shift());
+			const wake = () => {
+				clearTimeout(timer);
+				this.#wake = void 0;
+				resolve(this.#outcomes.shift());
+			};
+			const timer = setTimeout(wake, Math.max(0, Math.ceil(waitMs)));
+			this.#wake = wake;
+			if (!isBackground) return;
+			timer.unref?.();
+			for (const attempt of this.#running) attempt.unref?.();
+		});
+	}
+	abort() {
+		for (const attempt of this.#running.splice(0)) attempt.abort();
+	}
+};
+// backend/call.js
+const MAX_TIMEOUT_MS = 6e4;
+const OUTAGE_DIVISOR = 10;
+const FIRST_PAUSE_MS = 100;
+const MAX_PAUSE_MS = 1e3;
+const STALL_MS = 100;
+var Call = class {
+	maybeDone = false;
+	wasSent = false;
+	deadline = 0;
+	#link;
+	#rules;
+	#createdAt = performance.now();
+	#maxWaitMs;
+	#beganAt = 0;
+	#isCutShort = false;
+	#wasStalled = false;
+	constructor(link, rules) {
+		this.#link = link;
+		this.#rules = rules;
+		this.#maxWaitMs = this.#allowedMs();
+	}
+	begin() {
+		const allowedMs = this.#allowedMs();
+		this.#beganAt = performance.now();
+		this.#isCutShort = allowedMs < this.#link.timeoutMs;
+		this.deadline = this.#beganAt + allowedMs;
+		if (this.#link.outage.timedOutAt <= this.#createdAt) return;
+		const expiresAt = this.#createdAt + this.#maxWaitMs;
+		if (this.#isCutShort || expiresAt <= this.#beganAt) this.deadline = Math.min(this.deadline, expiresAt);
+	}
+	async send(request) {
+		const startedAt = performance.now();
+		if (startedAt >= this.deadline) throw timeoutFailure();
+		const isWrite = request.body !== void 0 && !request.isRead;
+		const attempts = new Attempts(this.#link.transport, request);
+		try {
+			const json = await this.#repeat(attempts, isWrite, startedAt);
+			this.wasSent = true;
+			this.maybeDone ||= isWrite;
+			return json;
+		} finally {
+			this.wasSent ||= attempts.isSent;
+			this.maybeDone ||= isWrite && attempts.isSent;
+			if (this.#isCutShort && attempts.isPending) this.#link.outage.probe(attempts);
+			else attempts.abort();
+		}
+	}
+	async #repeat(attempts, isWrite, startedAt) {
+		const { transport, outage, timeoutMs } = this.#link;
+		let longestPauseMs = FIRST_PAUSE_MS;
+		let now = startedAt;
+		let retryAt = now + timeoutMs / 2;
+		attempts.start();
+		for (;;) {
+			const wakeAt = this.#mayRetryAt(retryAt) ? retryAt : this.deadline;
+			const outcome = await attempts.next(wakeAt - now);
+			if (outcome) outage.handleOutcome(outcome);
+			if (outcome && "json" in outcome) return outcome.json;
+			now = Math.max(performance.now(), outcome ? now : wakeAt);
+			if (this.#isCutShort && !outage.isOn) this.#restoreTimeout();
+			if (outcome) {
+				const failure = this.#handleError(outcome.error, isWrite);
+				retryAt = now + (failure.retryAfterMs ?? 0) + longestPauseMs * (1 - Math.random() / 2);
+				longestPauseMs = Math.min(2 * longestPauseMs, MAX_PAUSE_MS);
+				if (this.#mayRetryAt(retryAt) || attempts.isPending) continue;
+				if (!failure.isFromHealthyServer && (failure.retryAfterMs ?? 0) < timeoutMs) outage.handleTimeout();
+				throw failure;
+			} else if (now < this.deadline) {
+				if (now < retryAt) continue;
+				if (attempts.isPending) transport.closeIdle?.();
+				attempts.start();
+			} else if (now - wakeAt > STALL_MS && attempts.isPending && !this.#wasStalled) {
+				this.#wasStalled = true;
+				this.deadline = now + Math.min(now - wakeAt, timeoutMs / 2);
+			} else {
+				transport.closeIdle?.();
+				outage.handleTimeout();
+				throw timeoutFailure();
+			}
+			retryAt = now + timeoutMs / 2;
+		}
+	}
+	#mayRetryAt(time) {
+		return time < Math.min(this.deadline, this.#beganAt + MAX_TIMEOUT_MS) - 1;
+	}
+	#restoreTimeout() {
+		this.#isCutShort = false;
+		this.deadline = Math.max(this.deadline, this.#beganAt + this.#link.timeoutMs);
+	}
+	#handleError(failure, isWrite) {
+		if (!(failure instanceof Failure)) throw failure;
+		const { transport, outage, timeoutMs } = this.#link;
+		const isPartial = failure.status === 503 && this.#rules.isRemoval === true;
+		this.wasSent ||= failure.isUncertain || failure.status !== void 0;
+		this.maybeDone ||= isWrite && (failure.isUncertain || isPartial);
+		if (failure.status === void 0) transport.closeIdle?.();
+		if (!this.#rules.repeats(failure)) throw failure;
+		if (failure.status === 429 && this.#rules.queue.isInBurst && outage.succeededAt > this.#beganAt) this.deadline = Math.min(outage.succeededAt + timeoutMs, this.#beganAt + MAX_TIMEOUT_MS);
+		return failure;
+	}
+	#allowedMs() {
+		const { outage, timeoutMs } = this.#link;
+		return outage.isOn && !this.#rules.isPatient ? timeoutMs / OUTAGE_DIVISOR : timeoutMs;
 	}
 };
 // backend/outage.js
@@ -714,6 +1292,7 @@ var Sender = class {
 	#ordinary;
 	#removals;
 	#pieces;
+	#polls;
 	constructor(transport, timeoutMs) {
 		this.#link = {
 			transport,
@@ -732,15 +1311,18 @@ var Sender = class {
 			isRemoval: true
 		};
 		this.#pieces = new Queue(MAX_CALLS, timeoutMs);
+		this.#polls = new Queue(MAX_CALLS, timeoutMs);
 	}
 	publish(request) {
 		if (!request) return void 0;
-		return this.#run(this.#ordinary, request, (call) => {
-			return call.send({
-				route: request.route,
-				body: request.body,
-				idempotencyKey: this.#link.transport.newKey()
-			});
+		return this.#run(this.#ordinary, request, (call) => this.#sendWithKey(call, request));
+	}
+	converse(request, reply) {
+		return this.#run(this.#ordinary, {
+			...request,
+			isRead: false
+		}, async (call) => {
+			return reply(await call.send(request), (next) => this.#sendWithKey(call, next));
 		});
 	}
 	remove(request) {
@@ -760,21 +1342,39 @@ var Sender = class {
 			return pages;
 		});
 	}
-	async sendPiece(request, repeats, stream) {
+	async sendPieces(request) {
+		const { call, response } = this.#sendInBackground(this.#pieces, request);
+		return {
+			error: await response.then(() => void 0, (error) => error),
+			maybeDone: call.maybeDone,
+			wasSent: call.wasSent
+		};
+	}
+	poll(request) {
+		return this.#sendInBackground(this.#polls, request).response;
+	}
+	#sendWithKey(call, { route, body }) {
+		return call.send({
+			route,
+			body,
+			idempotencyKey: this.#link.transport.newKey()
+		});
+	}
+	#sendInBackground(queue, request) {
 		const call = new Call(this.#link, {
-			queue: this.#pieces,
-			repeats,
+			queue,
+			repeats: () => false,
 			isPatient: true
 		});
-		try {
-			await this.#pieces.enter(call);
+		const send = async () => {
+			await queue.enter(call);
 			call.begin();
-			await call.send(request);
-		} finally {
-			this.#pieces.leave(call);
-			stream.maybeDone ||= call.maybeDone;
-			stream.wasSent ||= call.wasSent;
-		}
+			return call.send(request);
+		};
+		return {
+			call,
+			response: send().finally(() => queue.leave(call))
+		};
 	}
 	async #run(rules, request, sendRequests) {
 		const announcement = this.#link.transport.announce?.(request);
@@ -794,12 +1394,14 @@ var Sender = class {
 // backend/api.js
 var BaseApi = class {
 	#sender;
+	#answers;
 	constructor(transport, options = {}) {
 		checkOptions(options, ["timeoutMs"]);
 		const { timeoutMs = 5e3 } = options;
 		if (typeof timeoutMs !== "number") throw wrongType("timeoutMs as a number", timeoutMs);
 		if (!(timeoutMs > 0 && timeoutMs <= 6e4)) throw new RangeError(`expected timeoutMs above 0 and up to ${MAX_TIMEOUT_MS}, found ${timeoutMs}`);
 		this.#sender = new Sender(transport, timeoutMs);
+		this.#answers = new Answers(this.#sender, transport, timeoutMs);
 	}
 	async broadcast(topics, event, payload) {
 		await this.#sender.publish(broadcast(topics, event, payload));
@@ -834,13 +1436,20 @@ var BaseApi = class {
 	async userInfo(user) {
 		return this.#sender.read(userInfo(user));
 	}
-	async stream(topic, chunks) {
-		const relay = new Relay(topic, this.#sender);
-		try {
-			await relay.run(chunks);
-		} catch (error) {
-			throw publicError(error, relay);
-		}
+	beginAnswer(topic, options = {}) {
+		return this.#answers.begin(topic, options);
+	}
+	findAnswer(topic) {
+		return this.#answers.find(topic);
+	}
+	async stopAnswer(ticket, reason = "user") {
+		await this.#answers.stop(ticket, reason);
+	}
+	stream(ticket, chunks, options = {}) {
+		return this.#answers.stream(ticket, chunks, options);
+	}
+	close() {
+		return this.#answers.close();
 	}
 };
-export { connectionFailure as a, checkObject as c, quote as d, singleSecret as f, classOf as g, wrongType as h, MAX_TIMEOUT_MS as i, checkOptions as l, userId as m, checkJsonObject as n, responseFailure as o, text as p, utf8Length as r, WingbeatError as s, BaseApi as t, oneOrMany as u };
+export { wrongType as _, responseFailure as a, AnswerFailed as c, checkOptions as d, oneOrMany as f, userId as g, text as h, connectionFailure as i, WingbeatError as l, singleSecret as m, MAX_TIMEOUT_MS as n, isId as o, quote as p, checkJsonObject as r, utf8Length as s, BaseApi as t, checkObject as u, classOf as v };

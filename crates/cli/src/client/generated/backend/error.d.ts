@@ -26,3 +26,12 @@ export declare class WingbeatError extends Error {
         cause?: unknown;
     });
 }
+/** Throw this in the iterator of `stream` to tell pages why the answer failed. They see no other error's text. */
+export declare class AnswerFailed extends Error {
+    /** A short code that the page can turn into a message, such as `quota`. Pages get its first 256 bytes. */
+    reason: string;
+    /** @param {string} reason @param {{ cause?: unknown }} [options] */
+    constructor(reason: string, options?: {
+        cause?: unknown;
+    });
+}

@@ -48,3 +48,8 @@ export declare function publicError(error: unknown, { maybeDone, wasSent }: {
     maybeDone: boolean;
     wasSent: boolean;
 }): unknown;
+/**
+ * A proxy's maintenance page may ask for an hour, which would hold up every answer of the process.
+ * @param {unknown} error
+ */
+export declare function backgroundDelayMs(error: unknown): number;

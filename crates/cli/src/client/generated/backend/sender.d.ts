@@ -6,6 +6,13 @@ export declare class Sender {
     constructor(transport: import("./transport.js").Transport, timeoutMs: number);
     /** Sends messages, with one idempotency key for all attempts. @param {ApiRequest | undefined} request */
     publish(request: ApiRequest | undefined): Promise<any> | undefined;
+    /**
+     * Reads, and lets `reply` publish within the same call.
+     * @template T
+     * @param {ApiRequest} request
+     * @param {(response: any, publish: (request: ApiRequest) => Promise<unknown>) => Promise<T>} reply
+     */
+    converse<T>(request: ApiRequest, reply: (response: any, publish: (request: ApiRequest) => Promise<unknown>) => Promise<T>): Promise<T>;
     /** @param {ApiRequest | undefined} request */
     remove(request: ApiRequest | undefined): Promise<any> | undefined;
     /** @param {ApiRequest} request */
@@ -13,14 +20,15 @@ export declare class Sender {
     /** Returns all pages of a list. @param {ApiRequest} request */
     list(request: ApiRequest): Promise<any[]>;
     /**
-     * Sends a piece of a stream, or throws a `Failure`. A stream holds up no request of the application, so it gets the
-     * full timeout even during an outage.
+     * Sends a batch of pieces, and returns what became of it.
      * @param {ApiRequest} request
-     * @param {(failure: Failure) => boolean} repeats
-     * @param {{ maybeDone: boolean, wasSent: boolean }} stream learns what became of the attempts
+     * @returns {Promise<{ error: unknown, maybeDone: boolean, wasSent: boolean }>}
      */
-    sendPiece(request: ApiRequest, repeats: (failure: Failure) => boolean, stream: {
+    sendPieces(request: ApiRequest): Promise<{
+        error: unknown;
         maybeDone: boolean;
         wasSent: boolean;
-    }): Promise<void>;
+    }>;
+    /** Returns the states of answers, or throws a `Failure`. @param {ApiRequest} request */
+    poll(request: ApiRequest): Promise<any>;
 }

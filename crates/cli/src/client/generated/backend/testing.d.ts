@@ -41,11 +41,17 @@ export declare class FakeApi extends BaseApi {
      */
     constructor(_url?: string | URL, _key?: string, options?: import("./api.js").ApiOptions);
     /**
-     * Returns the text of a topic's latest answer from `stream`, or an empty string if it has none.
+     * Returns the text so far of the topic's latest answer and attempt, or an empty string.
      * @param {string} topic
      * @returns {string}
      */
     streamed(topic: string): string;
+    /**
+     * Returns how the topic's latest answer ended, or `null` if it is still running or there is none.
+     * @param {string} topic
+     * @returns {import("./api.js").Ending | null}
+     */
+    ending(topic: string): import("./api.js").Ending | null;
     /**
      * Makes calls fail at once, without retries. A call that fails records nothing.
      * @param {Error | null} [error] by default a `WingbeatError` with the code `connection`

@@ -29,7 +29,7 @@ export type TokenOptions = {
      */
     issuedAt?: Date;
 };
-/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants `join`, `presence` or `send` */
+/** @typedef {Record<string, string | readonly string[] | ReadonlySet<string>>} Grants lists of permissions */
 /**
  * @typedef {object} TokenOptions
  * @property {number} [lifetimeSeconds] how long after `issuedAt` the token expires; default 600

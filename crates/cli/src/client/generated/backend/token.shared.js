@@ -1,5 +1,5 @@
 // @ts-nocheck: generated; the types are in the .d.ts files
-import { c as checkObject, d as quote, f as singleSecret, g as classOf, h as wrongType, l as checkOptions, m as userId, n as checkJsonObject, o as responseFailure, p as text, r as utf8Length, u as oneOrMany } from "./api.shared.js";
+import { _ as wrongType, a as responseFailure, d as checkOptions, f as oneOrMany, g as userId, h as text, m as singleSecret, p as quote, r as checkJsonObject, s as utf8Length, u as checkObject, v as classOf } from "./api.shared.js";
 // backend/transport.js
 const MAX_RESPONSE_BYTES = 16777216;
 function apiUrl(url) {
@@ -54,6 +54,7 @@ const OPTIONS = [
 ];
 const PERMISSIONS = [
 	"join",
+	"watch",
 	"presence",
 	"send"
 ];
@@ -159,7 +160,7 @@ function checkPattern(pattern) {
 function permission(value) {
 	const name = text("a permission", value);
 	if (PERMISSIONS.includes(name)) return name;
-	throw new RangeError(`expected the permission join, presence or send, found ${quote(name)}`);
+	throw new RangeError(`expected the permission join, watch, presence or send, found ${quote(name)}`);
 }
 function wellFormed(what, name) {
 	if (name === "") throw new RangeError(`expected ${what} with at least one character, found an empty string`);

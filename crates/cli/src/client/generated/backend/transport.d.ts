@@ -10,6 +10,10 @@ export type ApiRequest = {
      */
     body?: string;
     idempotencyKey?: string;
+    /**
+     * whether it changes nothing, although it has a body
+     */
+    isRead?: boolean;
 };
 export type Outcome = {
     json: any;
@@ -34,9 +38,18 @@ export type Transport = {
      */
     start: (request: ApiRequest, report: (outcome: Outcome) => void) => Attempt;
     /**
-     * returns an idempotency key
+     * returns an idempotency key, which begins with eight random hex digits
      */
     newKey: () => string;
+    /**
+     * whether answers may share requests and timers. An edge runtime ties both to the
+     * incoming request that has started them.
+     */
+    isShareable?: boolean;
+    /**
+     * replaces the polling and all pauses of answers, in the fake
+     */
+    poller?: import("./poller.js").Poller;
     /**
      * closes the connections that are not in use
      */
@@ -51,6 +64,7 @@ export type Transport = {
  * @property {string} route such as `batch`, or `topic?topic=a`
  * @property {string} [body] JSON; a request without a body is a GET
  * @property {string} [idempotencyKey]
+ * @property {boolean} [isRead] whether it changes nothing, although it has a body
  */
 /**
  * How an attempt ended: with the JSON object of a successful response, or with an error. An error that is not a
@@ -67,7 +81,10 @@ export type Transport = {
  * @typedef {object} Transport
  * @property {(request: ApiRequest, report: (outcome: Outcome) => void) => Attempt} start makes one attempt, and calls
  *   `report` after it has returned
- * @property {() => string} newKey returns an idempotency key
+ * @property {() => string} newKey returns an idempotency key, which begins with eight random hex digits
+ * @property {boolean} [isShareable] whether answers may share requests and timers. An edge runtime ties both to the
+ *   incoming request that has started them.
+ * @property {import("./poller.js").Poller} [poller] replaces the polling and all pauses of answers, in the fake
  * @property {() => void} [closeIdle] closes the connections that are not in use
  * @property {(request: ApiRequest) => Promise<void> | undefined} [announce] tells a web framework about a call
  */

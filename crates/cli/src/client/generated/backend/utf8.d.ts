@@ -10,3 +10,5 @@ export declare function utf8Prefix(text: string, maxBytes: number): {
 };
 /** @param {string} text */
 export declare const utf8Length: (text: string) => number;
+/** Replaces half a surrogate pair with U+FFFD. @param {string} text */
+export declare const wellFormed: (text: string) => string;

@@ -7,17 +7,10 @@ export declare class Callbacks {
      * @returns {number} the ref with which to remove the callback
      */
     add(event: string, callback: Callback): number;
-    /** @param {(entry: {event: string, ref: number}) => boolean} test removes the entries for which this returns true */
-    remove(test: (entry: {
-        event: string;
-        ref: number;
-    }) => boolean): void;
-    /** The entries of one event, in the order in which they were added. @param {string} event */
-    of(event: string): {
-        event: string;
-        ref: number;
-        callback: Callback;
-    }[];
+    /** @param {string} event @param {number} [ref] without it, all callbacks of the event are removed */
+    remove(event: string, ref?: number): void;
+    /** @param {string} event */
+    has(event: string): boolean;
     /**
      * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
      * A callback that is added during this call first runs for the next event.
@@ -32,3 +25,5 @@ export declare class Callbacks {
  * @param {...any} args
  */
 export declare function callSafely(callback: Callback, ...args: any[]): void;
+/** Turns an error of the application into an uncaught error. @param {unknown} error */
+export declare function throwLater(error: unknown): void;

@@ -1,7 +1,6 @@
 import { Push } from "./push.js";
 import type { Given } from "./params.js";
 export type State = "closed" | "joining" | "joined" | "errored" | "leaving";
-export type Message = import("./serializer.js").Message;
 export type Socket = import("./socket.js").Socket;
 export type Topic = {
     /**
@@ -26,12 +25,20 @@ export type Topic = {
      * the metas of the topic's presences
      */
     meta?: any;
+    /**
+     * the presence state that a client sets with `setPresence`
+     */
+    state?: any;
 };
 export type Route = [topics: string, messages: Topic];
 export type Topics<R extends Route[]> = 0 extends 1 & R ? string : R[number][0];
 export type Messages<R, N, T extends Topic> = 0 extends 1 & R ? T : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>) : never;
 export type ChannelOptions = {
-    history?: true | History;
+    /**
+     * by default, a channel gets the messages that it has missed if the topic has a
+     * history; `false` opts out, and any other value is sent in the join's payload
+     */
+    history?: boolean | History;
 };
 export type ChannelArguments<R, P> = 0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions] : {} extends P ? [params?: Given<P>, options?: ChannelOptions] : [params: Given<P>, options?: ChannelOptions];
 export type History = {
@@ -68,12 +75,22 @@ export type OwnEvents = HistoryEvents & {
         count: number;
     };
 };
-export type Events<T extends Topic> = T["on"] & Omit<OwnEvents, keyof T["on"]>;
+export type ClientEvent<P> = unknown extends P ? any : {
+    [E in keyof P]: {
+        from: string;
+        event: E;
+        payload: P[E] extends {
+            payload?: infer V;
+        } ? V : never;
+    };
+}[keyof P];
+export type Events<T extends Topic> = T["on"] & Omit<OwnEvents & {
+    client: ClientEvent<T["push"]>;
+}, keyof T["on"]>;
 export type Questions<T extends Topic> = unknown extends T["ask"] ? any : T["ask"];
 export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number];
 /** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
-/** @typedef {import("./serializer.js").Message} Message */
 /** @typedef {import("./socket.js").Socket} Socket */
 /**
  * The messages of a topic, for TypeScript. With this type, the channel's methods accept only the declared messages.
@@ -86,6 +103,7 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * @property {any} [ask] the payload and the answer of each question from the server:
  *   `{confirm: {payload: {text: string}, ok: boolean}}`
  * @property {any} [meta] the metas of the topic's presences
+ * @property {any} [state] the presence state that a client sets with `setPresence`
  */
 /** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
 /**
@@ -101,7 +119,11 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>)
  *   : never} Messages
  */
-/** @typedef {{history?: true | History}} ChannelOptions */
+/**
+ * @typedef {object} ChannelOptions
+ * @property {boolean | History} [history] by default, a channel gets the messages that it has missed if the topic has a
+ *   history; `false` opts out, and any other value is sent in the join's payload
+ */
 /**
  * The arguments of `socket.channel` after the topic. `params` is required if the join's payload `P` has required
  * fields.
@@ -119,9 +141,9 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * @property {string} [self] the server's id for this client
  */
 /**
- * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
+ * The event that a channel gets after each join of a topic with a history, before the messages that it has missed. `gap` means
  * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
- * topic has no history.
+ * channel has a `history` option and the topic has no history.
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 /**
@@ -134,10 +156,16 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * }} OwnEvents
  */
 /**
+ * The `client` event, with which the standalone server relays the push of another client.
+ * @template P the pushes of the topic
+ * @typedef {unknown extends P ? any
+ *   : {[E in keyof P]: {from: string, event: E, payload: P[E] extends {payload?: infer V} ? V : never}}[keyof P]} ClientEvent
+ */
+/**
  * The payloads of all events of a topic. If the topic declares an event that the server itself sends, the topic's
  * declaration is used.
  * @template {Topic} T
- * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
+ * @typedef {T["on"] & Omit<OwnEvents & {client: ClientEvent<T["push"]>}, keyof T["on"]>} Events
  */
 /**
  * The questions of a topic. If the topic declares no questions, every question is allowed.
@@ -158,14 +186,8 @@ export declare class Channel<T extends Topic = any> {
     socket: import("./socket.js").Socket<any>;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     timeout: number;
-    /** @type {State} */
-    state: State;
-    /**
-     * What the next join requests from the topic's history, if anything: `{last, at, self}`. `at` and `self` have the
-     * latest values from the server.
-     * @type {History | true | undefined}
-     */
-    history: History | true | undefined;
+    /** Whether a join of the same topic with other params has closed this channel. */
+    wasReplaced: boolean;
     /**
      * Applications call `socket.channel(topic, params)` instead of this constructor.
      * @param {string} topic
@@ -173,19 +195,33 @@ export declare class Channel<T extends Topic = any> {
      * @param {Socket} socket
      */
     constructor(topic: string, params: Given<any>, socket: Socket);
+    /** @returns {State} */
+    get state(): State;
+    set state(state: State);
     /**
-     * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a refusal,
+     * The `history` option, and once the server has sent them, the channel's latest `at` and `self`.
+     * @returns {History | boolean | undefined}
+     */
+    get history(): History | boolean | undefined;
+    set history(history: History | boolean | undefined);
+    /**
+     * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a rejection,
      * until `leave`. The callbacks of the returned push run for the reply to each join.
+     *
+     * Channels with the same topic and params, apart from `token`, share one join. With other params, this channel replaces
+     * the earlier ones.
      * @param {number} [timeout] milliseconds
+     * @returns {Push<T["join"]>}
      */
     join(timeout?: number): Push<T["join"]>;
     /**
      * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-     * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
-     * Pushes that wait for a running join are sent first.
+     * confirmed the leave or the connection has ended, or at once if the server does not know the channel or other channels
+     * still share its join. Pushes that wait for a running join are sent first.
      * @param {number} [timeout] milliseconds
+     * @returns {Push}
      */
-    leave(timeout?: number): Push<any>;
+    leave(timeout?: number): Push;
     /**
      * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered. If it
      * times out in the buffer, it is never sent. When a buffered event is sent, its timeout starts again. If the buffer
@@ -196,6 +232,14 @@ export declare class Channel<T extends Topic = any> {
      * @returns {Push<T["push"][E]>}
      */
     push<E extends keyof T["push"] & string>(event: E, ...[payload, timeout]: Rest<T["push"][E]["payload"]>): Push<T["push"][E]>;
+    /**
+     * Sets this client's state in the topic's presence list, on the standalone server. Others see it as `phx_state` in the
+     * meta. The client sends it once joined and after each rejoin, and combines quick changes. If channels share a join,
+     * the state that was set last applies. Throws if the state is not JSON.
+     * @param {(unknown extends T["state"] ? any : T["state"]) | null | undefined} state `null` clears the state, and
+     *   `undefined` withdraws that of this channel
+     */
+    setPresence(state: (unknown extends T["state"] ? any : T["state"]) | null | undefined): void;
     /**
      * @template {keyof Events<T> & string} E
      * @param {E} event
@@ -218,6 +262,13 @@ export declare class Channel<T extends Topic = any> {
      *   without it, the earlier handler is removed
      */
     answer<E extends keyof Questions<T> & string>(event: E, handler?: (payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>): void;
+    /**
+     * Calls back whenever the page must load its data: after the first "join", after a "gap", and after a "rejoin" that
+     * cannot recover missed messages, as in a topic without a history.
+     * @param {(reason: "join" | "gap" | "rejoin") => void} callback
+     * @returns {number} the number with which `off("phx_load", ref)` removes this callback
+     */
+    onLoad(callback: (reason: "join" | "gap" | "rejoin") => void): number;
     /**
      * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
      *   when the server closes the channel

@@ -4,6 +4,7 @@ export type Meta<T extends Topic = any> = (unknown extends T["meta"] ? {
 } : T["meta"]) & {
     phx_ref: string;
     phx_ref_prev?: string;
+    phx_state?: unknown extends T["state"] ? any : T["state"];
 };
 export type Entry<T extends Topic = any> = {
     metas: Meta<T>[];

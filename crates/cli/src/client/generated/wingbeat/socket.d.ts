@@ -1,15 +1,15 @@
 import { Channel } from "./channel.js";
-import { LongPoll } from "./longpoll.js";
+import { LongPoll } from "./connection/longpoll.js";
 import type { ChannelArguments, Messages, Route, Topics } from "./channel.js";
 export type Params = import("./params.js").Params;
 export type Frame = import("./serializer.js").Frame;
 export type Message = import("./serializer.js").Message;
 export type Encode = (message: Message, callback: (frame: Frame) => void) => void;
 export type Decode = (frame: Frame, callback: (message: Message) => void) => void;
-export type Store = import("./fallback.js").Store;
-export type Closed = import("./transport.js").Closed;
-export type Connection = import("./transport.js").Connection;
-export type Transport = import("./transport.js").Transport;
+export type Store = import("./connection/fallback.js").Store;
+export type Closed = import("./connection/transport.js").Closed;
+export type Connection = import("./connection/transport.js").Connection;
+export type Transport = import("./connection/transport.js").Transport;
 export type SocketOptions = {
     /**
      * default: the browser's WebSocket; without one, `LongPoll`
@@ -74,10 +74,15 @@ export type SocketOptions = {
      */
     reconnectAfterNormalClose?: boolean;
     /**
-     * whether to reconnect while the page is hidden; default false: it reconnects
-     * when the page is visible again
+     * whether to reconnect while the page is hidden; default true; with `false`, it
+     * reconnects when the page is visible again
      */
     reconnectWhenHidden?: boolean;
+    /**
+     * whether channels get the messages that they have missed, without an option of their own;
+     * default true
+     */
+    history?: boolean;
     /**
      * the delay before a rejoin; `tries` starts again at 1 after a
      * join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
@@ -142,6 +147,7 @@ export declare class Socket<R extends Route[] = any> {
     reconnectAfterMs: (tries: number) => number;
     rejoinAfterMs: (tries: number) => number;
     reconnectWhenHidden: boolean;
+    history: boolean;
     maxBufferedPushes: number;
     maxBufferedMessages: number;
     maxBufferedBytes: number;
@@ -195,8 +201,8 @@ export declare class Socket<R extends Route[] = any> {
      * @template {Topics<R>} [N=Topics<R>]
      * @param {N} topic
      * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-     *   is called for each join, and before its token expires; and `{history}`, with which the channel gets missed
-     *   messages if the server keeps them
+     *   is called for each join, and before its token expires; and `{history}`, which says which earlier
+     *   messages the channel gets
      * @returns {Channel<Messages<R, N, T>>}
      */
     channel<T extends import("./channel.js").Topic = any, N extends Topics<R> = Topics<R>>(topic: N, ...[params, options]: ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>): Channel<Messages<R, N, T>>;

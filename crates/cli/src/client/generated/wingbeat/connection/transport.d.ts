@@ -1,4 +1,4 @@
-export type Frame = import("./serializer.js").Frame;
+export type Frame = import("../serializer.js").Frame;
 export type Connection = {
     readyState: number;
     /**
@@ -39,7 +39,7 @@ export type Closed = {
     reason: string;
     wasClean: boolean;
 };
-/** @typedef {import("./serializer.js").Frame} Frame */
+/** @typedef {import("../serializer.js").Frame} Frame */
 /**
  * The part of the WebSocket interface that a socket needs.
  * @typedef {object} Connection

@@ -5,6 +5,14 @@ export type Line = {
 export type Polled = string | {
     binary: string;
 };
+export type Received = {
+    message: Polled;
+    /**
+     * if not set, a string that begins like JSON is text, and any other is a
+     * binary frame in base64
+     */
+    marksBytes: string | undefined;
+};
 export type Answer = {
     /**
      * 0 if there was no response

@@ -1,0 +1,32 @@
+import type { Channel, Socket } from "../wingbeat.js";
+import type { PresenceList } from "./presence_list.js";
+export type ConnectionState = "connecting" | "open" | "offline";
+/** @import { Channel, Socket } from "../wingbeat.js" */
+/** @import { PresenceList } from "./presence_list.js" */
+/**
+ * `connecting` lasts until the first attempt ends. After a failed attempt or a lost connection, the state is `offline`
+ * until a connection opens. It is also `offline` without a user.
+ * @typedef {"connecting" | "open" | "offline"} ConnectionState
+ */
+export declare class Session {
+    #private;
+    /** @type {Map<unknown, PresenceList>} */
+    presenceLists: Map<unknown, PresenceList>;
+    /** @param {() => Socket} createSocket */
+    constructor(createSocket: () => Socket);
+    /** Creates the socket at the first call, because the application's function may not work while a server renders. */
+    socket(): Socket<any>;
+    /** Returns a function that disconnects. */
+    connect(): () => void;
+    /**
+     * Leaves once React has run all effects of the present commit. Another component may take the topic over, as in a route
+     * change, and the user then stays in its presence list. The cleanup of an effect can also still push.
+     * @param {Channel} channel
+     * @param {string | undefined} paramsText
+     */
+    leaveSoon(channel: Channel, paramsText: string | undefined): void;
+    /** Leaves the channels that a new join might replace. @param {string} topic @param {string | undefined} paramsText */
+    finishLeaves(topic: string, paramsText: string | undefined): void;
+    getState: () => ConnectionState;
+    subscribe: (/** @type {() => void} */ listener: () => void) => () => undefined;
+}

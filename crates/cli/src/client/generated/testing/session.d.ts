@@ -1,0 +1,38 @@
+import type { Link } from "./network.js";
+import type { Claims, Permission } from "./rules.js";
+import type { FakeTopic } from "./topic.js";
+export type User = {
+    sub: string;
+    info: object;
+    topics: Record<string, Permission[]>;
+};
+export type RecordedPush = {
+    topic: string;
+    event: string;
+    payload: any;
+};
+export type ClientMessage = RecordedPush & {
+    joinRef: string | null;
+    ref: string | null;
+};
+export type Rejection = {
+    reason: string;
+    topic?: string;
+    right?: Permission;
+    patterns?: string[];
+};
+export declare class Session {
+    #private;
+    /** Checks a test's claims, and adds the defaults. @param {Claims} claims @returns {User} */
+    static userOf(claims: Claims): User;
+    /**
+     * @param {Link} link
+     * @param {User} user
+     * @param {(name: string) => FakeTopic} topicOf
+     * @param {RecordedPush[]} pushes gets the accepted pushes
+     */
+    constructor(link: Link, user: User, topicOf: (name: string) => FakeTopic, pushes: RecordedPush[]);
+    /** @param {string | ArrayBuffer} frame */
+    handleFrame(frame: string | ArrayBuffer): void;
+    handleClose(): void;
+}

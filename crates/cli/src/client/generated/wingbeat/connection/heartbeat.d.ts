@@ -1,0 +1,1 @@
+export type Socket = import("../socket.js").Socket;

@@ -1,0 +1,1 @@
+export type Stage = "unused" | "joining" | "late" | "next" | "joined" | "closed";

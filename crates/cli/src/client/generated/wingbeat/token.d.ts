@@ -1,5 +1,0 @@
-export type TokenCall = {
-    round: number;
-    skipCache: boolean;
-    demand: number;
-};
