@@ -1,4 +1,4 @@
-// What pages show when questions, Stops, retries and restarts overtake each other, with real nodes and workers.
+// Checks pages while questions, Stops, retries and restarts overtake each other, with real nodes and workers.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -12,7 +12,7 @@ import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
 import { eventually, limit } from "../kit/wait.js";
 import { AnswerCluster } from "./cluster.js";
-import { ask, buildExample, click, EXAMPLE, NOTES, startExample, untilFinished, untilShows } from "./example.js";
+import { ask, buildExample, click, EXAMPLE, NOTES, PYTHON, startExample, untilFinished, untilShows } from "./example.js";
 import { blocksOf } from "./manual.js";
 import { startModel } from "./model.js";
 import { serveProject, writeProject } from "./project.js";
@@ -100,4 +100,28 @@ test("the example works after the upgrade step for Stop", options, async (t) => 
   await click(page, "Stop");
   await second.closed;
   await untilFinished(page, ["Why?", first.text, "Again?", second.text], [NOTES.user]);
+});
+
+test("the example opens the chats that the release's example has stored", async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), "wingbeat-released-chats-"));
+  t.after(() => rm(folder, { recursive: true }));
+  const env = { ...process.env, DATABASE: join(folder, "chats.sqlite") };
+  const python = (code) => `${execFileSync(PYTHON, ["-B", "-c", code], { cwd: EXAMPLE, env })}`;
+  python(`${released("examples/ai-chat/backend/store.py")}
+with transaction() as db:
+    db.executescript(SCHEMA)
+    for n, (answer, ending) in enumerate([("Yes 🐦", "done"), ("Par", "stopped"), ("", "failed"), ("Run", None)]):
+        db.execute("INSERT INTO turns (user, chat, id, topic, question, answer, ending) VALUES ('ann', 'one', ?, ?, 'Why?', ?, ?)", (n, n, answer, ending))
+`);
+  const turn = (id, text, end, reason) => ({ id, question: "Why?", parts: text ? [{ type: "text", text }] : [], ending: { end, reason } });
+  const expected = [
+    turn("0", "Yes 🐦", "ok", null),
+    turn("1", "Par", "stopped", "user"),
+    turn("2", "", "failed", "error"),
+    turn("3", "Run", "failed", "lost"),
+  ];
+  for (const start of ["first", "second"]) {
+    const turns = python("import json; from backend import store; store.create_tables(); print(json.dumps(store.load_turns('ann', 'one')))");
+    assert.deepEqual(JSON.parse(turns), expected, `after the ${start} start`);
+  }
 });

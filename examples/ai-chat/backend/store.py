@@ -9,15 +9,14 @@ from typing import Any, TypedDict
 
 from wingbeat import Ending
 
-DATABASE = os.environ.get("DATABASE", "ai-chat.sqlite")
+from .migration import migrate
+
+DATABASE = os.environ.get("DATABASE", "chats.sqlite")
 MAX_ANSWERS_PER_MINUTE = int(os.environ.get("MAX_ANSWERS_PER_MINUTE", "10"))
 MAX_TURNS_PER_CHAT = 100
 MAX_TURNS_PER_USER = 10_000
 
-SCHEMA = """
-PRAGMA journal_mode = WAL;
-CREATE TABLE IF NOT EXISTS sessions (token TEXT PRIMARY KEY, user TEXT NOT NULL);
-CREATE TABLE IF NOT EXISTS requests (user TEXT NOT NULL, at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP);
+TURNS = """
 CREATE TABLE IF NOT EXISTS turns (
     number INTEGER PRIMARY KEY,
     user TEXT NOT NULL,
@@ -29,7 +28,13 @@ CREATE TABLE IF NOT EXISTS turns (
     ending TEXT NOT NULL DEFAULT 'null',
     completed_answer TEXT NOT NULL DEFAULT '',
     UNIQUE (user, chat, id)
-);
+)
+"""
+SCHEMA = f"""
+PRAGMA journal_mode = WAL;
+CREATE TABLE IF NOT EXISTS sessions (token TEXT PRIMARY KEY, user TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS requests (user TEXT NOT NULL, at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP);
+{TURNS};
 """
 
 # A part of an assistant's message, in the AI SDK's format: some text, or a call of a tool.
@@ -58,6 +63,7 @@ def transaction() -> Iterator[sqlite3.Connection]:
 def create_tables() -> None:
     with transaction() as db:
         db.executescript(SCHEMA)
+        migrate(db, TURNS)
 
 
 def list_chats(user: str) -> list[dict[str, str]]:
