@@ -118,16 +118,22 @@ async fn a_page_sees_what_clients_say_and_are_told() {
     let said: Vec<_> =
         rows.iter().map(|row| (row["from"].as_str().unwrap(), row["event"].as_str().unwrap_or_default())).collect();
     assert_eq!(
-        said[..4],
-        [("client", "phx_join"), ("server", "phx_reply"), ("client", "say"), ("server", "phx_reply")]
+        said[..5],
+        [
+            ("client", "phx_join"),
+            ("server", "phx_reply"),
+            ("server", "phx_history"),
+            ("client", "say"),
+            ("server", "phx_reply")
+        ]
     );
-    assert!(rows[3]["latency"].as_f64().unwrap() >= 0.0, "an answer says how long it took: {}", rows[3]);
+    assert!(rows[4]["latency"].as_f64().unwrap() >= 0.0, "an answer says how long it took: {}", rows[4]);
 
-    let number = &rows[2]["number"];
+    let number = &rows[3]["number"];
     let frame = page.ask("frame", json!({ "connection": 1, "number": number })).await;
     assert_eq!(frame["decoded"]["event"], "say");
     assert_eq!(frame["header"][0]["name"], "FIN");
-    assert_eq!(frame["answeredBy"]["number"], rows[3]["number"]);
+    assert_eq!(frame["answeredBy"]["number"], rows[4]["number"]);
     assert!(frame["views"].as_array().unwrap().iter().any(|view| view["name"] == "Hex"));
 
     let connections = page.ask("connections", json!({})).await;
