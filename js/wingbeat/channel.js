@@ -56,7 +56,7 @@ import { Push } from "./push.js";
  */
 
 /**
- * What a channel requests from its topic's history, if the server keeps one.
+ * A channel's request to its topic's history, if the server keeps one.
  * @typedef {object} History
  * @property {number} [last] how many of the latest messages come with the first join, and with a join after a gap;
  *   default: none

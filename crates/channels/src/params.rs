@@ -4,6 +4,7 @@
 //! Anybody can send any query, because it is read before the client is identified. So its depth and its number of pairs
 //! are limited.
 
+use http::Uri;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use wingbeat_phoenix::from_utf8;
 use wingbeat_transport::{Redaction, Request};
@@ -150,6 +151,17 @@ impl Params {
             let entry = self.entry(name);
             insert(entry, rest, value);
         }
+    }
+}
+
+/// Removes from the query each `name=value` pair for which `is_removed` returns `true`. The rest of the URI stays,
+/// including a scheme and host.
+pub(crate) fn remove_pairs(uri: &mut Uri, is_removed: impl Fn(&str) -> bool) {
+    let query: Vec<_> = uri.query().unwrap_or_default().split('&').filter(|pair| !is_removed(pair)).collect();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = format!("{}?{}", uri.path(), query.join("&")).parse().ok();
+    if let Ok(rest) = Uri::from_parts(parts) {
+        *uri = rest;
     }
 }
 

@@ -7,7 +7,7 @@
 /** @import { History } from "../channel.js" */
 
 /**
- * What an accepted join is to a channel.
+ * The meaning of an accepted join for a channel.
  * - `first`: its first one.
  * - `rejoin`: one after an interruption.
  * - `repeated`: one for another channel. Messages may have been lost between the two joins.

@@ -39,11 +39,10 @@ use self::posts::{Post, PostId};
 pub(crate) use self::raw::RawOpener;
 use self::session::{PollSession, PostPermit};
 use self::sessions::{PollSessionId, PollSessions};
-use crate::mount::query::remove_pairs;
 use crate::over_http::cors::{Response, preflight};
 use crate::over_http::credentials::{CREDENTIALS, Credentials};
 use crate::over_http::{Opener, accept, not_opened};
-use crate::params::{Params, ParamsError};
+use crate::params::{Params, ParamsError, remove_pairs};
 use crate::telemetry::{PeerIp, client_span};
 use crate::token::Tokens;
 

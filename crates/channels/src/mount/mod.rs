@@ -3,7 +3,7 @@
 
 pub(crate) mod handshake;
 mod openers;
-pub(crate) mod query;
+mod query;
 pub(crate) mod refused;
 pub(crate) mod subprotocols;
 

@@ -1,8 +1,6 @@
 //! Takes Wingbeat's own parameters out of a request's query, so that the application does not get them.
 
-use http::Uri;
-
-use crate::params::CATCH_UP;
+use crate::params::{CATCH_UP, remove_pairs};
 
 /// A value in a request's extensions which shows that the query had the parameter [`CATCH_UP`].
 #[derive(Clone, Copy)]
@@ -17,15 +15,4 @@ pub(super) fn take_catch_up(head: &mut http::request::Parts) {
         head.extensions.insert(CatchesUp);
     }
     remove_pairs(&mut head.uri, is_catch_up);
-}
-
-/// Removes from the query each `name=value` pair for which `is_removed` returns `true`. The rest of the URI stays,
-/// including a scheme and host.
-pub(crate) fn remove_pairs(uri: &mut Uri, is_removed: impl Fn(&str) -> bool) {
-    let query: Vec<_> = uri.query().unwrap_or_default().split('&').filter(|pair| !is_removed(pair)).collect();
-    let mut parts = uri.clone().into_parts();
-    parts.path_and_query = format!("{}?{}", uri.path(), query.join("&")).parse().ok();
-    if let Ok(rest) = Uri::from_parts(parts) {
-        *uri = rest;
-    }
 }

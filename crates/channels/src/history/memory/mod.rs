@@ -6,8 +6,6 @@
 //! index of a topic in `HistoryMemory::topics`. A *checkpoint* is a copy of a history in the shared log, from which a
 //! new node loads older messages. Topics with [`answers`] have other limits than *ordinary* topics.
 
-#[cfg(test)]
-mod answer_tests;
 mod answers;
 mod checkpointing;
 mod eviction;

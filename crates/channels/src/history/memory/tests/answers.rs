@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use wingbeat_phoenix::IntoPayload as _;
 
-use super::*;
 use crate::delivery::Stamp;
+use crate::history::memory::*;
 
 /// A history with its clock and its log.
 struct Chats {
