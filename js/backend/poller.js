@@ -3,10 +3,15 @@
 
 import { backgroundDelayMs } from "./failure.js";
 import { parseStates } from "./lifecycle.js";
+import { pause } from "./pause.js";
 import * as requests from "./requests.js";
 
 const POLL_MS = 250;
 const PAUSE_AFTER_FAILURE_MS = 1000;
+
+/** Reads gather after a request, for longer the more answers run. A busy process then needs no request for each. */
+const GAP_MS_PER_ANSWER = 0.2;
+const MAX_GAP_MS = 20;
 
 /** JSON takes up to six bytes for a character, and a request may have 512 KiB. */
 const MAX_REQUEST_CHARACTERS = 80_000;
@@ -17,7 +22,7 @@ const MAX_REQUEST_CHARACTERS = 80_000;
 
 /**
  * @typedef {object} Poller
- * @property {(topic: string) => Promise<State | null>} read reads a state at once; `null` if that fails
+ * @property {(topic: string) => Promise<State | null>} read reads a state before the next poll; `null` if that fails
  * @property {(watcher: Watcher) => void} watch
  * @property {(watcher: Watcher) => void} unwatch
  */
@@ -30,6 +35,7 @@ export class HttpPoller {
   /** @type {Read[]} */
   #reads = [];
   #isReading = false;
+  #readAt = Number.NEGATIVE_INFINITY;
   #isPolling = false;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
@@ -61,11 +67,13 @@ export class HttpPoller {
 
   async #serveReads() {
     this.#isReading = true;
-    // Answers that start together share a request.
-    await undefined;
     while (this.#reads.length > 0) {
+      const gapMs = Math.min(this.#watchers.size * GAP_MS_PER_ANSWER, MAX_GAP_MS);
+      // Even without a gap, answers that start together share a request.
+      await pause(this.#readAt + gapMs - performance.now());
       const reads = this.#reads.splice(0);
       const { states } = await this.#fetch(reads);
+      this.#readAt = performance.now();
       for (const { topic, resolve } of reads) resolve(states.get(topic) ?? null);
     }
     this.#isReading = false;

@@ -3,6 +3,7 @@
 import math
 import os
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 
@@ -15,6 +16,9 @@ from wingbeat._stream import Stream, running_future
 
 POLL_SECONDS = 0.25
 _PAUSE_AFTER_FAILURE_SECONDS = 1
+# Reads gather after a request, for longer the more answers run. A busy process then needs no request for each.
+_GAP_SECONDS_PER_ANSWER = 0.0002
+_MAX_GAP_SECONDS = 0.02
 # JSON takes up to six bytes for a character, and a request may have 512 KiB.
 _MAX_REQUEST_CHARACTERS = 80_000
 
@@ -73,6 +77,8 @@ class Poller:
             if os.getpid() != self._process_id:
                 return
             poll_at = max(poll_at, self._poll(reads, streams))
+            if reads:
+                time.sleep(min(len(self._streams) * _GAP_SECONDS_PER_ANSWER, _MAX_GAP_SECONDS))
 
     def _poll(self, reads: list[tuple[str, Future[State | None]]], streams: list[Stream]) -> float:
         """Returns the earliest time for the next poll."""
