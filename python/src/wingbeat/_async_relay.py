@@ -31,15 +31,18 @@ class AsyncRelay:
         # While the reader runs, only the end of the loop cancels this task. The reader's own `cancelling()` cannot show
         # that: before Python 3.13, it stays above 0 after a `TaskGroup` in the iterator has failed.
         self._canary: asyncio.Task[Any] | None = None
+        # `asyncio.wait` would keep a dozen more objects for each answer. A full garbage collection visits all of them
+        # and blocks the event loop meanwhile.
+        self._work_done: asyncio.Future[None] = self._loop.create_future()
 
     async def run(self, chunks: Chunks, on_end: Callable[[Ending], object] | None, timeout: float) -> Ending:
         stream = self._stream
         stream.on_interrupt = self._handle_interrupt
         self._sender.open(stream)
         work = self._loop.create_task(self._work(chunks, on_end))
-        work.add_done_callback(lambda _: self._sender.finish(stream))
+        work.add_done_callback(self._handle_work_done)
         try:
-            await asyncio.wait([work])
+            await self._work_done
         except asyncio.CancelledError:
             stream.handle_cancel()
             await asyncio.wait([work], timeout=timeout)
@@ -64,6 +67,9 @@ class AsyncRelay:
         except BaseException as error:
             stream.handle_error(error)
             raise
+        finally:
+            # In a reference cycle, each answer would stay until a full garbage collection, and make that longer.
+            stream.on_interrupt = lambda: None
 
     async def _attempt(self, chunks: Chunks, on_end: Callable[[Ending], object] | None) -> None:
         stream = self._stream
@@ -136,6 +142,11 @@ class AsyncRelay:
 
     def _cancellations(self) -> int:
         return self._caller.cancelling() if self._caller else 0
+
+    def _handle_work_done(self, _work: object) -> None:
+        if not self._work_done.cancelled():
+            self._work_done.set_result(None)
+        self._sender.finish(self._stream)
 
     def _handle_interrupt(self) -> None:
         with contextlib.suppress(RuntimeError):  # The loop is closed.
