@@ -10,8 +10,21 @@ from typing import Any
 from wingbeat import AsyncApi
 
 PROBE_SECONDS = 0.05
+TICK_SECONDS = 0.01
 
 api = AsyncApi(sys.argv[1], sys.argv[2])
+
+# The answers that go on at the same tick share a timer, as in `model.js`. A timer for each word would take a core.
+ticks: dict[int, asyncio.Future[None]] = {}
+
+
+def later(seconds: float) -> asyncio.Future[None]:
+    loop = asyncio.get_running_loop()
+    tick = round((loop.time() + seconds) / TICK_SECONDS)
+    if tick not in ticks:
+        ticks[tick] = loop.create_future()
+        loop.call_at(tick * TICK_SECONDS, lambda: ticks.pop(tick).set_result(None))
+    return ticks[tick]
 
 
 async def model(job: dict[str, Any]) -> AsyncIterator[str]:
@@ -21,7 +34,7 @@ async def model(job: dict[str, Any]) -> AsyncIterator[str]:
     yield 'data: {"type":"text-start"}\n\n'
     for index in range(job["words"]):
         if index:
-            await asyncio.sleep(job["gapMs"] / 1000)
+            await later(job["gapMs"] / 1000)
         stamp = time.monotonic_ns() // 10_000
         yield f'{image}data: {{"type":"text-delta","id":"0123456789abcdef","delta":"{stamp}"}}\n\n'
 
