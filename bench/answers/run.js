@@ -19,7 +19,7 @@ const MAX_LARGE_CHUNK_MS = 200;
 const MAX_CPU_SHARE = 0.5;
 const MAX_BROADCAST_MS = 250;
 
-/** @typedef {Omit<import("./model.js").Job, "topics"> & { answers: number }} Load */
+/** @typedef {Omit<import("./model.js").Job, "topics"> & { answers: number, isOwnWarmUp?: boolean }} Load */
 /** @typedef {{ cpuMs: number, delays: number[], probes: number[] }} Result */
 
 /** @param {string} name */
@@ -67,8 +67,10 @@ const MEASUREMENTS = {
   },
 };
 
-/** @param {Load} load */
-async function compareCpu(load) {
+/** @param {Load} given */
+async function compareCpu(given) {
+  // After the short warm-up, V8 is still compiling, which a long-lived process does only once.
+  const load = { ...given, isOwnWarmUp: true };
   const theirs = await withResumableStream(load);
   reportCost(`${load.answers} answers, resumable-stream`, theirs);
   const ours = await withWingbeat(PACKAGES["Node.js"], load);
@@ -126,7 +128,7 @@ async function measure(backend, load, openPages, wordsPerAnswer) {
     for (const delays of answers) assert.equal(delays.length, load.words, "a word is missing");
     return { ...JSON.parse(line), delays: answers.flatMap((delays) => delays.slice(0, wordsPerAnswer)), probes };
   }
-  await run(WARM_UP);
+  await run(load.isOwnWarmUp ? load : WARM_UP);
   return run(load);
 }
 
