@@ -34,7 +34,7 @@ test("cl_extra_items_are_ignored", () => {
 });
 
 test("cl_frames_that_are_no_messages_throw", () => {
-  for (const bad of ["", "{", "{}", "null", "[]", '["1","2","t","e"]', "[null,null,1,2,{}]"]) {
+  for (const bad of ["", "{", "{}", "null", "[]", '["1","2","t","e"]', "[null,null,1,2,{}]", '"hello"', '{"2":"t","3":"e","4":1}']) {
     assert.throws(() => decode(bad), Error, bad);
   }
   for (const bad of ["", "00", "02ff01", "07", "000101"]) assert.throws(() => decode(frame(bad)), Error, bad);

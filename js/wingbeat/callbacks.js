@@ -1,11 +1,11 @@
 // The application's callbacks, by event.
 
 /** @typedef {(...args: any[]) => void} Callback */
+/** @typedef {{ref: number, callback: Callback}} Entry */
 
 export class Callbacks {
   /**
-   * @type {Map<string, {ref: number, callback: Callback}[]>} a change replaces the list, so it does not affect a
-   *   running `call`
+   * @type {Map<string, Entry[]>} a change replaces the list, so it does not affect a running `call`
    * @internal
    */
   _byEvent = new Map();
@@ -41,9 +41,14 @@ export class Callbacks {
    * @param {...any} args
    */
   call(event, ...args) {
+    // A socket calls this for each message, and a lookup takes time even in an empty map.
+    if (this._byEvent.size === 0) return;
     const entries = this._byEvent.get(event);
     if (!entries) return;
-    for (const { callback } of entries) callSafely(callback, ...args);
+    for (let i = 0; i < entries.length; i++) {
+      const { callback } = /** @type {Entry} */ (entries[i]);
+      callSafely(callback, ...args);
+    }
   }
 }
 

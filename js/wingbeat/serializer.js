@@ -77,10 +77,12 @@ export const SerializerV1 = {
 };
 
 /**
- * @param {any[]} items decoded and not checked yet
+ * @param {unknown} items decoded and not checked yet
  * @returns {Message}
  */
-function messageOf([join_ref = null, ref = null, topic, event, payload]) {
+function messageOf(items) {
+  if (!Array.isArray(items)) throw new TypeError(`expected a message as an array, found ${classOf(items)}`);
+  const { 0: join_ref = null, 1: ref = null, 2: topic, 3: event, 4: payload } = items;
   if (typeof topic !== "string" || typeof event !== "string" || payload === undefined) {
     throw new TypeError("no topic, event or payload");
   }

@@ -147,7 +147,8 @@ export class Socket {
       joins,
       report,
       handleOpen: () => this._handleOpen(),
-      handleFrame: (frame) => this._handleFrame(frame),
+      handleFrame: (frame, handleDecoded) => this._handleFrame(frame, handleDecoded),
+      handleMessage: (message) => this._handleMessage(message),
       handleDown: handleProgress,
       handleClose: (closed) => this._callbacks.call("close", closed),
     });
@@ -248,7 +249,7 @@ export class Socket {
       ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event)
       : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
-      this._logMessage("push", message);
+      if (this.logger) this._logMessage("push", message);
       // Check the connection again, because `encode` may be asynchronous.
       this.encode(message, (frame) => {
         if (conn.readyState === OPEN) this._heartbeat.send(conn, frame, message.ref);
@@ -411,15 +412,11 @@ export class Socket {
     this._callbacks.call("error", { source: "transport", reason, cause }, this.transport, this._established);
   }
 
-  /** @param {Frame} data @internal */
-  _handleFrame(data) {
-    const { conn } = this;
+  /** @param {Frame} data @param {(message: Message) => void} handleDecoded @internal */
+  _handleFrame(data, handleDecoded) {
     this._heartbeat.handleFrame();
     try {
-      this.decode(data, (message) => {
-        // Check that the connection is still the current one, because `decode` may be asynchronous.
-        if (conn === this.conn) this._handleMessage(message);
-      });
+      this.decode(data, handleDecoded);
     } catch (error) {
       this._report("bad_message", error);
     }
@@ -427,7 +424,7 @@ export class Socket {
 
   /** @param {Message} message @internal */
   _handleMessage(message) {
-    this._logMessage("receive", message);
+    if (this.logger) this._logMessage("receive", message);
     const finishPing = message.event === "phx_reply" && this._heartbeat.handleReply(message.ref);
     const isForSocket = message.topic === "phoenix";
     if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
@@ -445,6 +442,6 @@ export class Socket {
    * @param {Message} message
    */
   _logMessage(kind, { topic, event, ref, payload }) {
-    if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
+    this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
   }
 }

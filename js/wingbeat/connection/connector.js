@@ -15,6 +15,7 @@ import { CONNECTING, OPEN } from "./transport.js";
 
 /** @import { Joins } from "../join/joins.js" */
 /** @import { Params } from "../params.js" */
+/** @import { Message } from "../serializer.js" */
 /** @import { Socket, SocketOptions } from "../socket.js" */
 /** @import { Credentials, SocketToken } from "../token/socket_token.js" */
 /** @import { Heartbeat } from "./heartbeat.js" */
@@ -31,6 +32,8 @@ export class Connector {
   _wanted = false;
   /** Changes with each attempt to connect and each disconnect, to detect results of an earlier attempt. */
   _attempt = 0;
+  /** Counts the calls of `_detach`, to detect messages of an earlier connection. */
+  _detachments = 0;
   /** Whether the current attempt waits for its params. */
   needsParams = false;
   /** Whether the channels have been notified that the current attempt or its connection has ended. */
@@ -55,7 +58,8 @@ export class Connector {
    * @param {Heartbeat} context.heartbeat
    * @param {Joins} context.joins
    * @param {() => void} context.handleOpen
-   * @param {(frame: import("./transport.js").Frame) => void} context.handleFrame
+   * @param {(frame: import("./transport.js").Frame, handleDecoded: (message: Message) => void) => void} context.handleFrame
+   * @param {(message: Message) => void} context.handleMessage
    * @param {(reason: string, cause: unknown) => void} context.report
    * @param {() => void} context.handleDown called when the joins know that the connection is lost
    * @param {(closed: Closed) => void} context.handleClose
@@ -227,9 +231,14 @@ export class Connector {
       if (!hasOpened) this._deadline.start(0, () => this.abandon());
       this._handleError(event);
     };
+    const detachments = this._detachments;
+    const handleDecoded = (/** @type {Message} */ message) => {
+      // Check that the connection is still the current one, because `decode` may be asynchronous.
+      if (detachments === this._detachments) this._context.handleMessage(message);
+    };
     conn.onmessage = (event) => {
       this._fallback.handleFrame();
-      this._context.handleFrame(event.data);
+      this._context.handleFrame(event.data, handleDecoded);
     };
     conn.onprogress = () => this._context.heartbeat.handleFrame();
     conn.onclose = (event) => this._handleClose(event);
@@ -412,6 +421,7 @@ export class Connector {
     // Do not set the handlers to null: outside of browsers, an error event without a handler is thrown.
     if (conn) Object.assign(conn, { onopen: ignore, onerror: ignore, onmessage: ignore, onclose: ignore });
     this._socket.conn = null;
+    this._detachments += 1;
     return conn;
   }
 }

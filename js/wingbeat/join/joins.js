@@ -123,7 +123,7 @@ export class Joins {
   handleMessage(message) {
     const joins = this._byTopic.get(message.topic);
     if (!joins) return;
-    for (const join of joins) join.handleMessage(message);
+    for (let i = 0; i < joins.length; i++) joins[i]?.handleMessage(message);
   }
 
   /** Takes the position in the history from the reply to a heartbeat. @param {string} at */

@@ -80,7 +80,8 @@ export class Members {
   /** Passes a message to each channel. An error in one does not affect the others. @param {Message} message */
   deliver(message, recipients = this._all) {
     const isShared = recipients.length > 1;
-    for (const member of recipients) {
+    for (let i = 0; i < recipients.length; i++) {
+      const member = /** @type {Member} */ (recipients[i]);
       try {
         const needsCopy = isShared && member.channel.reads(message.event);
         member.handleMessage(needsCopy ? { ...message, payload: copyOf(message.payload) } : message);
