@@ -57,7 +57,10 @@ async def run(job: dict[str, Any]) -> None:
         began_at = time.monotonic()
         async with asyncio.TaskGroup() as answers:
             for index, topic in enumerate(job["topics"]):
-                await asyncio.sleep(began_at + job["rampMs"] / 1000 * index / len(job["topics"]) - time.monotonic())
+                # Even a sleep of no time takes a turn of the loop, so a busy process would fall behind the ramp.
+                wait = began_at + job["rampMs"] / 1000 * index / len(job["topics"]) - time.monotonic()
+                if wait > 0:
+                    await asyncio.sleep(wait)
                 answers.create_task(answer(job, topic))
         if probing:
             probing.cancel()
