@@ -48,9 +48,13 @@ var Callbacks = class {
 		return this._byEvent.has(event);
 	}
 	call(event, ...args) {
+		if (this._byEvent.size === 0) return;
 		const entries = this._byEvent.get(event);
 		if (!entries) return;
-		for (const { callback } of entries) callSafely(callback, ...args);
+		for (let i = 0; i < entries.length; i++) {
+			const { callback } = entries[i];
+			callSafely(callback, ...args);
+		}
 	}
 };
 function callSafely(callback, ...args) {
@@ -437,7 +441,9 @@ const SerializerV1 = {
 		]));
 	}
 };
-function messageOf([join_ref = null, ref = null, topic, event, payload]) {
+function messageOf(items) {
+	if (!Array.isArray(items)) throw new TypeError(`expected a message as an array, found ${classOf(items)}`);
+	const { 0: join_ref = null, 1: ref = null, 2: topic, 3: event, 4: payload } = items;
 	if (typeof topic !== "string" || typeof event !== "string" || payload === void 0) throw new TypeError("no topic, event or payload");
 	return {
 		join_ref,
@@ -1519,6 +1525,7 @@ const ignore = () => {};
 var Connector = class {
 	_wanted = false;
 	_attempt = 0;
+	_detachments = 0;
 	needsParams = false;
 	_isDown = false;
 	params;
@@ -1654,9 +1661,13 @@ var Connector = class {
 			if (!(this._hasOpened || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
 			this._handleError(event);
 		};
+		const detachments = this._detachments;
+		const handleDecoded = (message) => {
+			if (detachments === this._detachments) this._context.handleMessage(message);
+		};
 		conn.onmessage = (event) => {
 			this._fallback.handleFrame();
-			this._context.handleFrame(event.data);
+			this._context.handleFrame(event.data, handleDecoded);
 		};
 		conn.onprogress = () => this._context.heartbeat.handleFrame();
 		conn.onclose = (event) => this._handleClose(event);
@@ -1796,6 +1807,7 @@ var Connector = class {
 			onclose: ignore
 		});
 		this._socket.conn = null;
+		this._detachments += 1;
 		return conn;
 	}
 };
@@ -2235,14 +2247,17 @@ var Members = class {
 	}
 	deliver(message, recipients = this._all) {
 		const isShared = recipients.length > 1;
-		for (const member of recipients) try {
-			const needsCopy = isShared && member.channel.reads(message.event);
-			member.handleMessage(needsCopy ? {
-				...message,
-				payload: copyOf(message.payload)
-			} : message);
-		} catch (error) {
-			throwLater(error);
+		for (let i = 0; i < recipients.length; i++) {
+			const member = recipients[i];
+			try {
+				const needsCopy = isShared && member.channel.reads(message.event);
+				member.handleMessage(needsCopy ? {
+					...message,
+					payload: copyOf(message.payload)
+				} : message);
+			} catch (error) {
+				throwLater(error);
+			}
 		}
 	}
 	deliverQuestion(message) {
@@ -2981,7 +2996,7 @@ var Joins = class {
 	handleMessage(message) {
 		const joins = this._byTopic.get(message.topic);
 		if (!joins) return;
-		for (const join of joins) join.handleMessage(message);
+		for (let i = 0; i < joins.length; i++) joins[i]?.handleMessage(message);
 	}
 	handlePosition(at) {
 		for (const join of this._all.values()) {
@@ -3380,7 +3395,8 @@ var Socket = class {
 			joins,
 			report,
 			handleOpen: () => this._handleOpen(),
-			handleFrame: (frame) => this._handleFrame(frame),
+			handleFrame: (frame, handleDecoded) => this._handleFrame(frame, handleDecoded),
+			handleMessage: (message) => this._handleMessage(message),
 			handleDown: handleProgress,
 			handleClose: (closed) => this._callbacks.call("close", closed)
 		});
@@ -3429,7 +3445,7 @@ var Socket = class {
 		const isOpen = conn?.readyState === 1 && conn.protocol !== "wingbeat.refusal";
 		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event) : this._buffer.length < this.maxBufferedMessages;
 		if (hasRoom && isOpen) {
-			this._logMessage("push", message);
+			if (this.logger) this._logMessage("push", message);
 			this.encode(message, (frame) => {
 				if (conn.readyState === 1) this._heartbeat.send(conn, frame, message.ref);
 			});
@@ -3540,19 +3556,16 @@ var Socket = class {
 			cause
 		}, this.transport, this._established);
 	}
-	_handleFrame(data) {
-		const { conn } = this;
+	_handleFrame(data, handleDecoded) {
 		this._heartbeat.handleFrame();
 		try {
-			this.decode(data, (message) => {
-				if (conn === this.conn) this._handleMessage(message);
-			});
+			this.decode(data, handleDecoded);
 		} catch (error) {
 			this._report("bad_message", error);
 		}
 	}
 	_handleMessage(message) {
-		this._logMessage("receive", message);
+		if (this.logger) this._logMessage("receive", message);
 		const finishPing = message.event === "phx_reply" && this._heartbeat.handleReply(message.ref);
 		const isForSocket = message.topic === "phoenix";
 		if (isForSocket && message.payload?.response?.at) this.joins.handlePosition(message.payload.response.at);
@@ -3564,7 +3577,7 @@ var Socket = class {
 		else this._token.handleMessage(message);
 	}
 	_logMessage(kind, { topic, event, ref, payload }) {
-		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
+		this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
 	}
 };
 // js/wingbeat/follow.js

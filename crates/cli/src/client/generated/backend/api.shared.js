@@ -690,12 +690,15 @@ const batchBody = (batch) => `{"messages":[${batch.map(({ json }) => json).join(
 // backend/poller.js
 const POLL_MS = 250;
 const PAUSE_AFTER_FAILURE_MS = 1e3;
+const GAP_MS_PER_ANSWER = .2;
+const MAX_GAP_MS = 20;
 const MAX_REQUEST_CHARACTERS = 8e4;
 var HttpPoller = class {
 	#sender;
 	#watchers = new Set();
 	#reads = [];
 	#isReading = false;
+	#readAt = Number.NEGATIVE_INFINITY;
 	#isPolling = false;
 	#timer;
 	constructor(sender) {
@@ -720,10 +723,12 @@ var HttpPoller = class {
 	}
 	async #serveReads() {
 		this.#isReading = true;
-		await void 0;
 		while (this.#reads.length > 0) {
+			const gapMs = Math.min(this.#watchers.size * GAP_MS_PER_ANSWER, MAX_GAP_MS);
+			await pause(this.#readAt + gapMs - performance.now());
 			const reads = this.#reads.splice(0);
 			const { states } = await this.#fetch(reads);
+			this.#readAt = performance.now();
 			for (const { topic, resolve } of reads) resolve(states.get(topic) ?? null);
 		}
 		this.#isReading = false;

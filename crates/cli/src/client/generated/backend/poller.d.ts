@@ -9,7 +9,7 @@ export type Read = {
 };
 export type Poller = {
     /**
-     * reads a state at once; `null` if that fails
+     * reads a state before the next poll; `null` if that fails
      */
     read: (topic: string) => Promise<State | null>;
     watch: (watcher: Watcher) => void;
@@ -20,7 +20,7 @@ export type Poller = {
 /** @typedef {{ topic: string, resolve(state: State | null): void }} Read */
 /**
  * @typedef {object} Poller
- * @property {(topic: string) => Promise<State | null>} read reads a state at once; `null` if that fails
+ * @property {(topic: string) => Promise<State | null>} read reads a state before the next poll; `null` if that fails
  * @property {(watcher: Watcher) => void} watch
  * @property {(watcher: Watcher) => void} unwatch
  */

@@ -1,5 +1,10 @@
 export type Callback = (...args: any[]) => void;
+export type Entry = {
+    ref: number;
+    callback: Callback;
+};
 /** @typedef {(...args: any[]) => void} Callback */
+/** @typedef {{ref: number, callback: Callback}} Entry */
 export declare class Callbacks {
     /**
      * @param {string} event

@@ -133,7 +133,7 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   : [params: Given<P>, options?: ChannelOptions]} ChannelArguments
  */
 /**
- * What a channel requests from its topic's history, if the server keeps one.
+ * A channel's request to its topic's history, if the server keeps one.
  * @typedef {object} History
  * @property {number} [last] how many of the latest messages come with the first join, and with a join after a gap;
  *   default: none
