@@ -213,8 +213,15 @@ test("a question that is sent offline returns to its field, and a shutdown fails
   await page.context().setOffline(true);
   await ask(page, "Why?");
   await page.getByRole("alert").getByText("Something went wrong.").waitFor();
+  await page.locator("p").waitFor({ state: "detached" });
+  assert.equal(await page.getByLabel("Question").inputValue(), "Why?");
   await page.context().setOffline(false);
-  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
+  // The button moves when a message or the alert goes, so a slow double click with the mouse could miss it.
+  await page.getByRole("button", { name: "Send" }).evaluate(async (button) => {
+    button.click();
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    button.click();
+  });
   const completion = await model.next();
   completion.write(10);
   await untilShows(page, ["Why?", completion.text]);
