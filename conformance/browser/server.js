@@ -60,6 +60,11 @@ export class Server {
     this.url = (await this.#program.untilListening()).url;
   }
 
+  /** Waits for a line of the server's output. @param {RegExp} pattern */
+  untilPrints(pattern) {
+    return /** @type {Program} */ (this.#program).untilPrints(pattern);
+  }
+
   /** Returns the exit status, or null if the signal killed the server. @param {NodeJS.Signals} signal */
   async stop(signal) {
     return this.#program?.stop(signal);
