@@ -18,6 +18,7 @@ export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
 export { follow } from "./wingbeat/follow.js";
 export { cachedToken } from "./wingbeat/token/cache.js";
+export { SendQueue } from "./wingbeat/send_queue.js";
 
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
 /** @typedef {import("./wingbeat/channel.js").History} History */
@@ -26,3 +27,4 @@ export { cachedToken } from "./wingbeat/token/cache.js";
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */
 /** @typedef {import("./wingbeat/socket.js").SocketOptions} SocketOptions */
 /** @typedef {import("./wingbeat/follow.js").StreamEvent} StreamEvent */
+/** @template [M=any] @typedef {import("./wingbeat/send_queue.js").Unsent<M>} Unsent */

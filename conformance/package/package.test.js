@@ -13,7 +13,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 
 import { installFolder, installTarball } from "./application.js";
 
-const LIMIT_BYTES = 21 * 1024;
+const LIMIT_BYTES = 22 * 1024;
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 const run = promisify(execFile);
@@ -164,12 +164,12 @@ test("keeps its entries apart, so that a page loads only what it imports", async
 });
 
 test("lets a bundler drop what a page does not import, and has one copy of the client", async () => {
-  const marks = ["heartbeatIntervalMs =", "syncState(state", "text/event-stream"];
+  const marks = ["heartbeatIntervalMs =", "syncState(state", "text/event-stream", "too many rooms"];
   for (const [code, expected] of [
-    ['export { cachedToken } from "wingbeat";', [0, 0, 0]],
-    ['export { follow } from "wingbeat";', [0, 0, 1]],
-    ['export { Socket } from "wingbeat"; export { SocketProvider, useTopic } from "wingbeat/react";', [1, 0, 0]],
-    ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0]],
+    ['export { cachedToken } from "wingbeat";', [0, 0, 0, 0]],
+    ['export { follow } from "wingbeat";', [0, 0, 1, 0]],
+    ['export { Socket } from "wingbeat"; export { SocketProvider, useTopic } from "wingbeat/react";', [1, 0, 0, 0]],
+    ['export { Presence, Socket } from "wingbeat"; export * from "wingbeat/react";', [1, 1, 0, 0]],
   ]) {
     await writeFile(join(home, "page.js"), code);
     const { stdout } = await run(beside("../node_modules/.bin/rolldown"), ["page.js", "--no-comments"], { cwd: home });

@@ -138,6 +138,11 @@ export class Push {
     return this;
   }
 
+  /** Whether the socket's user has changed since the push was made. @internal */
+  isOfFormerUser() {
+    return this.user !== this._outbox().user;
+  }
+
   /** Whether the application listens for this status. @param {string} status @internal */
   handles(status) {
     return this._handled.includes(status);

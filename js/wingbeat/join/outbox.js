@@ -60,7 +60,7 @@ export class Outbox {
   add(push) {
     const join = this._join;
     const { channel } = push;
-    if (push.user !== this.user) push.fail("user_changed");
+    if (push.isOfFormerUser()) push.fail("user_changed");
     else if (channel.isClosed() || channel.isLeaving()) push.fail("channel_closed");
     else if (join.canPush() && (!join.holdsPushes() || isControl(push.event))) push.send();
     // A joined channel must not lose a burst because another one joins, so only the timeouts limit its held pushes.

@@ -305,6 +305,9 @@ var Push = class {
 		this.restart(this.timeout);
 		return this;
 	}
+	isOfFormerUser() {
+		return this.user !== this._outbox().user;
+	}
 	handles(status) {
 		return this._handled.includes(status);
 	}
@@ -2319,7 +2322,7 @@ var Outbox = class {
 	add(push) {
 		const join = this._join;
 		const { channel } = push;
-		if (push.user !== this.user) push.fail("user_changed");
+		if (push.isOfFormerUser()) push.fail("user_changed");
 		else if (channel.isClosed() || channel.isLeaving()) push.fail("channel_closed");
 		else if (join.canPush() && (!join.holdsPushes() || isControl(push.event))) push.send();
 		else if (channel.canPush() || this._bufferedBy(push) < this._context.socket.maxBufferedPushes) this.buffer(push);
@@ -3742,4 +3745,210 @@ function cachedToken(request, { user, onLogout }) {
 function isId(id) {
 	return typeof id === "string" || Number.isSafeInteger(id);
 }
-export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, Serializer, SerializerV1, Socket, Timer, backoff, cachedToken, follow };
+// js/wingbeat/send_attempt.js
+const TEMPORARY = /^((room )?(busy|unavailable)|too many rooms|no answer|not saved|unmatched topic|buffer_full)$/;
+async function outcomeOf(request) {
+	if (request instanceof Push) return outcomeOfPush(request);
+	const response = request;
+	if (typeof response?.text === "function") return outcomeOfResponse(response);
+	return mistake(new TypeError("a SendQueue's function must return a push, or the response of fetch"));
+}
+function mistake(error) {
+	throwLater(error);
+	return {
+		kind: "rejected",
+		value: error
+	};
+}
+function outcomeOfPush(push) {
+	return new Promise((resolve) => {
+		push.whenAnswered(({ status, response }) => {
+			resolve({
+				kind: kindOfReply(push, status, response),
+				value: response,
+				retryAfterMs: response?.retry_after_ms
+			});
+		});
+	});
+}
+function kindOfReply(push, status, response) {
+	if (status === "ok") return "sent";
+	if (status === "timeout") return response.reason === "no_reply" && push.channel.socket.isConnected() ? "crashed" : "delayed";
+	if (response?.reason === "room crashed") return "crashed";
+	return response?.retry === true || response?.retry_after_ms >= 0 || TEMPORARY.test(response?.reason) ? "delayed" : "rejected";
+}
+async function outcomeOfResponse(response) {
+	const { status } = response;
+	const text = await response.text();
+	let body = text;
+	try {
+		body = JSON.parse(text);
+	} catch {
+		if (response.redirected && response.ok) return {
+			kind: "rejected",
+			value: {
+				status: 401,
+				body: ""
+			}
+		};
+	}
+	if (response.ok) return {
+		kind: "sent",
+		value: body
+	};
+	const value = {
+		status,
+		body
+	};
+	if (status === 500) return {
+		kind: "crashed",
+		value
+	};
+	return {
+		kind: status > 500 || status === 408 || status === 429 ? "delayed" : "rejected",
+		value,
+		retryAfterMs: Number(response.headers.get("Retry-After")) * 1e3
+	};
+}
+// js/wingbeat/send_queue.js
+const MAX_CRASHES = 5;
+var SendQueue = class {
+	unsent = [];
+	_current;
+	_lastPush;
+	_deadline = new Deadline();
+	_isStopped = false;
+	_send;
+	_options;
+	constructor(send, options = {}) {
+		this._send = send;
+		this._options = options;
+		this._useStorage((key) => {
+			this.unsent = [...JSON.parse(sessionStorage.getItem(key) ?? "[]")];
+		});
+		if (this.unsent.length > 0) queueMicrotask(() => this._change(this.unsent));
+	}
+	add(fields) {
+		if (this._isStopped) throw new Error("tried to add a message to a SendQueue after stop()");
+		const message = {
+			...fields,
+			id: fields.id ?? randomId()
+		};
+		const known = this.unsent.find((unsent) => unsent.message.id === message.id);
+		if (known && known.status !== "rejected") return known.message;
+		this._change([...this._without(message.id), {
+			message,
+			status: "sending"
+		}]);
+		return message;
+	}
+	remove(id) {
+		const others = this._without(id);
+		if (others.length === this.unsent.length) return;
+		if (this._current?.id === id) this._abandon();
+		this._change(others);
+	}
+	stop() {
+		this._isStopped = true;
+		this._abandon();
+	}
+	_without(id) {
+		return this.unsent.filter(({ message }) => message.id !== id);
+	}
+	_abandon() {
+		const push = this._current?.push;
+		this._current = void 0;
+		this._deadline.cancel();
+		if (push && !push.ref) push.giveUp();
+	}
+	_change(unsent) {
+		if (this._isStopped) return;
+		this.unsent = unsent;
+		this._useStorage((key) => {
+			sessionStorage.removeItem(key);
+			if (unsent.length > 0) sessionStorage.setItem(key, JSON.stringify(unsent));
+		});
+		if (this._options.onChange) callSafely(this._options.onChange, unsent);
+		this._sendNext();
+	}
+	_useStorage(use) {
+		try {
+			if (this._options.storageKey) use(this._options.storageKey);
+		} catch (error) {
+			console.warn("wingbeat: unsent messages won't survive a reload, because sessionStorage failed:", error);
+		}
+	}
+	_sendNext() {
+		if (this._current || this._isStopped) return;
+		const next = this.unsent.find(({ status }) => status !== "rejected");
+		if (!next) {
+			this._lastPush = void 0;
+			return;
+		}
+		this._current = {
+			id: next.message.id,
+			tries: 0,
+			crashes: 0
+		};
+		this._attempt(this._current, next.message);
+	}
+	async _attempt(current, message) {
+		const { kind, value, retryAfterMs } = await this._request(current, message);
+		if (this._current !== current) return;
+		this._deadline.cancel();
+		if (kind === "sent") {
+			if (this._options.onSent) callSafely(this._options.onSent, message, value);
+			return this.remove(message.id);
+		}
+		current.tries += 1;
+		if (kind === "crashed") current.crashes += 1;
+		const status = kind === "rejected" || current.crashes === MAX_CRASHES ? "rejected" : "retrying";
+		if (status === "rejected") this._current = void 0;
+		else {
+			const tries = current.push?.received?.status === "timeout" ? current.crashes + 1 : current.tries;
+			const delay = Math.max(reconnectDelay(tries), retryAfterMs || 0);
+			this._deadline.start(delay, () => this._attempt(current, message), () => false);
+		}
+		this._change(this.unsent.map((unsent) => unsent.message.id === message.id ? {
+			message,
+			status,
+			error: value
+		} : unsent));
+	}
+	_request(current, message) {
+		if (this._lastPush?.isOfFormerUser()) return {
+			kind: "rejected",
+			value: {
+				source: "client",
+				reason: "user_changed"
+			}
+		};
+		const controller = new AbortController();
+		let request;
+		try {
+			request = this._send(message, controller.signal);
+		} catch (error) {
+			return mistake(error);
+		}
+		if (request instanceof Push) {
+			current.push = request;
+			this._lastPush = request;
+			return outcomeOf(request);
+		}
+		return new Promise((resolve) => {
+			const fail = (value) => resolve({
+				kind: "delayed",
+				value
+			});
+			this._deadline.start(this._options.timeout ?? 1e4, () => {
+				fail(new Error("the server did not answer in time"));
+				controller.abort();
+			});
+			Promise.resolve(request).then(outcomeOf).then(resolve, fail);
+		});
+	}
+};
+function randomId() {
+	return Array.from({ length: 32 }, () => Math.floor(Math.random() * 16).toString(16)).join("");
+}
+export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, SendQueue, Serializer, SerializerV1, Socket, Timer, backoff, cachedToken, follow };

@@ -91,6 +91,8 @@
     ("wingbeat/params.d.ts", include_str!("wingbeat/params.d.ts")),
     ("wingbeat/presence.d.ts", include_str!("wingbeat/presence.d.ts")),
     ("wingbeat/push.d.ts", include_str!("wingbeat/push.d.ts")),
+    ("wingbeat/send_attempt.d.ts", include_str!("wingbeat/send_attempt.d.ts")),
+    ("wingbeat/send_queue.d.ts", include_str!("wingbeat/send_queue.d.ts")),
     ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
     ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
     ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),

@@ -8,6 +8,7 @@ export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
 export { follow } from "./wingbeat/follow.js";
 export { cachedToken } from "./wingbeat/token/cache.js";
+export { SendQueue } from "./wingbeat/send_queue.js";
 export type Topic = import("./wingbeat/channel.js").Topic;
 export type History = import("./wingbeat/channel.js").History;
 export type Events<T extends Topic> = import("./wingbeat/channel.js").Events<T>;
@@ -15,6 +16,7 @@ export type Meta<T extends Topic = any> = import("./wingbeat/presence.js").Meta<
 export type ClientError = import("./wingbeat/push.js").ClientError;
 export type SocketOptions = import("./wingbeat/socket.js").SocketOptions;
 export type StreamEvent = import("./wingbeat/follow.js").StreamEvent;
+export type Unsent<M = any> = import("./wingbeat/send_queue.js").Unsent<M>;
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
 /** @typedef {import("./wingbeat/channel.js").History} History */
 /** @template {Topic} T @typedef {import("./wingbeat/channel.js").Events<T>} Events */
@@ -22,3 +24,4 @@ export type StreamEvent = import("./wingbeat/follow.js").StreamEvent;
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */
 /** @typedef {import("./wingbeat/socket.js").SocketOptions} SocketOptions */
 /** @typedef {import("./wingbeat/follow.js").StreamEvent} StreamEvent */
+/** @template [M=any] @typedef {import("./wingbeat/send_queue.js").Unsent<M>} Unsent */

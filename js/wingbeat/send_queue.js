@@ -1,0 +1,212 @@
+// Sends a user's messages in order, and retries each one until the server confirms or rejects it.
+
+import { reconnectDelay } from "./backoff.js";
+import { callSafely } from "./callbacks.js";
+import { Deadline } from "./deadline.js";
+import { Push } from "./push.js";
+import { mistake, outcomeOf } from "./send_attempt.js";
+
+/** @import { Outcome } from "./send_attempt.js" */
+
+/** After this many crashes of the server, a message counts as rejected, so that it doesn't block the later ones forever. */
+const MAX_CRASHES = 5;
+
+/**
+ * The message that is being sent, and its attempts so far.
+ * @typedef {{id: string, tries: number, crashes: number, push?: Push}} Sending
+ */
+
+/**
+ * A message that the server has not confirmed.
+ * @template [M=any]
+ * @typedef {object} Unsent
+ * @property {M & {id: string}} message
+ * @property {"sending" | "retrying" | "rejected"} status
+ * @property {any} [error] why the last attempt failed: the response of a push, `{status, body}` of an HTTP response, or
+ *   the error of `fetch`
+ */
+
+/**
+ * @template [M=any]
+ * @typedef {object} SendQueueOptions
+ * @property {(unsent: readonly Unsent<M>[]) => void} [onChange] called after each change of `unsent`, and soon after the
+ *   constructor if it has restored messages
+ * @property {(message: M & {id: string}, reply: any) => void} [onSent] called when the server has confirmed a message
+ * @property {string} [storageKey] keeps the unsent messages in `sessionStorage`, so that they survive a reload. Include the
+ *   user's ID, so that the tab's next user doesn't send them.
+ * @property {number} [timeout] how many milliseconds an HTTP request may take before it is retried; default: 10,000
+ */
+
+/**
+ * Gives each message an ID, and sends one at a time until the server confirms or rejects it. The server must reply to each
+ * message, and must ignore an ID that it has seen from the same user.
+ * @template {object} [M=any]
+ */
+export class SendQueue {
+  /** @type {readonly Unsent<M>[]} the unconfirmed messages, oldest first; each change creates a new array */
+  unsent = [];
+  /** @type {Sending | undefined} @internal */
+  _current;
+  /** @type {Push | undefined} the latest push since the queue was last idle; it tells whose messages these are @internal */
+  _lastPush;
+  /** Ends an HTTP request, or the delay before the next attempt. @internal */
+  _deadline = new Deadline();
+  /** @internal */ _isStopped = false;
+  /** @internal */ _send;
+  /** @internal */ _options;
+
+  /**
+   * @param {(message: M & {id: string}, signal: AbortSignal) => Push | Promise<Response>} send makes one attempt. Pass
+   *   `signal` to `fetch`.
+   * @param {SendQueueOptions<M>} [options]
+   */
+  constructor(send, options = {}) {
+    this._send = send;
+    this._options = options;
+    this._useStorage((key) => {
+      this.unsent = [...JSON.parse(sessionStorage.getItem(key) ?? "[]")];
+    });
+    // The page's callbacks may use the queue, so they must not run before the constructor has returned.
+    if (this.unsent.length > 0) queueMicrotask(() => this._change(this.unsent));
+  }
+
+  /**
+   * Queues a message, and returns it with its `id`. An unsent message with the same `id` is replaced if it was rejected, and
+   * is otherwise kept.
+   * @param {M & {id?: string}} fields
+   * @returns {M & {id: string}}
+   */
+  add(fields) {
+    if (this._isStopped) throw new Error("tried to add a message to a SendQueue after stop()");
+    const message = { ...fields, id: fields.id ?? randomId() };
+    const known = this.unsent.find((unsent) => unsent.message.id === message.id);
+    if (known && known.status !== "rejected") return known.message;
+    this._change([...this._without(message.id), { message, status: "sending" }]);
+    return message;
+  }
+
+  /**
+   * Forgets a message, because its broadcast has arrived or the user has discarded it. An attempt that is already on its
+   * way may still reach the server.
+   * @param {string} id
+   */
+  remove(id) {
+    const others = this._without(id);
+    if (others.length === this.unsent.length) return;
+    if (this._current?.id === id) this._abandon();
+    this._change(others);
+  }
+
+  /** Ends all attempts and callbacks. Stored messages remain for the next queue with the same `storageKey`. */
+  stop() {
+    this._isStopped = true;
+    this._abandon();
+  }
+
+  /** @internal @param {string} id */
+  _without(id) {
+    return this.unsent.filter(({ message }) => message.id !== id);
+  }
+
+  /** @internal */
+  _abandon() {
+    const push = this._current?.push;
+    this._current = undefined;
+    this._deadline.cancel();
+    // Take a push out of the channel's buffer, or it would be sent after the next join.
+    if (push && !push.ref) push.giveUp();
+  }
+
+  /** @internal @param {readonly Unsent<M>[]} unsent */
+  _change(unsent) {
+    if (this._isStopped) return;
+    this.unsent = unsent;
+    this._useStorage((key) => {
+      // Remove the old list first. If the new one is too large, the old one would bring back discarded messages.
+      sessionStorage.removeItem(key);
+      if (unsent.length > 0) sessionStorage.setItem(key, JSON.stringify(unsent));
+    });
+    if (this._options.onChange) callSafely(this._options.onChange, unsent);
+    this._sendNext();
+  }
+
+  /** @internal @param {(key: string) => void} use */
+  _useStorage(use) {
+    try {
+      if (this._options.storageKey) use(this._options.storageKey);
+    } catch (error) {
+      console.warn("wingbeat: unsent messages won't survive a reload, because sessionStorage failed:", error);
+    }
+  }
+
+  /** @internal */
+  _sendNext() {
+    if (this._current || this._isStopped) return;
+    const next = this.unsent.find(({ status }) => status !== "rejected");
+    if (!next) {
+      this._lastPush = undefined;
+      return;
+    }
+    this._current = { id: next.message.id, tries: 0, crashes: 0 };
+    this._attempt(this._current, next.message);
+  }
+
+  /** @internal @param {Sending} current @param {M & {id: string}} message */
+  async _attempt(current, message) {
+    const { kind, value, retryAfterMs } = await this._request(current, message);
+    if (this._current !== current) return;
+    this._deadline.cancel();
+    if (kind === "sent") {
+      // Let the page show the confirmed message before the pending one disappears.
+      if (this._options.onSent) callSafely(this._options.onSent, message, value);
+      return this.remove(message.id);
+    }
+    current.tries += 1;
+    if (kind === "crashed") current.crashes += 1;
+    const status = kind === "rejected" || current.crashes === MAX_CRASHES ? "rejected" : "retrying";
+    if (status === "rejected") this._current = undefined;
+    else {
+      // A push that timed out has waited already, and the next one waits in the channel's buffer until the join.
+      const tries = current.push?.received?.status === "timeout" ? current.crashes + 1 : current.tries;
+      const delay = Math.max(reconnectDelay(tries), retryAfterMs || 0);
+      this._deadline.start(delay, () => this._attempt(current, message), () => false);
+    }
+    this._change(this.unsent.map((unsent) => (unsent.message.id === message.id ? { message, status, error: value } : unsent)));
+  }
+
+  /**
+   * @internal
+   * @param {Sending} current
+   * @param {M & {id: string}} message
+   * @returns {Outcome | Promise<Outcome>}
+   */
+  _request(current, message) {
+    if (this._lastPush?.isOfFormerUser()) return { kind: "rejected", value: { source: "client", reason: "user_changed" } };
+    const controller = new AbortController();
+    /** @type {Push | Promise<Response>} */
+    let request;
+    try {
+      request = this._send(message, controller.signal);
+    } catch (error) {
+      return mistake(error);
+    }
+    if (request instanceof Push) {
+      current.push = request;
+      this._lastPush = request;
+      return outcomeOf(request);
+    }
+    return new Promise((resolve) => {
+      const fail = (/** @type {unknown} */ value) => resolve({ kind: "delayed", value });
+      this._deadline.start(this._options.timeout ?? 10_000, () => {
+        fail(new Error("the server did not answer in time"));
+        controller.abort();
+      });
+      Promise.resolve(request).then(outcomeOf).then(resolve, fail);
+    });
+  }
+}
+
+/** An ID needs to be unique, but not secret. React Native has no `crypto`, and an `http://` page has no `randomUUID`. */
+function randomId() {
+  return Array.from({ length: 32 }, () => Math.floor(Math.random() * 16).toString(16)).join("");
+}
