@@ -2,6 +2,7 @@
 // The test runs every block of the pages, and changes nothing in them but the two ports.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
@@ -10,6 +11,7 @@ import { after, describe, test } from "node:test";
 import { launchChromium } from "../kit/chromium.js";
 import { holdPort } from "../kit/port.js";
 import { variable } from "../kit/program.js";
+import { checkSending } from "../kit/sending.js";
 import { checkField, checkUserText } from "../kit/text.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
 import { now, sign } from "../standalone/server.js";
@@ -57,8 +59,9 @@ async function setUp(t, { language, file, install, start }) {
   if (language === "python") reader.folder = clone;
   await reader.run(reader.take(install));
   reader.save(file);
-  const backend = await reader.start(reader.take(start)).untilListening(/running on (http:\S+)/i);
-  return { reader, server, startServer, backend };
+  const run = reader.take(start);
+  const startBackend = () => reader.start(run).untilListening(/running on (http:\S+)/i);
+  return { reader, server, startServer, backend: await startBackend(), startBackend };
 }
 
 /** @param {Tutorial} tutorial @param {string} user */
@@ -72,13 +75,22 @@ async function open({ backend }, user) {
 async function notify(page, to, text) {
   await page.getByRole("combobox").selectOption(to);
   await say(page, text);
-  await eventually("the page clears its field", async () => (await page.getByRole("textbox").inputValue()) === "");
+  await page.getByText("Sending…").waitFor({ state: "detached" });
+}
+
+/** Returns the lines of the inbox, newest first. @param {Page} page */
+const readInbox = (page) => page.locator("#inbox li").allTextContents();
+
+/** Sends a request to `/notify`, and returns its status. @param {Tutorial} tutorial @param {string} user @param {object} body */
+async function post({ backend }, user, body) {
+  const headers = { "Content-Type": "application/json", "X-Fake-User": user };
+  return (await fetch(`${backend.url}/notify`, { method: "POST", headers, body: JSON.stringify(body) })).status;
 }
 
 /** Waits until the inbox has exactly these lines. @param {Page} page @param {string[]} lines */
 function hasInbox(page, lines) {
   return eventually(`the inbox is ${JSON.stringify(lines)}`, async () => {
-    assert.deepEqual(await page.getByRole("listitem").allTextContents(), lines);
+    assert.deepEqual(await readInbox(page), lines);
     return true;
   });
 }
@@ -184,10 +196,12 @@ async function refuseBadRequests(tutorial) {
   const wronglySigned = { "webhook-id": "1", "webhook-timestamp": String(now()), "webhook-signature": "v1,AAAA" };
   const event = { type: "user.offline", data: { id: "ann" } };
   for (const [path, fields, body, expected] of /** @type {const} */ ([
-    ["/notify", {}, { to: "bob", text: "a" }, 401],
-    ["/notify", ann, { to: "bob:x", text: "a" }, 422],
-    ["/notify", ann, { to: "bob", text: ["a"] }, 422],
-    ["/notify", ann, { to: "bob", text: "a".repeat(501) }, 422],
+    ["/notify", {}, { id: "1", to: "bob", text: "a" }, 401],
+    ["/notify", ann, { id: "1", to: "bob:x", text: "a" }, 422],
+    ["/notify", ann, { id: "1", to: "bob", text: ["a"] }, 422],
+    ["/notify", ann, { id: "1", to: "bob", text: "a".repeat(501) }, 422],
+    ["/notify", ann, { id: "1".repeat(65), to: "bob", text: "a" }, 422],
+    ["/notify", ann, { to: "bob", text: "a" }, 422],
     ["/notify", ann, [], 422],
     ["/webhook", {}, event, 401],
     ["/webhook", wronglySigned, event, 401],
@@ -200,27 +214,83 @@ async function refuseBadRequests(tutorial) {
   await stranger.getByRole("alert").getByText("You are not logged in.").waitFor();
   await stranger.route("**/token", (route) => route.fulfill({ json: { id: "ann", token: "forged" } }));
   await stranger.goto(`${tutorial.backend.url}/?user=ann`);
-  await stranger.getByRole("alert").getByText("Your login was refused.").waitFor();
+  await stranger.getByRole("alert").getByText("Your login was rejected.").waitFor();
   await stranger.close();
 }
 
+/** The page would hide a duplicate, so the test reads the topic itself. @param {Tutorial} tutorial */
+async function repeatId(tutorial) {
+  const { server, reader } = tutorial;
+  const token = `"$(wingbeat token jwt '{"sub": "cleo"}')"`;
+  const cleo = reader.start(`source .env\nwingbeat join ws://${server.address}/socket inbox:cleo --token ${token}`);
+  const send = async (/** @type {string} */ user, /** @type {string} */ id, text = id) => {
+    assert.equal(await post(tutorial, user, { id, to: "cleo", text }), 200);
+  };
+  await cleo.until(async () => {
+    await send("ann", randomUUID(), "joined?");
+    return cleo.output.includes("joined?");
+  });
+  await Promise.all(Array.from({ length: 8 }, () => send("ann", "same", "text-of-ann")));
+  await send("ann", "same", "text-of-ann");
+  await send("bob", "same", "text-of-bob");
+  await cleo.untilPrints(/text-of-bob/);
+  assert.deepEqual(cleo.output.match(/text-of-\w+/g), ["text-of-ann", "text-of-bob"]);
+  await cleo.stop();
+}
+
+/** @param {Page} ann */
+async function keepRejected(ann) {
+  const text = "long ".repeat(120).trim();
+  await notify(ann, "ann", text);
+  await notify(ann, "ann", "Short");
+  await ann.reload();
+  await ann.locator("#inbox").getByText("Short").waitFor();
+  assert.deepEqual(await ann.locator("#unsent li").allTextContents(), [`To ann: ${text}Not sent: it is too long. Discard`]);
+  await ann.getByRole("button", { name: "Discard" }).click();
+  assert.equal(await ann.locator("#unsent li").count(), 0);
+}
+
 /** @param {Tutorial} tutorial @param {Page} ann */
-async function restart({ server, startServer }, ann) {
+async function restart(tutorial, ann) {
+  for (let index = 0; index < 50; index++) await post(tutorial, "bob", { id: `${index}`, to: "ann", text: `Number ${index}` });
+  await ann.getByText("Number 49").waitFor();
+  const before = await readInbox(ann);
   let tokenRequests = 0;
   ann.on("request", (request) => request.url().endsWith("/token") && tokenRequests++);
-  assert.equal(await server.stop("SIGINT"), 0);
-  await say(ann, "Lost");
-  await ann.getByRole("alert").getByText("Your message was not sent. Please try again.").waitFor();
-  await startServer();
-  await hasInbox(ann, []);
+  assert.equal(await tutorial.server.stop("SIGINT"), 0);
+  const failure = ann.waitForResponse((response) => response.status() === 503);
+  await say(ann, "Delayed");
+  await failure;
+  await ann.getByText("Sending…").waitFor();
+  await ann.getByRole("listitem").last().scrollIntoViewIfNeeded();
+  tutorial.server = await tutorial.startServer();
+  await hasInbox(ann, ["Ann: Delayed", ...before]);
+  const notice = await ann.getByRole("alert").getByText("You may have missed some notifications.").boundingBox();
+  assert.ok(notice && notice.y >= 0, "expected that the notice is in view");
   await shows(ann, "Online: Ann");
   assert.equal(tokenRequests, 0);
+}
+
+/** Ann writes to herself, and reads in two browsers. @param {Tutorial} tutorial @returns {import("../kit/sending.js").Adapter} */
+function adapterFor(tutorial) {
+  return {
+    async open(page) {
+      await page.goto(`${tutorial.backend.url}/?user=ann`);
+      await page.getByText("Online:").waitFor();
+    },
+    kill: () => Promise.all([tutorial.backend.stop("SIGKILL"), tutorial.server.stop("SIGKILL")]),
+    restart: () => Promise.all([tutorial.startBackend(), tutorial.startServer()]),
+    field: (page) => page.getByRole("textbox"),
+    button: (page) => page.getByRole("button", { name: "Send" }),
+    shown: async (page) => (await readInbox(page)).reverse(),
+    pending: (page) => page.locator("#unsent li", { hasText: "Sending…" }).allTextContents(),
+  };
 }
 
 // The tests mostly wait, so they run at the same time.
 describe("the tutorial of the standalone server", { concurrency: true }, () => {
   for (const backend of BACKENDS) {
-    test(`with the backend in ${backend.language}`, { concurrency: false, timeout: 10 * PATIENCE }, async (t) => {
+    test(`with the backend in ${backend.language}`, { concurrency: false, timeout: 20 * PATIENCE }, async (t) => {
       const tutorial = await setUp(t, backend);
       const ann = await open(tutorial, "ann");
       await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
@@ -233,7 +303,11 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
         await checkField(ann.getByRole("textbox"));
         await checkUserText(ann, (text) => notify(ann, "ann", text), { maxLength: 200 });
       });
-      await t.test("a restart of the server empties the inbox, and costs no token", () => restart(tutorial, ann));
+      await t.test("the backend broadcasts each ID of a user once, even if attempts overlap", () => repeatId(tutorial));
+      await t.test("a rejected message keeps its text, and blocks no other", () => keepRejected(ann));
+      await t.test("a restart of the server only delays a message, shows a notice, and costs no token", () => restart(tutorial, ann));
+      await ann.close();
+      await checkSending(t, browser, adapterFor(tutorial));
     });
   }
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { User } from "../../standalone/user.js";
-import { call, request } from "./site.js";
+import { call, logIn, newMessage, request } from "./site.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 /** @typedef {import("./site.js").Site & { ann: import("./tab.js").Tab, bob: import("./tab.js").Tab }} Chat */
@@ -32,9 +32,6 @@ function checkTimes(times) {
   const slow = times.filter((time) => time >= TIMEOUT_MS / 2);
   assert.ok(slow.length < times.length / 2, `expected that few requests wait for the timeout, took ${times} ms`);
 }
-
-/** @param {Chat} chat @param {string} username @returns {Promise<string>} */
-const logIn = async (chat, username) => (await call(chat, "", "POST /login", { username, password: "demo" })).access;
 
 /**
  * Sends messages and removes Bob during an outage, and repeats the removal afterwards. Returns the messages' times.
@@ -84,7 +81,7 @@ async function sendMessages(chat, ofAnn, word) {
   const times = [];
   for (const text of texts.slice(1)) {
     const start = performance.now();
-    await call(chat, ofAnn, "POST /teams/2/messages", { text });
+    await call(chat, ofAnn, "POST /teams/2/messages", newMessage(text));
     times.push(Math.round(performance.now() - start));
   }
   /** @type {{ text: string }[]} */

@@ -1,6 +1,7 @@
 // Sets up the application of docs/guide/team-chat.md in target/django, with two nodes on Redis.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
@@ -38,8 +39,10 @@ export async function setUp(t) {
     return node.until(async () => (await fetch(`${node.url}/ready`)).ok);
   }
   const nodes = await Promise.all([startNode(ports[4000]), startNode()]);
-  await reader.start(reader.take("runserver")).untilAccepts(ports[8000]);
-  return { reader, nodes, startNode, url: `http://127.0.0.1:${ports[8000]}` };
+  const setUpAndRun = reader.take("runserver").trim();
+  const django = await reader.start(setUpAndRun).untilAccepts(ports[8000]);
+  const startDjango = () => reader.start(`source .env\n${setUpAndRun.split("\n").at(-1)}`).untilAccepts(ports[8000]);
+  return { reader, nodes, startNode, django, startDjango, url: `http://127.0.0.1:${ports[8000]}` };
 }
 
 /** Starts Python code without single quotes in Django's shell. @param {Site} site @param {string[]} lines */
@@ -61,3 +64,9 @@ export async function call(...args) {
   assert.ok(response.ok, `${args[2]}: ${body.slice(0, 500)}`);
   return body && JSON.parse(body);
 }
+
+/** Returns an access token. @param {Site} site @param {string} username @returns {Promise<string>} */
+export const logIn = async (site, username) => (await call(site, "", "POST /login", { username, password: "demo" })).access;
+
+/** Returns the body of a request that posts a message. @param {string | undefined} text */
+export const newMessage = (text) => ({ client_id: randomUUID(), text });

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 
 import { FaultyProxy } from "../../kit/proxy.js";
-import { eventually } from "../../kit/wait.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} Message */
 /** @typedef {{ user: string, node: { port: number }, isPolling?: boolean }} Visit */
@@ -35,9 +34,9 @@ export class Tab {
   }
 
   /** @param {string} user */
-  async logIn(user) {
+  async logIn(user, password = "demo") {
     await this.page.getByLabel("Name").fill(user);
-    await this.page.getByLabel("Password").fill("demo");
+    await this.page.getByLabel("Password").fill(password);
     await this.page.getByRole("button", { name: "Log in" }).click();
   }
 
@@ -46,12 +45,12 @@ export class Tab {
     return this.page.locator("section", { has: this.page.getByRole("heading", { name }) });
   }
 
-  /** @param {string} team @param {string} text */
+  /** Sends a message, and waits until it is confirmed or rejected. @param {string} team @param {string} text */
   async say(team, text) {
     const field = this.team(team).getByRole("textbox");
     await field.fill(text);
     await field.press("Enter");
-    await eventually("the page clears its field", async () => (await field.inputValue()) === "");
+    await this.team(team).getByText("Sending…").waitFor({ state: "detached" });
   }
 
   /** Waits until a team shows this message or list of users. @param {string} team @param {string} text */

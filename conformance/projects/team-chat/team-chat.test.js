@@ -13,7 +13,8 @@ import { eventually, PATIENCE } from "../../kit/wait.js";
 import { User } from "../../standalone/user.js";
 import { listenInEachWay } from "./listener.js";
 import { outlastHang, outlastStop } from "./outage.js";
-import { call, request, setUp, shell } from "./site.js";
+import { checkSendingInChat } from "./sending.js";
+import { call, newMessage, request, setUp, shell } from "./site.js";
 import { Tab } from "./tab.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
@@ -45,7 +46,7 @@ async function openChat(t, site) {
 }
 
 /** @param {Chat} chat @param {number} team @param {string} text */
-const post = (chat, team, text) => call(chat, chat.ofAnn, `POST /teams/${team}/messages`, { text });
+const post = (chat, team, text) => call(chat, chat.ofAnn, `POST /teams/${team}/messages`, newMessage(text));
 
 /**
  * Returns the events of one topic and of the connection, without replies and updates of the history's position.
@@ -168,7 +169,7 @@ async function refuseOtherTokens(chat) {
   await tab.page.route("**/refresh", (route) => route.fulfill({ json: { token: refresh, id: 2 } }));
   await tab.page.goto(chat.url);
   await tab.logIn("bob");
-  await tab.page.getByRole("alert").getByText("The chat has refused your login.").waitFor();
+  await tab.page.getByRole("alert").getByText("The chat has rejected your login.").waitFor();
   await chat.nodes[0].untilPrints(/found a refresh token/);
   const { token } = await call(chat, access, "POST /teams/2/token");
   assert.equal((await request(chat, token, "GET /me")).status, 401);
@@ -232,7 +233,7 @@ async function outlastTokens(t, site, tabs) {
   while (expiries.some((times) => Date.now() < (times[9] ?? Infinity))) {
     assert.ok(Date.now() < deadline, "expected ten renewals");
     sent.push(`Number ${sent.length}`);
-    await call(site, access, "POST /teams/3/messages", { text: sent.at(-1) });
+    await call(site, access, "POST /teams/3/messages", newMessage(sent.at(-1)));
     await pause(200);
   }
   for (const { page } of tabs) {
@@ -263,7 +264,7 @@ async function outlastRestart(t, site, tabs) {
   await ann.shows("Lunch", "Connecting…");
   site.nodes[0] = await site.startNode(node.port);
   const { access } = await call(site, "", "POST /login", { username: "cleo", password: "demo" });
-  await call(site, access, "POST /teams/3/messages", { text: "Restarted" });
+  await call(site, access, "POST /teams/3/messages", newMessage("Restarted"));
   for (const tab of tabs) await tab.shows("Night", "cleo: Restarted");
   await post(site, 2, "Restarted");
   await ann.shows("Lunch", "ann: Restarted");
@@ -305,7 +306,7 @@ async function changeMembers(t, chat) {
 }
 
 // The test of expiries mostly waits, so the others run meanwhile.
-test("the team chat with Django", { concurrency: true, timeout: 10 * PATIENCE }, async (t) => {
+test("the team chat with Django", { concurrency: true, timeout: 20 * PATIENCE }, async (t) => {
   const site = await setUp(t);
   const [chat, tabs] = await Promise.all([openChat(t, site), openWithShortTokens(t, site)]);
   await Promise.all([
@@ -316,4 +317,6 @@ test("the team chat with Django", { concurrency: true, timeout: 10 * PATIENCE },
   await t.test("while Wingbeat is stopped, a message succeeds and a removal fails", (t) => outlastStop(t, chat));
   await t.test("while Wingbeat hangs, a message succeeds and a removal fails", (t) => outlastHang(t, chat));
   await t.test("an old tab shows the login, and does not go on as another user", (t) => leaveOldTabs(t, chat));
+  await Promise.all(browser.contexts().map((context) => context.close()));
+  await t.test("users lose no work", { concurrency: false }, (t) => checkSendingInChat(t, browser, site));
 });

@@ -1,0 +1,154 @@
+// Checks that the chat neither loses nor repeats a user's work, and that it says what has gone wrong.
+
+import assert from "node:assert/strict";
+
+import { holdPort } from "../../kit/port.js";
+import { checkSending } from "../../kit/sending.js";
+import { call, logIn, newMessage, shell } from "./site.js";
+import { Tab } from "./tab.js";
+
+/** @typedef {import("playwright-core").Page} Page */
+/** @typedef {import("./site.js").Site & { browser: import("playwright-core").Browser, ofAnn: string }} Chat */
+
+const lunch = (/** @type {Page} */ page) => new Tab(page).team("Lunch");
+
+/** @param {Page} page @param {string} url @param {string} user */
+async function enter(page, url, user) {
+  const tab = new Tab(page);
+  await page.goto(url);
+  await tab.logIn(user);
+  await lunch(page).getByText("Online:").waitFor();
+  return tab;
+}
+
+/** Returns Lunch's stored texts with this beginning, oldest first. @param {Chat} chat @param {string} start */
+async function storedTexts(chat, start) {
+  /** @type {{ text: string }[]} */
+  const stored = await call(chat, await logIn(chat, "ann"), "GET /teams/2/messages");
+  return stored.map(({ text }) => text).filter((text) => text.startsWith(start)).reverse();
+}
+
+/** @param {Chat} chat */
+async function logInAndReload({ browser, url }) {
+  const page = await browser.newPage();
+  const tab = new Tab(page);
+  await page.goto(url);
+  await tab.logIn("ann", "wrong");
+  await page.getByRole("alert").getByText("Wrong name or password.", { exact: true }).waitFor();
+  await page.route("**/login", (route) => route.abort(), { times: 1 });
+  await tab.logIn("ann");
+  await page.getByRole("alert").getByText("The login failed. Please try again.").waitFor();
+  await page.getByRole("button", { name: "Log in" }).click();
+  await lunch(page).getByRole("textbox").fill("A draft");
+  await page.reload();
+  await lunch(page).getByText("Online:").waitFor();
+  assert.equal(await lunch(page).getByRole("textbox").inputValue(), "A draft");
+  assert.equal(await page.getByLabel("Password").count(), 0);
+  await page.close();
+}
+
+/** @param {Chat} chat */
+async function repeatId(chat) {
+  const message = newMessage("Same");
+  const replies = await Promise.all(Array.from({ length: 6 }, () => call(chat, chat.ofAnn, "POST /teams/2/messages", message)));
+  assert.equal(new Set(replies.map(({ id }) => id)).size, 1);
+  await call(chat, await logIn(chat, "bob"), "POST /teams/2/messages", { ...message, text: "Same from Bob" });
+  assert.deepEqual(await storedTexts(chat, "Same"), ["Same", "Same from Bob"]);
+}
+
+/** A second Django dies in place of its first broadcast. @param {Chat} chat */
+async function crashBeforeBroadcast(chat) {
+  const port = await holdPort();
+  const start = (/** @type {string} */ change) =>
+    shell(chat, [
+      "import os",
+      "from chat import views",
+      "from django.core.management import call_command",
+      change,
+      `call_command("runserver", "${port}", "--noreload")`,
+    ]).untilAccepts(port);
+  const doomed = await start("views.api.broadcast = lambda *args: os._exit(1)");
+  const ann = await enter(await chat.browser.newPage(), `http://127.0.0.1:${port}`, "ann");
+  const bob = await enter(await chat.browser.newPage(), chat.url, "bob");
+  const said = ann.say("Lunch", "Crashed");
+  await doomed.exited;
+  assert.deepEqual(await storedTexts(chat, "Crashed"), ["Crashed"]);
+  await start("");
+  await said;
+  for (const tab of [ann, bob]) await tab.shows("Lunch", "ann: Crashed");
+  assert.deepEqual(await storedTexts(chat, "Crashed"), ["Crashed"]);
+  for (const { page } of [ann, bob]) await page.close();
+}
+
+/** @param {Chat} chat */
+async function rejectInFullChat(chat) {
+  for (let index = 0; index < 50; index++) await call(chat, chat.ofAnn, "POST /teams/2/messages", newMessage(`Number ${index}`));
+  const page = await chat.browser.newPage({ viewport: { width: 375, height: 600 } });
+  const ann = await enter(page, chat.url, "ann");
+  await ann.shows("Lunch", "ann: Number 49");
+  await lunch(page).getByText("Number 0").scrollIntoViewIfNeeded();
+  const text = "long ".repeat(120).trim();
+  await ann.say("Lunch", text);
+  const rejected = lunch(page).getByRole("listitem").last();
+  assert.equal(await rejected.textContent(), `${text} (Not sent: it is too long) Discard`);
+  const isInView = await rejected.getByRole("button").evaluate((button) => {
+    const { x, y, width, height } = button.getBoundingClientRect();
+    return document.elementFromPoint(x + width / 2, y + height / 2) === button;
+  });
+  assert.ok(isInView, "expected that the rejection is in view");
+  await rejected.getByRole("button").click();
+  assert.equal(await page.getByText("Not sent").count(), 0);
+  await page.close();
+}
+
+/** Bob is removed while he has an unsent message and a draft. @param {Chat} chat */
+async function removeWriter(chat) {
+  await call(chat, chat.ofAnn, "PUT /teams/1/members/bob");
+  const page = await chat.browser.newPage();
+  const design = (await enter(page, chat.url, "bob")).team("Design");
+  await design.getByText("Online:").waitFor();
+  await page.route("**/teams/1/messages", (route) => route.abort());
+  await design.getByRole("textbox").fill("Too late");
+  await page.keyboard.press("Enter");
+  await page.keyboard.type("A draft");
+  await call(chat, chat.ofAnn, "DELETE /teams/1/members/bob");
+  await page.getByText("You were removed from Design. Your draft:").waitFor();
+  assert.equal(await page.getByRole("textbox").first().inputValue(), "A draft");
+  await page.unrouteAll();
+  const rejected = page.getByText("Too late (Not sent: you are not in this team)");
+  await rejected.waitFor();
+  await page.reload();
+  await rejected.waitFor();
+  await page.close();
+}
+
+/** @param {Chat} chat @returns {import("../../kit/sending.js").Adapter} */
+function adapterFor({ url, django, nodes: [node], startNode, startDjango }) {
+  return {
+    open: (page, role) => enter(page, url, role === "sender" ? "ann" : "bob"),
+    kill: () => Promise.all([django.stop("SIGKILL"), node.stop("SIGKILL")]),
+    // In the other order, Django could store a message that it cannot broadcast.
+    restart: () => startNode(node.port).then(startDjango),
+    field: (page) => lunch(page).getByRole("textbox"),
+    button: (page) => lunch(page).getByRole("button", { name: "Send" }),
+    shown: (page) => lunch(page).locator(".messages li").allTextContents(),
+    pending: (page) => page.locator(".unsent li", { hasText: "Sending…" }).allTextContents(),
+  };
+}
+
+/**
+ * @param {import("node:test").TestContext} t
+ * @param {import("playwright-core").Browser} browser
+ * @param {import("./site.js").Site} site
+ */
+export async function checkSendingInChat(t, browser, site) {
+  const chat = { ...site, browser, ofAnn: await logIn(site, "ann") };
+  await t.test("each ID of a user is stored once, even if attempts overlap", () => repeatId(chat));
+  await t.test("with 50 messages, a rejected one is in view and keeps its text", () => rejectInFullChat(chat));
+  await t.test("a removed member keeps the draft and the unsent message", () => removeWriter(chat));
+  await t.test("a failed login says why, and a reload keeps the login and the draft", () => logInAndReload(chat));
+  await t.test("a retry after a crash between the commit and the broadcast notifies the team", () => crashBeforeBroadcast(chat));
+  await checkSending(t, browser, adapterFor(chat));
+  const stored = await storedTexts(chat, "probe");
+  assert.deepEqual(stored, [...new Set(stored)]);
+}
