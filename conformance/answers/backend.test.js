@@ -42,8 +42,9 @@ async function withAnn(t, env = {}) {
 test("a user cannot read, follow or stop another user's chat", options, async (t) => {
   const { ann, backend, model, cluster } = await withAnn(t);
   const bob = await routes(backend, "bob");
-  const ticket = await (await ann.ask("one")).json();
+  await ann.ask("one");
   const completion = await model.next();
+  const ticket = await ann.load("chat/one/stream");
 
   assert.deepEqual(await bob.load("chats"), []);
   assert.deepEqual(await bob.load("chat/one"), []);
@@ -85,12 +86,50 @@ test("a malformed or oversized question is rejected, and nothing is stored", opt
 test("each user has a rate limit, and the list has all chats within it", options, async (t) => {
   const { ann, backend, model } = await withAnn(t, { MAX_ANSWERS_PER_MINUTE: "102" });
   model.respond = (completion) => [completion.write(1), completion.finish()];
-  for (let chat = 0; chat < 101; chat += 1) assert.equal((await ann.ask(`${chat}`)).status, 202);
-  assert.match(await (await ann.ask("0")).text(), /already sent/);
+  for (let chat = 0; chat < 101; chat += 1) assert.equal((await ann.ask(`${chat}`)).status, 204);
+  assert.equal((await ann.ask("0")).status, 204);
   const atOnce = await Promise.all(["a", "b", "c", "d"].map((chat) => ann.ask(chat)));
-  assert.deepEqual(atOnce.map(({ status }) => status).sort(), [202, 409, 409, 409]);
+  assert.deepEqual(atOnce.map(({ status }) => status).sort(), [204, 409, 409, 409]);
   assert.equal((await ann.load("chats")).length, 102);
-  assert.equal((await (await routes(backend, "bob")).ask("a")).status, 202);
+  assert.equal((await (await routes(backend, "bob")).ask("a")).status, 204);
+});
+
+test("copies of a question get one answer, and the next question waits for its end", options, async (t) => {
+  const { ann, model } = await withAnn(t);
+  const statuses = (...ids) => Promise.all(ids.map(async (id) => (await ann.ask("one", id, id)).status));
+  assert.deepEqual(await statuses("a", "a", "a"), [204, 204, 204]);
+  const first = await model.next();
+  assert.deepEqual(await statuses("b", "a"), [429, 204]);
+  first.say("Yes");
+  first.finish();
+  assert.deepEqual(await ann.ending("one"), ["ok", "Yes"]);
+  await eventually("the answer has ended", async () => (await ann.get("chat/one/stream")).status === 204);
+
+  for (const id of ["a", "b", "a"]) assert.deepEqual(await statuses(id), [204]);
+  assert.deepEqual((await model.next()).body.messages.map(({ content }) => content), ["a", "Yes", "b"]);
+  assert.equal((await ann.load("chat/one")).length, 4);
+});
+
+test("a retry gets the answer to a question that a backend stored just before it died", options, async (t) => {
+  const { ann, model, env } = await withAnn(t);
+  execFileSync(PYTHON, ["-c", 'from backend import store; store.add_question("ann", "one", "q", "Why?", False)'], { cwd: EXAMPLE, env });
+  model.respond = (completion) => [completion.say("Yes"), completion.finish()];
+  await ann.ask("one");
+  assert.deepEqual(await ann.ending("one"), ["ok", "Yes"]);
+  assert.equal((await ann.load("chat/one")).length, 2);
+});
+
+test("the model gets a question that was stopped before its first word, but none that it has failed on", options, async (t) => {
+  const { ann, model } = await withAnn(t);
+  const ask = async (text) => {
+    await eventually("the chat takes the question", async () => (await ann.ask("one", text, text)).ok);
+    return model.next();
+  };
+  (await ask("filtered")).finish("content_filter");
+  await ask("stopped");
+  await ann.post("chat/one/stop");
+  const { messages } = (await ask("last")).body;
+  assert.deepEqual(messages.map(({ role, content }) => `${role}: ${content}`), ["user: stopped", "assistant: (interrupted)", "user: last"]);
 });
 
 test("a tool runs only after one approval, which a failed request does not use up", options, async (t) => {
@@ -146,7 +185,8 @@ test("a model that hangs times out, with or without keep-alive messages", option
 
 test("a worker that saves late does not overwrite a complete answer", options, async (t) => {
   const { ann, model, env } = await withAnn(t);
-  const { answer } = await (await ann.ask("one")).json();
+  await ann.ask("one");
+  const { answer } = await ann.load("chat/one/stream");
   const completion = await model.next();
   completion.write(5);
   completion.finish();

@@ -36,7 +36,7 @@ export class AnswerCluster {
   }
 
   /**
-   * Starts two nodes on Redis, or a lone one, which stop when the test ends. They also allow the example's inboxes.
+   * Starts two nodes on Redis, or a lone one, which stop when the test ends. They also allow the released example's inboxes.
    * @param {import("node:test").TestContext} t
    * @param {{history?: string, isLone?: boolean}} [settings] `history` replaces the manual's value of `--history`
    */

@@ -105,7 +105,7 @@ export function untilShows(page, ...texts) {
  */
 export async function untilFinished(page, texts, notes = []) {
   await untilShows(page, ...texts);
-  await page.getByText("Writing…").waitFor({ state: "detached" });
+  await page.locator(".writing").waitFor({ state: "detached" });
   await eventually("the page shows the notes, and no error", async () => {
     assert.deepEqual(await page.locator(".note").allTextContents(), notes);
     assert.equal(await page.getByRole("alert").textContent(), "");

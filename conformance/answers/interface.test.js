@@ -9,15 +9,15 @@ import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
 import { checkField, checkUserText } from "../kit/text.js";
 import { eventually, limit } from "../kit/wait.js";
-import { ask, buildExample, click, NOTES, openIn, openTab, startExample, untilFinished, untilShows } from "./example.js";
+import { ask, buildExample, click, openIn, openTab, startExample, untilFinished, untilShows } from "./example.js";
 
 const options = { ...limit, skip: skipWithout("redis-server") };
 
 buildExample();
 const browser = await chromiumForFile();
 
-async function opened(t) {
-  const example = await startExample(t);
+async function opened(t, env = {}) {
+  const example = await startExample(t, { env: () => env });
   const page = await openTab(browser, example.backend.url);
   return { ...example, page, field: page.getByLabel("Question") };
 }
@@ -51,6 +51,10 @@ test("a logout reaches all tabs, and an old tab does not act for the next user",
   const chats = await page.request.get(`${backend.url}/api/chats`, { headers: { "x-user": "bob" } });
   assert.deepEqual(await chats.json(), []);
   assert.doesNotMatch(await other.content(), /Ann's/);
+
+  await click(other, "Log out");
+  await click(other, "Log in as Ann");
+  await other.getByRole("log").getByText("Ann's question").waitFor();
 });
 
 test("a double click on Send does not stop the answer, and no question is lost or cut", options, async (t) => {
@@ -61,33 +65,75 @@ test("a double click on Send does not stop the answer, and no question is lost o
 
   await page.context().setOffline(true);
   await ask(page, "Why?");
-  await page.getByRole("alert").getByText("The server can't be reached").waitFor();
-  assert.equal(await field.inputValue(), "Why?");
-  await untilShows(page);
-
+  await page.getByText("Sending…").waitFor();
   await page.context().setOffline(false);
-  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
-  const completion = await model.next();
+  const first = await model.next();
+  first.write(10);
+  await untilShows(page, "Why?", first.text);
+
   await field.fill("And then?");
-  await field.press("Enter");
-  completion.write(10);
-  completion.finish();
-  await untilFinished(page, ["Why?", completion.text]);
-  assert.equal(await field.inputValue(), "And then?");
+  const waiting = page.waitForResponse((response) => response.status() === 429);
+  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
+  await waiting;
+  await field.fill("A draft");
+  await page.reload();
+  await page.locator(".outgoing", { hasText: "And then?" }).getByText("Sending…").waitFor();
+  first.write(10);
+  first.finish();
+  const second = await model.next();
+  second.write(10);
+  second.finish();
+  await untilFinished(page, ["Why?", first.text, "And then?", second.text]);
+  assert.equal(await field.inputValue(), "A draft");
 });
 
-test("a Stop does not overtake its question", options, async (t) => {
-  const { page } = await opened(t);
-  const posts = new EventEmitter();
-  await page.route("**/api/chat", (route) => posts.emit("post", route));
-  const [[route]] = await Promise.all([once(posts, "post"), ask(page, "Why?")]);
-  await click(page, "Stop");
-  await route.continue();
-  await untilFinished(page, ["Why?"], [NOTES.user]);
+test("a rejected question shows its reason, and joins the draft when the user edits it", options, async (t) => {
+  const { page, field, model } = await opened(t, { MAX_ANSWERS_PER_MINUTE: "0" });
+  model.respond = () => assert.fail("the model was called");
+  await ask(page, "Why?");
+  await page.getByText("Not sent. You are asking too quickly.").waitFor();
+  await page.reload();
+  await field.fill("A draft");
+  await click(page, "Edit");
+  await untilFinished(page, []);
+  assert.equal(await field.inputValue(), "Why?\nA draft");
+});
+
+test("an unsent question stays visible in another chat, and goes to its own", options, async (t) => {
+  const { page, model } = await opened(t);
+  await page.route("**/api/chat", (route) => route.abort());
+  await ask(page, "Why?");
+  await page.getByRole("link", { name: "New chat" }).click();
+  await page.getByRole("link", { name: "In another chat" }).waitFor();
+  await page.unroute("**/api/chat");
+  const completion = await model.next();
+  completion.write(10);
+  await untilFinished(page, []);
+  await page.getByRole("link", { name: "Why?" }).click();
+  await untilShows(page, "Why?", completion.text);
+});
+
+test("a page whose connection was silently dropped says so, and catches up", options, async (t) => {
+  const { page, model, cluster } = await opened(t);
+  await page.clock.install();
+  await page.reload();
+  await ask(page, "Why?");
+  const completion = await model.next();
+  completion.write(10);
+  await untilShows(page, "Why?", completion.text);
+  cluster.forPages.silence();
+  completion.write(10);
+  completion.finish();
+  await eventually("the heartbeat times out", async () => {
+    await page.clock.fastForward(10_000);
+    return page.getByText("Reconnecting…").isVisible();
+  });
+  cluster.forPages.restore();
+  await untilFinished(page, ["Why?", completion.text]);
 });
 
 test("the page recovers from requests that fail or hang", options, async (t) => {
-  const { page, field, model } = await opened(t);
+  const { page, model } = await opened(t);
   const hang = async (pattern, act) => {
     const requests = new EventEmitter();
     await page.route(pattern, () => requests.emit("request"), { times: 1 });
@@ -99,14 +145,17 @@ test("the page recovers from requests that fail or hang", options, async (t) => 
   await page.getByText("Trying again…").waitFor();
 
   await hang("**/api/chat", () => ask(page, "Why?"));
-  await eventually("the question is back in its field", async () => (await field.inputValue()) === "Why?");
+  const first = await model.next();
+  first.write(10);
+  first.finish();
+  await untilFinished(page, ["Why?", first.text]);
 
   // The other tab asks, so this one needs the stored chat to show the question.
   const other = await openIn(page.context(), page.url());
   await hang(/api\/chat\/[\w-]+$/, () => ask(other, "Again?"));
   const completion = await model.next();
   completion.write(10);
-  await untilShows(page, "Again?", completion.text);
+  await untilShows(page, "Why?", first.text, "Again?", completion.text);
 });
 
 test("asking scrolls to the end of the chat", options, async (t) => {

@@ -30,8 +30,8 @@ const ADDITIONS = `
   globalThis.chat = chat;
   const [, setCount] = useState(0);
   useEffect(() => setCount(JSON.stringify(chat.messages).length), [chat.messages]);
-  const isAnswering =`;
-const project = await writeProject(BLOCKS.map((block) => ({ ...block, code: block.code.replace("const isAnswering =", ADDITIONS) })));
+  const last =`;
+const project = await writeProject(BLOCKS.map((block) => ({ ...block, code: block.code.replace("const last =", ADDITIONS) })));
 const browser = await chromiumForFile();
 exposeTimeLimits();
 
@@ -71,7 +71,7 @@ test("the page's Python is quoted from the example, and the example's server has
     assert.ok(unindented(readFileSync(join(EXAMPLE, file), "utf8")).includes(unindented(code)), code);
   }
   const rules = JSON.parse(/^RULES = (.*)$/m.exec(readFileSync(join(EXAMPLE, "run.py"), "utf8"))[1]);
-  assert.equal(blockWith("wingbeat serve").trim().replaceAll("'", ""), `wingbeat serve ${rules.slice(2).join(" ")}`);
+  assert.equal(blockWith("wingbeat serve").trim().replaceAll("'", ""), `wingbeat serve ${rules.join(" ")}`);
 });
 
 test("an answer survives a reload and a killed node, and another tab follows and stops the next one", options, async (t) => {
@@ -140,17 +140,23 @@ test("each failure of the model has a reason, which is stored, and the page gets
   assert.doesNotMatch(frames.join(), /secret detail/);
 });
 
-test("a Stop does not overtake its question", options, async (t) => {
-  const { page } = await opened(t);
-  const asking = new Promise((resolve) => page.route("**/api/chat", resolve));
-  const paths = [];
-  page.on("request", (request) => paths.push(new URL(request.url()).pathname));
+test("a question waits for the running answer, which a double click on Send does not stop", options, async (t) => {
+  const { model, page } = await opened(t);
   await ask(page, "Why?");
-  await click(page, "Stop");
-  await page.evaluate(() => fetch("/session"));
-  assert.ok(!paths.includes("/api/chat/one/stop"));
-  await (await asking).continue();
-  await page.getByRole("status").getByText("You stopped this answer.").waitFor();
+  const first = await model.next();
+  first.write(10);
+  await untilShows(page, ["Why?", first.text]);
+  await page.getByLabel("Question").fill("And then?");
+  const waiting = page.waitForResponse((response) => response.status() === 429);
+  await page.getByRole("button", { name: "Send" }).dblclick({ delay: 100 });
+  await waiting;
+  first.write(10);
+  await untilShows(page, ["Why?", first.text, "And then? (Sending…)"]);
+  first.finish();
+  const second = await model.next();
+  second.write(10);
+  await untilShows(page, ["Why?", first.text, "And then?", second.text]);
+  assert.deepEqual(second.body.messages.map(({ content }) => content), ["Why?", first.text, "And then?"]);
 });
 
 test("a Stop shows at once and keeps the text while a tool hangs, and its note stays with the message", options, async (t) => {
@@ -176,12 +182,15 @@ test("a failed answer keeps its note if the user asks before the chat has loaded
   const { model, page } = await opened(t);
   await ask(page, "Why?");
   const completion = await model.next();
-  await page.route("**/api/chat/one", (route) => route.abort());
   completion.write(10);
+  await untilShows(page, ["Why?", completion.text]);
+  await page.route("**/api/chat/one", (route) => route.abort());
   completion.finish("length");
   await page.getByRole("status").getByText("maximum length").waitFor();
   await ask(page, "Again?");
   await model.next();
+  await page.getByText("Again? (Sent)").waitFor();
+  await page.unroute("**/api/chat/one");
   await page.locator("small").getByText("maximum length").waitFor();
 });
 
@@ -208,25 +217,28 @@ test("a Stop during reasoning leaves no empty message in the next prompt", optio
   assert.deepEqual((await model.next()).body.messages.map(({ role }) => role), ["user", "user"]);
 });
 
-test("a question that is sent offline returns to its field, and a shutdown fails its answer", options, async (t) => {
+test("a question that is asked offline is sent later, and a shutdown fails its answer", options, async (t) => {
   const { model, backend, page } = await opened(t);
   await page.context().setOffline(true);
   await ask(page, "Why?");
-  await page.getByRole("alert").getByText("Something went wrong.").waitFor();
-  await page.locator("p").waitFor({ state: "detached" });
-  assert.equal(await page.getByLabel("Question").inputValue(), "Why?");
+  await untilShows(page, ["Why? (Sending…)"]);
   await page.context().setOffline(false);
-  // The button moves when a message or the alert goes, so a slow double click with the mouse could miss it.
-  await page.getByRole("button", { name: "Send" }).evaluate(async (button) => {
-    button.click();
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    button.click();
-  });
   const completion = await model.next();
   completion.write(10);
   await untilShows(page, ["Why?", completion.text]);
   await backend.answers.api.close();
   await untilShows(page, ["Why?", completion.text], "This answer wasn't finished (cancelled).");
+});
+
+test("a rejected question keeps its text, and the user can retry it", options, async (t) => {
+  const { model, page } = await opened(t);
+  await page.route("**/api/chat", (route) => route.fulfill({ status: 403 }), { times: 1 });
+  await ask(page, "Why?");
+  await page.getByText("Why? (Not sent)").waitFor();
+  await click(page, "Retry");
+  const completion = await model.next();
+  completion.write(10);
+  await untilShows(page, ["Why?", completion.text]);
 });
 
 test("AG-UI's client reads a stream from its start, and through a killed node", options, async (t) => {

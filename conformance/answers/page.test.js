@@ -118,14 +118,17 @@ test("all tabs show a Stop at once, even if the worker never responds", options,
   for (const tab of [page, other]) await untilFinished(tab, ["Why?", completion.text], [NOTES.user]);
 });
 
-test("an answer that a deploy has cut keeps its note if the user asks before the chat has loaded", options, async (t) => {
+test("a question from the middle of a deploy is answered, and the cut answer keeps its note", options, async (t) => {
   const { page, backend, completion, startBackend, model } = await midAnswer(t);
   await page.route("**/api/chat/*", (route) => route.abort());
   await backend.stop("SIGTERM");
-  await startBackend(backend.port);
   await ask(page, "Again?");
+  await page.getByText(NOTES.cancelled).waitFor();
+  await startBackend(backend.port);
   const next = await model.next();
   next.write(10);
+  await page.getByText("Sent", { exact: true }).waitFor();
+  await page.unroute("**/api/chat/*");
   await untilShows(page, "Why?", completion.text, "Again?", next.text);
   assert.deepEqual(await page.locator(".note").allTextContents(), [NOTES.cancelled]);
 });
@@ -139,6 +142,9 @@ test("a killed worker is lost, and the chat takes a question when the backend is
   });
 
   await startBackend(backend.port);
+  // The test has skipped a minute only in the page, so the server still counts the answer as running.
+  const chat = new URL(page.url()).searchParams.get("chat");
+  await page.request.post(`${backend.url}/api/chat/${chat}/stop`, { headers: { "x-user": "ann" } });
   await ask(page, "Again?");
   const next = await model.next();
   next.write(10);
@@ -175,10 +181,9 @@ test("while Wingbeat is down, the page shows the stored chat and keeps a new que
   await page.reload();
   await untilFinished(page, ["Why?", completion.text]);
   await ask(page, "Again?");
-  await page.getByRole("alert").getByText("Something went wrong.").waitFor();
+  await page.locator(".retrying").getByText("Sending…").waitFor();
 
   await cluster.add();
-  await click(page, "Send");
   const next = await model.next();
   next.write(10);
   next.finish();

@@ -65,6 +65,7 @@ export async function serveProject(t, project, cluster, settings) {
   const save = (/** @type {any[]} */ messages) => {
     for (const message of messages) stored.set(message.id, structuredClone(message));
   };
+  const load = () => structuredClone([...stored.values()]);
   const file = (/** @type {string} */ text, /** @type {string} */ type) => () =>
     new Response(text, { headers: { "content-type": `${type}; charset=utf-8` } });
   /** @type {Record<string, (request: import("node:http").IncomingMessage) => Response | Promise<Response>>} */
@@ -74,9 +75,9 @@ export async function serveProject(t, project, cluster, settings) {
     "/session": () => Response.json({ url: WINGBEAT_SOCKET_URL, token, messages: [...stored.values()] }),
     "/api/chat": async (request) => {
       const { messages } = /** @type {any} */ (await json(request));
-      return answers.ask("ann", "one", { ...settings, messages, save });
+      return answers.ask("ann", "one", { ...settings, messages, message: messages.at(-1), load, save });
     },
-    "/api/chat/one": () => Response.json([...stored.values()]),
+    "/api/chat/one": () => Response.json(load()),
     "/api/chat/one/stream": () => answers.resume("ann", "one"),
     "/api/chat/one/stop": () => answers.stop("ann", "one"),
   };

@@ -15,7 +15,7 @@ if sys.version_info < (3, 11):  # noqa: UP036 (`python3` is older on many system
 
 HERE = Path(__file__).resolve().parent
 PYTHON = HERE / ".venv" / ("Scripts/python.exe" if os.name == "nt" else "bin/python")
-RULES = ["--allow", "inbox:{sub}", "--allow", "answer:{sub}:*", "--history", "answer:*"]
+RULES = ["--allow", "answer:{sub}:*", "--history", "answer:*"]
 
 
 def main() -> int:
@@ -66,7 +66,7 @@ def install(manifest: str, folder: str, *commands: list[str | Path]) -> None:
 def build_example(wingbeat: str) -> None:
     npm = find("npm")
     subprocess.run([wingbeat, "client", "--out", HERE / "vendor/wingbeat"], check=True, stdout=subprocess.DEVNULL)
-    if not (HERE / "vendor/wingbeat/stream/watcher.d.ts").exists():
+    if not (HERE / "vendor/wingbeat/wingbeat/send_queue.d.ts").exists():
         sys.exit(f"error: {wingbeat} is too old for this example; update it, or set WINGBEAT_BINARY")
     pip: list[str | Path] = [PYTHON, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     install("requirements.txt", ".venv", [sys.executable, "-m", "venv", ".venv"], [*pip, "-r", "requirements.txt"])

@@ -1,4 +1,4 @@
-"""The routes of a chat. `/api/chat` and `/api/chat/{chat}/stream` are those that `useChat` calls by default."""
+"""The routes of a chat. `useChat` calls `/api/chat/{chat}/stream` by default."""
 
 import asyncio
 import logging
@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Annotated
+from weakref import WeakValueDictionary
 
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
@@ -32,6 +33,8 @@ app.add_middleware(RequestBodyLimitMiddleware, max_body_size=100_000)
 app.include_router(login.router)
 
 Id = Annotated[str, Field(pattern=r"^[A-Za-z0-9_-]{1,64}$")]
+# Without these, two copies of a question that reach this process together would both call the model.
+locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
 
 class Question(BaseModel):
@@ -64,25 +67,25 @@ def messages(user: User, chat: Id) -> list[dict[str, object]]:
     return found
 
 
-@app.post("/api/chat", status_code=202, response_model=None)
-async def ask(user: User, question: Question) -> Ticket:
-    turns = await asyncio.to_thread(store.add_question, user, question.chat, question.id, question.text)
-    return await begin(user, question.chat, turns, continues=False)
+@app.post("/api/chat", status_code=204)
+async def ask(user: User, question: Question) -> None:
+    topic = f"answer:{user}:{question.chat}"
+    async with locks.setdefault(topic, asyncio.Lock()):
+        is_answering = await api.find_answer(topic) is not None
+        turns = await asyncio.to_thread(store.add_question, user, question.chat, question.id, question.text, is_answering)
+        if turns:
+            worker.start(await api.begin_answer(topic), user, question.chat, turns)
 
 
 @app.post("/api/decision", status_code=202, response_model=None)
 async def decide(user: User, decision: Decision) -> Ticket:
     turns = await asyncio.to_thread(store.add_decision, user, decision.chat, decision.id, decision.approved)
-    return await begin(user, decision.chat, turns, continues=True)
-
-
-async def begin(user: str, chat: str, turns: list[store.Turn], continues: bool) -> Ticket:
     try:
-        ticket = await api.begin_answer(f"answer:{user}:{chat}", continues=continues)
+        ticket = await api.begin_answer(f"answer:{user}:{decision.chat}", continues=True)
     except WingbeatError:
-        await asyncio.to_thread(store.undo_request, user, chat, turns[-1])
+        await asyncio.to_thread(store.undo_decision, user, decision.chat, turns[-1])
         raise
-    worker.start(ticket, user, chat, turns)
+    worker.start(ticket, user, decision.chat, turns)
     return ticket
 
 
@@ -99,7 +102,9 @@ async def stop(user: User, chat: Id) -> None:
 
 @app.exception_handler(store.Rejected)
 def rejected(_: Request, error: store.Rejected) -> Response:
-    """The page shows the text of a 409 to the user."""
+    """The page retries after a 429, and shows the text of a 409 to the user."""
+    if isinstance(error, store.Busy):
+        return Response(status_code=429, headers={"retry-after": "1"})
     return PlainTextResponse(str(error), 409)
 
 

@@ -109,10 +109,12 @@ async def next_choice(choices: AsyncGenerator[Choice, None]) -> Choice | None:
 def prompt(turns: list[Turn]) -> list[ChatCompletionMessageParam]:
     messages: list[ChatCompletionMessageParam] = []
     for turn in turns:
-        # Some models require the roles to alternate, so an earlier question without an answer is left out.
-        if turn is turns[-1] or turn["parts"]:
-            messages.append({"role": "user", "content": turn["question"]})
-        text = None
+        # The model's filter may have rejected this question, and would then reject all later ones.
+        if turn is not turns[-1] and not turn["parts"] and turn["ending"] and turn["ending"]["end"] == "failed":
+            continue
+        messages.append({"role": "user", "content": turn["question"]})
+        # Some models require the roles to alternate.
+        text = None if turn["parts"] or turn is turns[-1] else "(interrupted)"
         for part in turn["parts"]:
             if part["type"] == "text":
                 text = part["text"]

@@ -54,6 +54,10 @@ class Rejected(Exception):
     """The chat cannot take this request. The message is for the user."""
 
 
+class Busy(Rejected):
+    """The chat takes the question after its running answer."""
+
+
 @contextmanager
 def transaction() -> Iterator[sqlite3.Connection]:
     with closing(sqlite3.connect(DATABASE, timeout=30)) as db, db:
@@ -86,13 +90,18 @@ def load_turns(user: str, chat: str) -> list[Turn]:
     return [Turn(id=id, question=text, parts=json.loads(parts), ending=json.loads(end)) for id, text, parts, end in rows]
 
 
-def add_question(user: str, chat: str, id: str, question: str) -> list[Turn]:
-    """Returns the chat's turns, including the new one."""
+def add_question(user: str, chat: str, id: str, question: str, is_answering: bool) -> list[Turn]:
+    """Stores each ID once. Returns the chat's turns if the question needs an answer, and otherwise none."""
     with transaction() as db:
-        count_request(db, user)
+        db.execute("BEGIN IMMEDIATE")
         turns = load_turns(user, chat)
         if any(turn["id"] == id for turn in turns):
-            raise Rejected("This question was already sent.")
+            # The first request may have failed after it stored the question.
+            is_unanswered = turns[-1]["id"] == id and not (is_answering or turns[-1]["ending"] or turns[-1]["parts"])
+            return turns if is_unanswered else []
+        if is_answering:
+            raise Busy
+        count_request(db, user)
         if len(turns) >= MAX_TURNS_PER_CHAT:
             raise Rejected(f"A chat holds at most {MAX_TURNS_PER_CHAT} questions. Start a new chat.")
         if db.execute("SELECT count(*) FROM turns WHERE user = ?", (user,)).fetchone()[0] >= MAX_TURNS_PER_USER:
@@ -115,14 +124,12 @@ def add_decision(user: str, chat: str, approval: str, is_approved: bool) -> list
     return turns
 
 
-def undo_request(user: str, chat: str, turn: Turn) -> None:
-    """Takes back a question or a decision whose answer could not begin, so that the user can send it again."""
-    change = "DELETE FROM turns"
-    if turn["parts"]:
-        change = """UPDATE turns SET parts = json_set(parts, '$[#-1].state', 'approval-requested'),
-                    ending = json_object('end', 'ok', 'reason', NULL)"""
+def undo_decision(user: str, chat: str, turn: Turn) -> None:
+    """Takes back a decision whose answer could not begin, so that the user can send it again."""
+    query = """UPDATE turns SET parts = json_set(parts, '$[#-1].state', 'approval-requested'),
+               ending = json_object('end', 'ok', 'reason', NULL) WHERE user = ? AND chat = ? AND id = ?"""
     with transaction() as db:
-        db.execute(f"{change} WHERE user = ? AND chat = ? AND id = ?", (user, chat, turn["id"]))
+        db.execute(query, (user, chat, turn["id"]))
 
 
 def save_answer(user: str, chat: str, turn: Turn, answer: str, ending: Ending) -> None:

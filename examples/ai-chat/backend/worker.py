@@ -47,8 +47,6 @@ async def events(user: str, chat: str, turns: list[store.Turn]) -> AsyncIterator
     yield event(type="start", messageId=message_id(turns[-1]))
     if parts:
         yield await run_tool(user, chat, parts[-1])
-    if len(turns) == 1 or parts:
-        await announce_chats(user)
 
     text = {"type": "text", "text": ""}
     async with aclosing(model.ask(turns)) as outputs:
@@ -82,14 +80,6 @@ async def run_tool(user: str, chat: str, call: store.Part) -> str:
     await asyncio.to_thread(store.rename_chat, user, chat, call["input"]["title"])
     call.update(state="output-available", output="The chat was renamed.")
     return event(type="tool-output-available", toolCallId=call["toolCallId"], output=call["output"])
-
-
-async def announce_chats(user: str) -> None:
-    """Makes the user's tabs load the list of chats again. The answer continues even if this fails."""
-    try:
-        await api.broadcast(f"inbox:{user}", "changed")
-    except WingbeatError as error:
-        log.warning("could not notify the tabs: %s", error)
 
 
 def message_id(turn: store.Turn) -> str:

@@ -1,6 +1,6 @@
 // One message, with its calls of the tool and a note on how it has ended.
 
-import type { Ending, Message } from "./useConversation";
+import type { Ending, Message, Question } from "./useConversation";
 
 const UNFINISHED = "This answer was not finished.";
 
@@ -35,6 +35,21 @@ export function Bubble({ message, ending, onDecide }: Props) {
       ))}
       {hasNote && <p className="note">{NOTES[ending?.reason ?? ""] ?? UNFINISHED}</p>}
     </article>
+  );
+}
+
+/** A question that the stored chat does not have yet. `onEdit` moves a rejected one back to the field. */
+export function Outgoing({ question, chat, onEdit }: { question: Question; chat: string; onEdit: () => void }) {
+  let note = question.status === "sent" ? "Sent" : "Sending…";
+  if (question.status === "rejected") note = `Not sent. ${question.error?.status === 409 ? question.error.body : ""}`;
+  return (
+    <div className={`user outgoing ${question.status}`}>
+      <p className="text">{question.message.text}</p>
+      <p className="note">
+        {note} {question.message.chat !== chat && <a href={`?chat=${question.message.chat}`}>In another chat</a>}
+        {question.status === "rejected" && <button type="button" onClick={onEdit}>Edit</button>}
+      </p>
+    </div>
   );
 }
 

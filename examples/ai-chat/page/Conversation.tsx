@@ -1,28 +1,32 @@
-import { type KeyboardEvent, type SubmitEvent, useRef, useState } from "react";
+import { type KeyboardEvent, type SubmitEvent, useEffect, useRef, useState } from "react";
+import { useConnectionState } from "wingbeat/react";
 
-import { Bubble } from "./Bubble";
-import { RequestError } from "./backend";
-import { type ChatProps, type Message, useConversation } from "./useConversation";
+import { Bubble, Outgoing } from "./Bubble";
+import { post, RequestError } from "./backend";
+import { type ChatProps, type Message, type Question, useConversation } from "./useConversation";
 
 const MAX_QUESTION_LENGTH = 4000;
-/** After these errors of a stream, the page loads the stored answer, or resumes the one that has replaced it. */
-const HANDLED_CODES: unknown[] = ["failed", "silent", "superseded", "incomplete"];
 
 export function Conversation(props: ChatProps) {
-  const [draft, setDraft] = useState("");
+  const draftKey = `draft:${props.user}:${props.id}`;
+  const [draft, setDraft] = useState(sessionStorage.getItem(draftKey) ?? "");
+  useEffect(() => sessionStorage.setItem(draftKey, draft), [draftKey, draft]);
   const [stopError, setStopError] = useState<Error>();
-  const chat = useConversation(props, (unsent) => setDraft((draft) => `${unsent}\n${draft}`.trim()));
+  const chat = useConversation(props);
+  const isOnline = useConnectionState() === "open";
   const scroller = useRef<HTMLDivElement>(null);
 
   const question = draft.trim();
   const excess = question.length - MAX_QUESTION_LENGTH;
-  const canSend = question !== "" && excess <= 0 && !chat.isAnswering;
+  const canSend = question !== "" && excess <= 0;
   const last = chat.messages.at(-1);
+  // Other errors come from a stream, after which the page loads the stored answer or resumes the next one.
+  const error = (chat.isAnswering && stopError) || chat.error;
 
   function submit(event: SubmitEvent | KeyboardEvent) {
     event.preventDefault();
     if (!canSend) return;
-    chat.ask(question);
+    chat.queue.current?.add({ chat: props.id, text: question });
     setDraft("");
     setStopError(undefined);
     scroller.current?.scrollTo({ top: 0 });
@@ -34,7 +38,12 @@ export function Conversation(props: ChatProps) {
 
   function stop() {
     setStopError(undefined);
-    chat.stop().catch(setStopError);
+    post(`/api/chat/${props.id}/stop`).catch(setStopError);
+  }
+
+  function edit({ message }: Question) {
+    setDraft(`${message.text}\n${draft}`.trim());
+    chat.queue.current?.remove(message.id);
   }
 
   /** Only Wingbeat knows the ending of an answer whose worker has died, or has never started. */
@@ -48,7 +57,7 @@ export function Conversation(props: ChatProps) {
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll. */}
       <div ref={scroller} className="scroller" role="log" aria-label="Messages" aria-busy={chat.isAnswering} tabIndex={0}>
         <div className="messages">
-          {!last && <Welcome />}
+          {!last && !chat.outgoing[0] && <p className="welcome">Ask, then reload or open a second tab. The answer continues.</p>}
           {chat.messages.map((message) => (
             <Bubble
               key={message.id}
@@ -57,13 +66,15 @@ export function Conversation(props: ChatProps) {
               onDecide={message === last && !chat.isAnswering ? chat.decide : undefined}
             />
           ))}
-          {chat.isAnswering && <p className="writing">Writing…</p>}
+          {chat.isAnswering && <p className="writing">{isOnline ? "Writing…" : "Reconnecting…"}</p>}
+          {chat.outgoing.map((question) => (
+            <Outgoing key={question.message.id} question={question} chat={props.id} onEdit={() => edit(question)} />
+          ))}
         </div>
       </div>
       <p role="alert">
-        {excess > 0
-          ? `This question is too long. Remove ${excess} of its ${question.length} characters.`
-          : describe((chat.isAnswering && stopError) || chat.error)}
+        {excess > 0 && `This question is too long. Remove ${excess} of its ${question.length} characters. `}
+        {error instanceof RequestError && error.message}
       </p>
       <form onSubmit={submit}>
         <textarea
@@ -84,19 +95,5 @@ export function Conversation(props: ChatProps) {
         </button>
       </form>
     </main>
-  );
-}
-
-function describe(error: (Error & { code?: unknown }) | undefined) {
-  if (!error || HANDLED_CODES.includes(error.code)) return "";
-  return error instanceof RequestError ? error.message : "This answer can't be shown while it is being written.";
-}
-
-function Welcome() {
-  return (
-    <div className="welcome">
-      <h2>Ask, then reload</h2>
-      <p>The answer continues after a reload, and in a second tab.</p>
-    </div>
   );
 }

@@ -8,15 +8,20 @@ let user = "";
 /** A request has failed. The message is for the user. */
 export class RequestError extends Error {}
 
-export async function request(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
+export async function fetchAsUser(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
   const headers = { "content-type": "application/json", "x-user": user };
   const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(init.signal ? [init.signal] : [])]);
-  const response = await fetch(input, { ...init, headers, signal }).catch(() => {
+  const response = await fetch(input, { ...init, headers, signal });
+  if (response.status === 401) location.reload();
+  return response;
+}
+
+export async function request(input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> {
+  const response = await fetchAsUser(input, init).catch(() => {
     init.signal?.throwIfAborted();
     throw new RequestError("The server can't be reached. Check your connection.");
   });
   if (response.ok) return response;
-  if (response.status === 401) location.reload();
   throw new RequestError(response.status === 409 ? await response.text() : "Something went wrong. Try again.");
 }
 

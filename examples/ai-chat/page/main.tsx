@@ -4,7 +4,7 @@ import { createRoot } from "react-dom/client";
 import useSWR from "swr";
 import useSWRImmutable from "swr/immutable";
 import { cachedToken, Socket } from "wingbeat";
-import { SocketProvider, useSocket, useTopic } from "wingbeat/react";
+import { SocketProvider, useSocket } from "wingbeat/react";
 
 import { load, loadSession, post } from "./backend";
 import { Conversation } from "./Conversation";
@@ -31,9 +31,8 @@ function createSocket() {
 
 function App({ user }: { user: string }) {
   const socket = useSocket();
-  const { data: chats = [], mutate } = useSWR<{ id: string; title: string }[]>("/api/chats", load);
+  const { data: chats = [] } = useSWR<{ id: string; title: string }[]>("/api/chats", load);
   const { data: stored, error } = useSWRImmutable<Message[], Error>(`/api/chat/${chatId}`, load);
-  useTopic(`inbox:${user}`, { onLoad: () => mutate(), on: { changed: () => mutate() } });
   return (
     <>
       <header>

@@ -1,34 +1,51 @@
-// Keeps `useChat` in sync with the stored chat and with its running answer, whichever tab has asked.
+// Sends questions, and keeps `useChat` in sync with the stored chat and its running answer.
 
 import { useChat } from "@ai-sdk/react";
-import { DefaultChatTransport, generateId, type UIDataTypes, type UIMessage } from "ai";
+import { DefaultChatTransport, type UIDataTypes, type UIMessage } from "ai";
 import { useEffect, useRef, useState } from "react";
-import type { Socket } from "wingbeat";
+import { mutate } from "swr";
+import { SendQueue, type Socket, type Unsent } from "wingbeat";
 import { type AnswerState, resumableFetch, watchAnswers } from "wingbeat/stream";
 
-import { load, post, RequestError, request } from "./backend";
+import { fetchAsUser, load, request } from "./backend";
 
 export type Ending = Pick<AnswerState, "end" | "reason">;
 type Tools = { rename_chat: { input: { title: string }; output: string } };
 /** A stored answer has metadata. Its `ending` is `null` if no worker has stored one. */
 export type Message = UIMessage<{ ending: Ending | null }, UIDataTypes, Tools>;
+type Fields = { chat: string; text: string };
+export type Question = Unsent<Fields> | { message: Fields & { id: string }; status: "sent" };
 export type ChatProps = { socket: Socket; user: string; id: string; stored: Message[] };
 
-/** `onUnsent` gets the text of a question that the backend has not accepted. */
-export function useConversation({ socket, user, id, stored }: ChatProps, onUnsent: (text: string) => void) {
+export function useConversation({ socket, user, id, stored }: ChatProps) {
   const [answer, setAnswer] = useState<Ending | null>();
-  const lastRequest = useRef<Promise<Response>>(undefined);
+  const [sent, setSent] = useState<Question[]>([]);
+  const [unsent, setUnsent] = useState<readonly Question[]>([]);
+  const queue = useRef<SendQueue<Fields>>(undefined);
+  // `useChat` sends only decisions, because it does not retry.
   const transport = new DefaultChatTransport<Message>({
-    fetch: resumableFetch(socket, { fetch: (input, init) => (lastRequest.current = request(input, init)) }),
-    prepareSendMessagesRequest: ({ body }) => ({ api: body?.text ? "/api/chat" : "/api/decision", body: { chat: id, ...body } }),
+    fetch: resumableFetch(socket, { fetch: request }),
+    prepareSendMessagesRequest: ({ body }) => ({ api: "/api/decision", body: { chat: id, ...body } }),
   });
   // Without the throttle, the backlog after a reload would render once for each word.
-  const chat = useChat<Message>({ id, messages: stored, transport, experimental_throttle: 50, onError: takeBack, onFinish });
+  const chat = useChat<Message>({ id, messages: stored, transport, experimental_throttle: 50, onFinish });
   const { setMessages, resumeStream, clearError } = chat;
+
+  // One queue serves all chats, so that a question still goes out after the user opens another.
+  useEffect(() => {
+    const send = (body: Fields, signal: AbortSignal) => fetchAsUser("/api/chat", { method: "POST", body: JSON.stringify(body), signal });
+    function onSent(message: Question["message"]) {
+      if (message.chat === id) setSent((sent) => [...sent, { message, status: "sent" }]);
+      else mutate("/api/chats");
+    }
+    queue.current = new SendQueue(send, { storageKey: `unsent:${user}`, onChange: setUnsent, onSent });
+    return () => queue.current?.stop();
+  }, [user, id]);
 
   useEffect(() => {
     return watchAnswers(socket, `answer:${user}:${id}`, async (answer, signal) => {
       setAnswer(answer);
+      mutate("/api/chats");
       setMessages(await load<Message[]>(`/api/chat/${id}`, signal));
       if (answer && !answer.end) resumeStream();
       else clearError();
@@ -40,41 +57,14 @@ export function useConversation({ socket, user, id, stored }: ChatProps, onUnsen
     if (isAbort) setAnswer((answer) => (answer?.end === "stopped" ? answer : { end: "stopped", reason: "user" }));
   }
 
-  function takeBack(error: Error) {
-    setMessages((messages) => {
-      const last = messages.at(-1);
-      if (!(error instanceof RequestError) || last?.role !== "user") return messages;
-      for (const part of last.parts) if (part.type === "text") onUnsent(part.text);
-      return messages.slice(0, -1);
-    });
-  }
-
   return {
     messages: chat.messages,
+    outgoing: [...sent, ...unsent].filter(({ message }) => !chat.messages.some(({ id }) => id === message.id)),
+    queue,
     error: chat.error,
     /** The latest answer. It is `undefined` until Wingbeat has reported it, and `null` if it has expired. */
     answer,
     isAnswering: chat.status === "submitted" || chat.status === "streaming" || answer?.end === null,
-    ask(text: string) {
-      const question = { id: generateId(), text };
-      if (answer) setMessages((messages) => withEnding(messages, answer));
-      setAnswer(undefined);
-      chat.sendMessage({ id: question.id, role: "user", parts: [{ type: "text", text }] }, { body: question });
-    },
-    decide(approval: string, approved: boolean) {
-      chat.sendMessage(undefined, { body: { id: approval, approved } });
-    },
-    async stop() {
-      // A Stop that overtook its question would stop nothing.
-      await lastRequest.current?.catch(() => {});
-      await post(`/api/chat/${id}/stop`);
-    },
+    decide: (approval: string, approved: boolean) => chat.sendMessage(undefined, { body: { id: approval, approved } }),
   };
-}
-
-/** Keeps the note of the last answer if its stored version has not loaded yet, such as during a deploy. */
-function withEnding(messages: Message[], ending: Ending) {
-  const last = messages.at(-1);
-  if (last?.role !== "assistant" || last.metadata?.ending) return messages;
-  return [...messages.slice(0, -1), { ...last, metadata: { ending } }];
 }
