@@ -78,6 +78,15 @@ pub enum Message<'a> {
 }
 
 impl<'a> Message<'a> {
+    /// The text; `None` if the message is binary.
+    #[must_use]
+    pub const fn as_text(&self) -> Option<&'a str> {
+        match *self {
+            Self::Text(text) => Some(text),
+            Self::Binary(_) => None,
+        }
+    }
+
     /// The payload, whatever its kind.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
@@ -94,6 +103,18 @@ impl<'a> Message<'a> {
             Self::Text(_) => MessageKind::Text,
             Self::Binary(_) => MessageKind::Binary,
         }
+    }
+
+    /// Whether the message is text.
+    #[must_use]
+    pub const fn is_text(&self) -> bool {
+        matches!(self, Self::Text(_))
+    }
+
+    /// Whether the message is binary.
+    #[must_use]
+    pub const fn is_binary(&self) -> bool {
+        matches!(self, Self::Binary(_))
     }
 }
 
@@ -136,10 +157,7 @@ impl OwnedMessage {
     /// The text; `None` if the message is binary.
     #[must_use]
     pub fn as_text(&self) -> Option<&str> {
-        match self {
-            Self::Text(text) => Some(text),
-            Self::Binary(_) => None,
-        }
+        self.as_message().as_text()
     }
 
     /// The payload, whatever its kind.
@@ -166,13 +184,13 @@ impl OwnedMessage {
     /// Whether the message is text.
     #[must_use]
     pub fn is_text(&self) -> bool {
-        self.kind() == MessageKind::Text
+        self.as_message().is_text()
     }
 
     /// Whether the message is binary.
     #[must_use]
     pub fn is_binary(&self) -> bool {
-        self.kind() == MessageKind::Binary
+        self.as_message().is_binary()
     }
 }
 
@@ -285,6 +303,14 @@ mod tests {
         for message in [OwnedMessage::from(&[1, 2]), OwnedMessage::from(&bytes[..]), OwnedMessage::from(bytes)] {
             assert_eq!((message.as_text(), message.as_bytes(), message.is_binary()), (None, &[1, 2][..], true));
         }
+    }
+
+    #[test]
+    fn a_borrowed_message_has_the_accessors_of_an_owned_one() {
+        let text = Message::Text("hi");
+        assert_eq!((text.as_text(), text.is_text(), text.is_binary()), (Some("hi"), true, false));
+        let binary = Message::Binary(b"hi");
+        assert_eq!((binary.as_text(), binary.is_text(), binary.is_binary()), (None, false, true));
     }
 
     #[test]
