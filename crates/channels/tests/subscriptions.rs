@@ -171,7 +171,7 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
         running.clock().finish(running.shutdown(code, PATIENCE));
     });
     let sent = handle.broadcast("room:a", "news", json!({}));
-    assert!(matches!(sent, Err(BroadcastError::Workers(_))), "{sent:?}");
+    assert!(matches!(sent, Err(BroadcastError::ShuttingDown)), "{sent:?}");
 }
 
 #[test]

@@ -215,7 +215,7 @@ fn without_the_setup_the_error_names_the_missing_line() {
     let (addr, _axum) = axum_server(application());
     let response = Peer::connect(addr).ask(&upgrade("/ws", addr, ""));
     assert_eq!(response.status, 500);
-    assert!(response.body.contains("`let app = mounted.attach(app);`"), "{}", response.body);
+    assert!(response.body.contains("`let (app, running) = endpoint.attach(app)?;`"), "{}", response.body);
 }
 
 #[test]

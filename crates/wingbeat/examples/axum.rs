@@ -1,4 +1,4 @@
-//! An axum application with WebSockets: channels at `/socket`, and a raw handler at `/echo`.
+//! An axum application with WebSockets: channels at `/socket`, and a plain WebSocket at `/echo`.
 //!
 //!     cargo run -p wingbeat --example axum
 //!
@@ -7,11 +7,12 @@
 
 use axum::Router;
 use axum::extract::{Path, State};
-use axum::routing::{get, post};
+use axum::response::Response;
+use axum::routing::{any, get, post};
 use wingbeat::Running;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
-use wingbeat::transport::{self, Drain, Handler, Message, SocketOptions};
+use wingbeat::transport::{Drain, WebSocketUpgrade};
 
 /// Anybody may connect and join any topic.
 struct GuestSocket;
@@ -50,13 +51,13 @@ impl Channel for ChatChannel {
     }
 }
 
-/// A raw handler, without channels. It sends each message back.
-struct Echo;
-
-impl Handler for Echo {
-    fn handle_message(&mut self, message: Message<'_>, cx: &mut transport::Context<'_>) {
-        let _ = cx.send(message);
-    }
+/// Opens a plain WebSocket, without channels, which sends each message back.
+async fn echo(upgrade: WebSocketUpgrade) -> Response {
+    upgrade.on_upgrade(async |mut socket| {
+        while let Some(message) = socket.recv().await {
+            let _ = socket.send(message.as_message()).await;
+        }
+    })
 }
 
 /// Broadcasts the body of an ordinary HTTP request to a topic.
@@ -64,28 +65,25 @@ async fn announce(State(wingbeat): State<EndpointHandle>, Path(name): Path<Strin
     let _ = wingbeat.broadcast(format!("chat:{name}"), "announcement", json!({ "message": message }));
 }
 
-/// Returns the application, its endpoint, and the handle that closes its WebSockets.
-pub(crate) fn application() -> Result<(Router, EndpointHandle, Running), Error> {
-    let endpoint = Endpoint::new(Config::from_env()?)
-        .socket::<GuestSocket>("/socket")
-        .with_server(|server| server.handler("/echo", SocketOptions::default(), |_| Ok(Echo)));
-    let handle = endpoint.handle();
-    let (sockets, running) = endpoint.router()?;
-    let pages = Router::new().route("/", get(|| async { "hello" })).route("/chats/{name}", post(announce));
-    Ok((pages.merge(sockets).with_state(handle.clone()), handle, running))
+/// Starts the endpoint. Returns the application, and the handle that shuts it down.
+pub(crate) fn application() -> Result<(Router, Running), Error> {
+    let endpoint = Endpoint::new(Config::from_env()?).socket::<GuestSocket>("/socket");
+    let app = Router::new()
+        .route("/", get(|| async { "hello" }))
+        .route("/chats/{name}", post(announce))
+        .route("/echo", any(echo))
+        .with_state(endpoint.handle());
+    endpoint.attach(app)
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
-    let (application, handle, running) = application()?;
+    let (app, running) = application()?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
-    // axum stops after the WebSockets have closed: over HTTP/2 it would wait for them.
-    let workers = running.workers().clone();
-    let serving = axum::serve(listener, application).with_graceful_shutdown(async move { workers.closed().await });
-    handle.spawn(async { drop(serving.await) });
+    let running = running.with_axum(axum::serve(listener, app));
     // Ctrl-C or SIGTERM closes all WebSockets with 1012, after which clients reconnect. The drain then waits for their
-    // callbacks, and for the task of axum.
+    // callbacks, and for axum's last responses.
     running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

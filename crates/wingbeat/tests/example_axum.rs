@@ -10,10 +10,10 @@ use wingbeat_testkit::{PATIENCE, Peer, ask};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn channels_and_a_raw_handler_beside_pages() {
-    let (application, _, running) = example::application().expect("it starts");
+    let (application, running) = example::application().expect("it starts");
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
     let addr = listener.local_addr().expect("an address");
-    tokio::spawn(async { axum::serve(listener, application).await });
+    let running = running.with_axum(axum::serve(listener, application));
     let talked = tokio::task::spawn_blocking(move || {
         let mut echo = Peer::open(addr, "/echo");
         echo.send_text("hello");

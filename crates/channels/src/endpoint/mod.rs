@@ -5,6 +5,8 @@
 
 pub(crate) mod assets;
 mod deprecated;
+#[cfg(feature = "axum")]
+mod in_axum;
 mod presence;
 
 use std::any::TypeId;
@@ -300,7 +302,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[must_use]
     pub fn with_history(mut self, pattern: &str, history: History) -> Self {
         match TopicPattern::parse(pattern) {
-            Ok(pattern) => self.histories.push((pattern, history)),
+            Ok(pattern) => {
+                self.shared.handle.pubsub().expect_history(pattern.clone());
+                self.histories.push((pattern, history));
+            }
             Err(error) => self.faults.push(error.into()),
         }
         self
@@ -434,7 +439,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Listens, starts the workers, and returns. `app` handles all other HTTP requests, for example an axum router.
     ///
     /// Requests for sockets never reach `app`, so tower layers around it do not see them. If your layers must see them,
-    /// run your own server around [`into_service`](Self::into_service).
+    /// run your own axum server, and use [`attach`](Self::attach).
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -463,8 +468,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok(running)
     }
 
-    /// Starts the workers without a listener, for use in an existing server; see [`Server::into_service`]. The returned
-    /// [`Running`] shuts the workers and their connections down.
+    /// Starts the workers without a listener, for use in a hyper or tower server; see [`Server::into_service`]. With
+    /// axum, use [`attach`](Self::attach). The returned [`Running`] shuts the workers and their connections down.
     ///
     /// Without a drain, the workers end with your tokio runtime, and rooms get 1 s to save. A result of
     /// [`handle`](Self::handle) that outlives the runtime keeps them running, and so do its clones and subscriptions.
@@ -480,34 +485,6 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self.hold.get_or_init(|| running.workers().clone());
         handle.serve_from(&running.workers().without_hold(), true);
         Ok((mounted, running))
-    }
-
-    /// As [`into_service`](Self::into_service), but returns an axum router, which you can merge into your own or nest
-    /// in it.
-    ///
-    /// ```no_run
-    /// # async fn example<S: wingbeat_channels::Socket<State = ()>>() -> Result<(), Box<dyn std::error::Error>> {
-    /// # use wingbeat_channels::{Config, Endpoint};
-    /// # use wingbeat_transport::Drain;
-    /// let endpoint = Endpoint::new(Config::from_env()?).socket::<S>("/socket");
-    /// let handle = endpoint.handle();
-    /// let (sockets, running) = endpoint.router()?;
-    /// let app = axum::Router::new().merge(sockets);
-    /// let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
-    /// let workers = running.workers().clone();
-    /// let serving = axum::serve(listener, app).with_graceful_shutdown(async move { workers.closed().await });
-    /// handle.spawn(async { drop(serving.await) }); // the drain waits for axum, too
-    /// running.drain_at_signal(Drain::default())?.await;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`into_service`](Self::into_service).
-    #[cfg(feature = "axum")]
-    pub fn router<R: Clone + Send + Sync + 'static>(self) -> Result<(axum::Router<R>, Running), Error> {
-        let (mounted, running) = self.into_service()?;
-        Ok((mounted.router(), running))
     }
 
     /// Starts a worker that runs only while it is polled. Also returns the path of each socket type.

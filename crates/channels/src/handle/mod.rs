@@ -237,6 +237,11 @@ impl EndpointHandle {
 
     /// Sends `event` to all channels and subscriptions of `topic`, on all nodes.
     ///
+    /// Before the endpoint starts, a broadcast to a topic with [history](crate::Endpoint::with_history) waits for the
+    /// start. With an adapter, every broadcast before the start [fails](BroadcastError::NotStarted). During a drain,
+    /// broadcasts work until the last connection and the last [task](Self::spawn) have ended. Then they
+    /// [fail](BroadcastError::ShuttingDown).
+    ///
     /// ```
     /// # use serde_json::json;
     /// # use wingbeat_channels::*;

@@ -30,8 +30,14 @@ impl EndpointHandle {
     /// that age. `None` counts as older than every revocation, so for a session without a token, pass the time of the
     /// login.
     ///
-    /// If the node has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
+    /// If the endpoint has not started, or the node has not read the shared log within 3 s, the refusal is
+    /// [`unavailable`](Refusal::unavailable).
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
+        let unavailable =
+            || Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1)).with_socket_id(id);
+        if !self.pubsub().has_started() {
+            return Err(unavailable());
+        }
         let Some(histories) = self.pubsub().histories() else { return Ok(()) };
         let socket_id = logged_id(id);
         if let Some(driver) = histories.driver().filter(|driver| !driver.is_ready()) {
@@ -41,7 +47,7 @@ impl EndpointHandle {
                     socket_id,
                     "refused a token: this node has not yet read the revocations from the broker"
                 );
-                Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1)).with_socket_id(id)
+                unavailable()
             };
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }

@@ -62,6 +62,9 @@ pub enum TrackError {
     /// The server has no memory for another presence, or for a longer meta. Try again later.
     #[error("the server has no memory for the presence")]
     NoMemory,
+    /// A drain or shutdown has ended the workers, so no client would see the presence.
+    #[error("the server is shutting down")]
+    ShuttingDown,
 }
 
 wingbeat_base::debug_as_sentence!(TrackError);

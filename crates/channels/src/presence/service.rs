@@ -215,6 +215,10 @@ impl PresenceService {
         self.owners.fetch_add(1, Ordering::Relaxed) + 1
     }
 
+    fn check_running(&self) -> Result<(), TrackError> {
+        if self.pubsub.have_workers_ended() { Err(TrackError::ShuttingDown) } else { Ok(()) }
+    }
+
     /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. If a `channel` tracks the key, the join is
     /// published after the channel's current callback.
     pub(crate) fn track(
@@ -224,6 +228,7 @@ impl PresenceService {
         meta: impl IntoPayload,
         channel: Option<MemberId>,
     ) -> Result<(Tracked, PhxRef), TrackError> {
+        self.check_running()?;
         let rule = self.rules.of(&topic);
         let key = PresenceKey::from(key.to_string());
         let object = checked_meta(&key, meta, &rule)?;
@@ -254,6 +259,7 @@ impl PresenceService {
         meta: impl IntoPayload,
         when: PublishWhen,
     ) -> Result<PhxRef, TrackError> {
+        self.check_running()?;
         let object = MetaObject::new(meta, self.rules.of(topic).options.max_meta_bytes)?;
         let updated = self.change(topic, when, |shard, moment| {
             shard

@@ -47,7 +47,7 @@ impl Tracked {
     /// Replaces the meta. Clients get one diff, in which the new meta has the old one's ref as `phx_ref_prev`.
     ///
     /// # Errors
-    /// The meta is not a JSON object, or too long. The old one stays.
+    /// The meta is not a JSON object or is too long, or the server has shut down. The old meta stays.
     pub fn update(&mut self, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         self.update_when(PublishWhen::Now, meta)
     }

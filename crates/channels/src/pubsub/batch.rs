@@ -128,6 +128,9 @@ impl PubSub {
         cluster: &Cluster,
         driver: &SharedLogDriver,
     ) -> Result<ConfirmReceiver, BatchError> {
+        if self.has_left_cluster() {
+            return Err(SendError::Closed.into());
+        }
         let sent_at = SystemTime::now();
         let to_message =
             |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });

@@ -20,10 +20,18 @@ pub enum BroadcastError {
     /// The broadcast is too large for the adapter. Nobody got it.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// A worker has ended or its inbox is full. Members on other workers got the broadcast. But if the error is
-    /// [`SendError::Busy`] and a [history](crate::Endpoint::with_history) keeps the event, nobody got it.
+    /// A worker's inbox is full ([`SendError::Busy`]). Members on other workers got the broadcast. But if a
+    /// [history](crate::Endpoint::with_history) keeps the event, nobody got it.
     #[error("not every worker took the broadcast: {0}")]
-    Workers(#[from] SendError),
+    Workers(#[source] SendError),
+    /// The endpoint has not started, and cannot keep the broadcast until then: it has an adapter, or the queue for such
+    /// broadcasts is full. Nobody got it.
+    #[error("the endpoint has not started: broadcast after Endpoint::start or Endpoint::attach")]
+    NotStarted,
+    /// A drain or shutdown has ended the workers, so no client of this node got the broadcast. Other nodes may get it,
+    /// unless a [history](crate::Endpoint::with_history) keeps the event.
+    #[error("the server is shutting down")]
+    ShuttingDown,
     /// The broker did not confirm a broadcast to a topic with history in time. If the broker stored it nevertheless,
     /// all members get it, so a retry can send it twice.
     #[error("the shared log did not confirm the broadcast in time")]
@@ -35,6 +43,12 @@ pub enum BroadcastError {
     /// A channel has called [`broadcast_confirmed`](crate::Context::broadcast_confirmed) in `join`. Nobody got it.
     #[error("join cannot wait for a broadcast, which must follow its reply: use try_broadcast")]
     Joining,
+}
+
+impl From<SendError> for BroadcastError {
+    fn from(error: SendError) -> Self {
+        if error == SendError::Closed { Self::ShuttingDown } else { Self::Workers(error) }
+    }
 }
 
 wingbeat_base::debug_as_sentence!(BroadcastError);

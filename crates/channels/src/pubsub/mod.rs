@@ -11,6 +11,7 @@
 // This folder only connects the modules `worker`, `cluster` and `history`, and chooses which of them get a broadcast.
 
 mod batch;
+mod early;
 mod error;
 mod histories;
 mod readiness;
@@ -25,9 +26,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::{Topic, TopicPattern};
 use wingbeat_transport::hooks::ServerMemory;
-use wingbeat_transport::{WorkerId, Workers};
+use wingbeat_transport::{SendError, WorkerId, Workers};
 
 pub(crate) use self::batch::{BatchAttempt, BatchError};
+use self::early::EarlyBroadcasts;
 pub use self::error::BroadcastError;
 pub(crate) use self::histories::{Histories, NoSharedLog};
 use self::relay::RelayShares;
@@ -63,10 +65,14 @@ pub(crate) struct PubSub {
     has_warned_of_size: AtomicBool,
     enforces_topic_revocations: AtomicBool,
     relayed: RelayShares,
+    early: EarlyBroadcasts,
+    /// Whether the last flush of a shutdown has begun. The process may exit before the broker has a later broadcast.
+    has_left_cluster: AtomicBool,
 }
 
 impl PubSub {
     pub(crate) fn new(telemetry: Arc<Telemetry>, memory: ServerMemory) -> Self {
+        let early = EarlyBroadcasts::new(&memory);
         let local = LocalDelivery::new(BroadcastContext {
             serializers: Arc::default(),
             interests: Arc::default(),
@@ -83,6 +89,8 @@ impl PubSub {
             has_warned_of_size: AtomicBool::new(false),
             enforces_topic_revocations: AtomicBool::new(false),
             relayed: RelayShares::default(),
+            early,
+            has_left_cluster: AtomicBool::new(false),
         }
     }
 
@@ -145,9 +153,13 @@ impl PubSub {
     where
         E: From<AdapterError>,
     {
-        let Some(cluster) = self.cluster() else { return start() };
+        let Some(cluster) = self.cluster() else {
+            self.handle_start();
+            return start();
+        };
         cluster.start(secret, self.enforces_topic_revocations())?;
         cluster.announce();
+        self.handle_start();
         start().inspect_err(|_| cluster.adapter().shutdown())
     }
 
@@ -206,6 +218,11 @@ impl PubSub {
 
     pub(crate) fn workers(&self) -> Option<&Workers> {
         self.local.workers()
+    }
+
+    /// Whether a drain or shutdown has ended the workers. They end together, so the first one stands for all.
+    pub(crate) fn have_workers_ended(&self) -> bool {
+        self.workers().is_some_and(|workers| workers.check(post::first(workers), 0) == Err(SendError::Closed))
     }
 
     pub(crate) fn serializers(&self) -> &Arc<Serializers> {

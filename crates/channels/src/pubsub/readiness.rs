@@ -1,5 +1,7 @@
 //! Waits for a node's broker: until the node has read the shared log, or the broker has all broadcasts of the node.
 
+use std::sync::atomic::Ordering;
+
 use super::PubSub;
 use crate::cluster::{LogEnding, SharedLogDriver};
 
@@ -26,8 +28,15 @@ impl PubSub {
         }
     }
 
-    /// Begins the last work of this node in the shared log, if it uses one.
+    /// Whether the last flush of a shutdown has begun, so that nothing waits for a further message to the broker.
+    pub(super) fn has_left_cluster(&self) -> bool {
+        self.has_left_cluster.load(Ordering::SeqCst)
+    }
+
+    /// Rejects further broadcasts for the broker, and begins the last work of this node in the shared log, if it uses
+    /// one.
     pub(crate) fn begin_ending(&self) -> Option<LogEnding<'_>> {
+        self.has_left_cluster.store(true, Ordering::SeqCst);
         self.driver().map(SharedLogDriver::begin_ending)
     }
 

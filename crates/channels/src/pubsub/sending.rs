@@ -15,7 +15,8 @@ use super::batch::{BatchError, check_log};
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
 use crate::cluster::{
-    AdapterError, AppendError, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, TooLarge,
+    AdapterError, AppendError, Cluster, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, SharedLogDriver,
+    Subsystem, TooLarge,
 };
 use crate::delivery::SubscriberId;
 use crate::history::{HistoryId, KeptBroadcast, now};
@@ -142,6 +143,12 @@ impl PubSub {
         }
         let payload = sendable(event, payload)?;
         let Some(cluster) = self.cluster() else { return Ok(()) };
+        if !self.has_started() {
+            return Err(BroadcastError::NotStarted);
+        }
+        if self.has_left_cluster() {
+            return Err(BroadcastError::ShuttingDown);
+        }
         let envelope = cluster.envelope(topic, event, payload.borrow())?;
         Ok(cluster.adapter().direct_broadcast(node, topic, envelope)?)
     }
@@ -184,6 +191,9 @@ impl PubSub {
     ) -> Result<Option<LogConfirmation>, BroadcastError> {
         let payload = sendable(event, payload)?;
         self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
+        if !self.has_started() && self.keep_until_start(topic, event, &payload, except)? {
+            return Ok(None);
+        }
         if let Some((histories, history)) = self.history_keeping(topic, event) {
             return self.append_to_history(histories, KeptBroadcast { history, topic, event, payload }, except);
         }
@@ -204,11 +214,26 @@ impl PubSub {
             histories.append(message, except)?;
             return Ok(None);
         };
+        self.append_to_log(histories, driver, cluster, &message, except).map(Some)
+    }
+
+    /// Queues a broadcast for the shared log.
+    pub(super) fn append_to_log(
+        &self,
+        histories: &Histories,
+        driver: &SharedLogDriver,
+        cluster: &Cluster,
+        KeptBroadcast { topic, event, payload, .. }: &KeptBroadcast<'_>,
+        except: Option<SubscriberId>,
+    ) -> Result<LogConfirmation, BroadcastError> {
+        if self.has_left_cluster() {
+            return Err(BroadcastError::ShuttingDown);
+        }
         let envelope = cluster.envelope(topic, event, payload.borrow())?;
         TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
         let confirmed = driver.push(histories.feed().prepare(envelope, except, now()))?;
         cluster.send_copies(topic, event, payload.borrow());
-        Ok(Some(LogConfirmation(confirmed)))
+        Ok(LogConfirmation(confirmed))
     }
 
     /// Delivers a broadcast on this node, and sends it to the nodes that need it.
@@ -220,6 +245,9 @@ impl PubSub {
         except: Option<SubscriberId>,
     ) -> Result<(), BroadcastError> {
         let Some(cluster) = self.cluster() else { return self.deliver(topic, event, payload, except) };
+        if !self.has_started() {
+            return Err(BroadcastError::NotStarted);
+        }
         let adapter = cluster.adapter();
         // If the adapter has a bridge to Phoenix nodes, they get a copy of every broadcast except kicks.
         let is_for_phoenix = adapter.bridge().is_some() && event != events::KICK;

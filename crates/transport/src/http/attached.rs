@@ -1,5 +1,5 @@
-//! The layer that lets the extractor `WebSocketUpgrade` work in a router that the application serves itself, with its
-//! own axum server in this process.
+//! Adds a server to a router that the application serves itself, with its own axum server in this process. The mounts
+//! become routes, and a layer lets the extractor `WebSocketUpgrade` work in the application's routes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,29 +11,76 @@ use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::Route;
 use axum::routing::future::RouteFuture;
+use axum::serve::{Listener, Serve, WithGracefulShutdown};
 use futures_util::future::{BoxFuture, Either};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use hyper::upgrade::OnUpgrade;
 use tower_layer::layer_fn;
 use tower_service::Service;
 
+use crate::error::Error;
 use crate::http::mounted::Mounted;
 use crate::http::routed::RoutedUpgrade;
+use crate::id::WorkerId;
+use crate::server::Server;
+use crate::server::running::Running;
+
+impl Server {
+    /// Starts the workers, and adds the server to an axum application. The returned router also serves the mounts, and
+    /// the handlers of `app` can extract a [`WebSocketUpgrade`](crate::WebSocketUpgrade).
+    ///
+    /// ```no_run
+    /// use wingbeat_transport::{Drain, Server};
+    ///
+    /// # type Outcome = Result<(), Box<dyn std::error::Error>>;
+    /// async fn serve(listener: tokio::net::TcpListener, app: axum::Router) -> Outcome {
+    ///     let (app, running) = Server::default().attach(app)?;
+    ///     let running = running.with_axum(axum::serve(listener, app));
+    ///     running.drain_at_signal(Drain::default())?.await;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// Call this after you have added your routes. A layer applies to the mounts only if you add it to the returned
+    /// router. [`into_service`](Self::into_service) says which options apply, and how long the workers run.
+    ///
+    /// # Errors
+    /// As [`into_service`](Self::into_service).
+    ///
+    /// # Panics
+    /// If `app` has a route at the path of a mount.
+    pub fn attach<S: Clone + Send + Sync + 'static>(self, app: Router<S>) -> Result<(Router<S>, Running), Error> {
+        let (mounted, running) = self.into_service()?;
+        Ok((mounted.attach(app).merge(mounted.router()), running))
+    }
+}
+
+impl Running {
+    /// Runs an axum server as a task, and makes it part of every drain or shutdown. Once the WebSockets have closed,
+    /// axum stops accepting connections. The drain waits for axum's last responses until its time is over, and their
+    /// handlers can still broadcast. See [`Server::attach`] for an example.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    #[must_use = "axum runs only as long as your runtime; await `drain_at_signal` or `drain_at`"]
+    pub fn with_axum<L: Listener, M: 'static, S: 'static>(self, server: Serve<L, M, S>) -> Self
+    where
+        WithGracefulShutdown<L, M, S, BoxFuture<'static, ()>>: IntoFuture<IntoFuture: Send + 'static>,
+    {
+        // axum cannot finish while WebSockets are open on its HTTP/2 connections, so they close first.
+        let workers = self.workers.clone();
+        let closed: BoxFuture<'static, ()> = Box::pin(async move { workers.closed().await });
+        let serving = server.with_graceful_shutdown(closed).into_future();
+        // axum handles all errors itself, and always returns `Ok`.
+        self.workers.task_guard(WorkerId(0)).spawn(serving.map(drop));
+        self
+    }
+}
 
 impl Mounted {
     /// Lets the handlers of `router`, and of the routers nested in it, extract a
-    /// [`WebSocketUpgrade`](crate::WebSocketUpgrade). Their WebSockets run on this server's workers.
-    ///
-    /// ```no_run
-    /// # use wingbeat_transport::Server;
-    /// # let app: axum::Router = axum::Router::new();
-    /// let (mounted, running) = Server::default().into_service()?;
-    /// let app = mounted.attach(app);
-    /// # Ok::<(), wingbeat_transport::Error>(())
-    /// ```
-    ///
-    /// Call this after you have added your routes and layers. Like any layer, it does not cover routes that you add
-    /// later. If the server also has mounts, merge [`router`](Self::router), too.
+    /// [`WebSocketUpgrade`](crate::WebSocketUpgrade). It adds no routes for the mounts, so most programs call
+    /// [`Server::attach`] instead.
     pub fn attach<S: Clone + Send + Sync + 'static>(&self, router: Router<S>) -> Router<S> {
         let mounted = Arc::new(self.clone());
         router.layer(layer_fn(move |route| AttachedRoute { mounted: mounted.clone(), route }))

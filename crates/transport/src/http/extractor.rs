@@ -26,8 +26,8 @@ use crate::recv_loop::axum_socket::AxumSocket;
 use crate::recv_loop::websocket::WebSocket;
 
 const NOT_ATTACHED: &str = "WebSocketUpgrade found no Wingbeat server for this route. After you have added the route, \
-    call `let app = mounted.attach(app);` with the `mounted` of `Server::into_service`, or serve the router with \
-    `Server::start`";
+    call `let (app, running) = endpoint.attach(app)?;` instead of `Endpoint::router` or `Endpoint::into_service`. \
+    Without channels, call `Server::attach`";
 
 const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connection that hyper can upgrade. In a test, \
     listen on a port instead of calling the router";
@@ -49,7 +49,8 @@ const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connect
 /// ```
 ///
 /// If Wingbeat listens, as here, the extractor needs no setup. If axum listens, pass the router to
-/// [`Mounted::attach`](crate::Mounted::attach). Route with `any`, because a handshake over HTTP/2 is not a GET.
+/// [`Server::attach`](crate::Server::attach), or to `Endpoint::attach` if you have channels. Route with `any`, because
+/// a handshake over HTTP/2 is not a GET.
 ///
 /// The server's connection limits, drain, statistics and observer apply as they do to a mount.
 /// [`Config::handshake_timeout`](crate::Config::handshake_timeout) does not limit your axum handler.

@@ -34,8 +34,8 @@ use crate::server::state::ServerState;
 use crate::worker::workers::Workers;
 
 /// A tower service that answers requests with the mounts of a [`Server`]. Use it with hyper or in a tower stack; with
-/// the feature `axum`, use [`router`](Self::router). Requests may have any body type. Cloning is cheap, and all clones
-/// share the same workers.
+/// axum, use [`Server::attach`] instead. Requests may have any body type. Cloning is cheap, and all clones share the
+/// same workers.
 ///
 /// The response for all other paths is 404. In a nested router, paths are relative to the router's prefix. The full
 /// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::Request::head).
@@ -69,7 +69,7 @@ impl Server {
     /// # async fn echo(_: WebSocket) {}
     /// # fn example() -> Result<(), Error> {
     /// let server = Server::default().socket("/echo", SocketOptions::default(), echo);
-    /// // `mounted` is a tower service. With axum, merge `mounted.router()` into your router.
+    /// // `mounted` is a tower service. With axum, call `server.attach(app)` instead.
     /// let (mounted, running) = server.into_service()?;
     /// # Ok(())
     /// # }

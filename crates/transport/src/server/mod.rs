@@ -223,7 +223,7 @@ impl Server {
     ///
     /// Requests for mounts never reach `http`, so its tower layers (logging, authentication, timeouts) do not apply to
     /// them. The mount must do such checks itself. If the layers must apply to WebSocket requests, use the extractor
-    /// `WebSocketUpgrade` in `http`, or run your own axum server and use [`into_service`](Self::into_service).
+    /// `WebSocketUpgrade` in `http`, or run your own axum server and use [`attach`](Self::attach).
     ///
     /// # Errors
     /// An address cannot be bound, there are more than 64 listeners, a path cannot be mounted, or a worker cannot be

@@ -176,9 +176,10 @@ impl Running {
     ///
     /// # type Outcome = Result<(), Box<dyn std::error::Error>>;
     /// async fn serve(listener: TcpListener, app: axum::Router, stop: oneshot::Receiver<()>) -> Outcome {
-    ///     let (mounted, running) = Server::default().into_service()?;
-    ///     let drained = running.drain_at(async { _ = stop.await }, Drain::default());
-    ///     Ok(axum::serve(listener, mounted.attach(app)).with_graceful_shutdown(drained).await?)
+    ///     let (app, running) = Server::default().attach(app)?;
+    ///     let running = running.with_axum(axum::serve(listener, app));
+    ///     running.drain_at(async { _ = stop.await }, Drain::default()).await;
+    ///     Ok(())
     /// }
     /// ```
     pub async fn drain_at(mut self, trigger: impl Future<Output = ()> + Send + 'static, drain: Drain) {

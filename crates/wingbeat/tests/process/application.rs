@@ -138,19 +138,16 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
         write("request", 2_000).await;
         endpoint.spawn(write("after the request", 200));
     };
-    let handle = endpoint.handle();
-    let app = axum::Router::new().route("/ready", get(open_files)).route("/save", get(save)).with_state(handle.clone());
+    let app =
+        axum::Router::new().route("/ready", get(open_files)).route("/save", get(save)).with_state(endpoint.handle());
     if setup != Setup::InAxum {
         return Ok(endpoint.serve_until_signal(app).await?);
     }
-    let (sockets, running) = endpoint.router()?;
-    let workers = running.workers().clone();
-    let drained = running.drain_at_signal(Drain::default())?;
+    let (app, running) = endpoint.attach(app)?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    eprintln!("listening address={}", listener.local_addr()?);
-    let serving =
-        axum::serve(listener, app.merge(sockets)).with_graceful_shutdown(async move { workers.closed().await });
-    handle.spawn(async { drop(serving.await) });
+    let address = listener.local_addr()?;
+    let drained = running.with_axum(axum::serve(listener, app)).drain_at_signal(Drain::default())?;
+    eprintln!("listening address={address}");
     drained.await;
     Ok(())
 }
