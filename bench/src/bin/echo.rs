@@ -190,6 +190,7 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let options = SocketOptions::default()
         .with_limits(limits)
         .with_idle_timeout(None)
+        .with_keep_alive(None)
         .with_max_output(max_output_bytes, max_output_messages)
         .with_check_origin(CheckOrigin::Any);
     let slow =

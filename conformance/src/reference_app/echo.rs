@@ -51,6 +51,7 @@ fn options() -> SocketOptions {
     SocketOptions::default()
         .with_limits(limits)
         .with_idle_timeout(None)
+        .with_keep_alive(None)
         .with_deflate(DeflateConfig::DEFAULT.with_server_takeover(true).with_client_takeover(true))
         .with_max_output(2 * MAX_BYTES, MAX_WAITING)
         .with_check_origin(CheckOrigin::Any)

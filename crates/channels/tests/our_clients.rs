@@ -16,12 +16,18 @@ fn heartbeat(peer: &mut Peer, payload: &str) {
 
 #[test]
 fn a_hidden_page_stays_connected_by_its_pongs_until_it_is_visible_again() {
-    let server = serve_with(1, MountOptions::default());
+    for (timeout, until_ping) in [(60, 31), (40, 21), (90, 31)] {
+        hide_and_show_a_page(Duration::from_secs(timeout), Duration::from_secs(until_ping));
+    }
+}
+
+fn hide_and_show_a_page(timeout: Duration, until_ping: Duration) {
+    let server = serve_with(1, MountOptions::default().with_timeout(timeout));
     let clock = server.running.clock();
     let mut peer = Peer::open(server.running.local_addr(), "/socket/websocket?vsn=2.0.0").rude();
     heartbeat(&mut peer, r#"{"hidden":true}"#);
-    for _ in 0..3 {
-        clock.advance(Duration::from_secs(31));
+    for _ in 0..4 {
+        clock.advance(until_ping);
         let Received::Ping(payload) = peer.recv() else { panic!("expected a Ping") };
         peer.say(|protocol, output| protocol.send_pong(&payload, output).expect("open"));
     }

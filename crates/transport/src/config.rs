@@ -184,10 +184,14 @@ impl Config {
         fn with_half_close(half_close: bool);
         /// Sets the maximum time from accepting a connection to the response to its handshake.
         fn with_handshake_timeout(handshake_timeout: Duration);
-        /// Sets how long an HTTP/1.1 connection stays open between two requests.
-        fn with_http_idle_timeout(http_idle_timeout: Duration);
         /// Sets which secrets are masked in logs and for observers.
         fn with_redaction(redaction: Redaction);
+    }
+
+    /// Sets how long an HTTP/1.1 connection stays open between two requests; `None` for no limit.
+    #[must_use]
+    pub fn with_http_idle_timeout(self, http_idle_timeout: impl Into<Option<Duration>>) -> Self {
+        Self { http_idle_timeout: http_idle_timeout.into().unwrap_or(Duration::MAX), ..self }
     }
 
     /// Sets the [memory](Self::memory_bytes) that the process may use, from which all large limits follow.

@@ -325,9 +325,10 @@ impl Context<'_> {
         self.prepare().compression = compression;
     }
 
-    /// Sets how long the peer may be silent, counted from now; `None` for no limit. The server then sends no Pings.
-    /// This has no effect with [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive).
-    pub fn set_idle_timeout(&mut self, idle_timeout: Option<Duration>) {
+    /// Changes the [idle timeout](crate::SocketOptions::idle_timeout), counted from now; `None` for no limit. This has
+    /// no effect if the connection has a [`KeepAlive`](crate::KeepAlive).
+    pub fn set_idle_timeout(&mut self, idle_timeout: impl Into<Option<Duration>>) {
+        let idle_timeout = idle_timeout.into();
         self.connection().change_life(|life| life.set_idle_timeout(idle_timeout));
     }
 
@@ -365,7 +366,7 @@ impl Context<'_> {
     }
 
     /// The time that the peer took to answer the server's last Ping. `None` before the first answer, and without
-    /// [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive).
+    /// a [`KeepAlive`](crate::KeepAlive).
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.connection_ref().life.keep_alive()?.rtt

@@ -47,7 +47,7 @@ impl Context<'_> {
     }
 
     /// For `wingbeat-channels`: sets whether the server sends Pings to a silent client, whose Pongs then keep the
-    /// connection open. This has an effect only with the default idle timeout.
+    /// connection open.
     pub fn replace_heartbeats_by_pings(&mut self, needs_pings: bool) {
         self.connection().change_life(|life| life.replace_heartbeats_by_pings(needs_pings));
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
-use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server, SocketOptions};
+use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server};
 use wingbeat_websocket::deflate::DeflateConfig;
 use wingbeat_websocket::{CloseCode, Limits, Received};
 
@@ -94,7 +94,7 @@ fn ws_cb9_limits_and_idle_timeout_change_while_it_is_open() {
 #[test]
 fn ws_cb13_what_we_send_is_no_sign_of_the_peer() {
     let (timeout, interval) = (Duration::from_millis(300), Duration::from_millis(10));
-    let (server, events) = probe_server(SocketOptions::default().with_idle_timeout(Some(timeout)), support::silent);
+    let (server, events) = probe_server(options().with_idle_timeout(timeout), support::silent);
     let clock = server.clock();
     let mut peer = server.open("/").rude();
     let handle = events.opened();

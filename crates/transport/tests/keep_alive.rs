@@ -10,7 +10,7 @@ use wingbeat_transport::{Cause, Context, KeepAlive, Message, Server, SocketOptio
 use wingbeat_websocket::{CloseCode, MessageKind, Received};
 
 use crate::support::clock::{Clock, PRECISION, block_for};
-use crate::support::{Act, Events, PROMPTLY, TestServer, config, echo, options, probe, probe_server, silent};
+use crate::support::{Act, Event, Events, PROMPTLY, TestServer, config, echo, options, probe, probe_server, silent};
 
 const MS_100: Duration = Duration::from_millis(100);
 
@@ -48,6 +48,48 @@ fn ws_p6_a_silent_peer_that_answers_pings_stays() {
     assert!(pings.windows(2).all(|two| two[0] != two[1] && two[0].starts_with(b"ka")), "{pings:?}");
     peer.send_text("and now?");
     assert_eq!(peer.recv_text(), "true");
+}
+
+#[test]
+fn a_peer_that_only_listens_outlasts_every_idle_timeout_until_it_stops_answering() {
+    for timeout in [4, 10, 595, 600, 650, 3000].map(|tenths| tenths * MS_100) {
+        for is_set_later in [false, true] {
+            let options = SocketOptions::default();
+            let options = if is_set_later { options } else { options.with_idle_timeout(timeout) };
+            let (server, events, clock) = paused_server(options, move |_, cx| {
+                if is_set_later {
+                    cx.set_idle_timeout(timeout);
+                }
+            });
+            let mut peer = server.open("/").rude();
+            events.opened();
+            peer.send_text("hello");
+            events.text();
+
+            let interval = (timeout / 2).min(Duration::from_secs(30));
+            let mut passed = Duration::ZERO;
+            while passed < 2 * timeout {
+                let step = interval + 2 * PRECISION;
+                clock.advance(step);
+                passed += step;
+                let payload = ping(&mut peer);
+                peer.say(|protocol, output| protocol.send_pong(&payload, output).expect("open"));
+                // The answer shows that the server has read the Pong.
+                peer.ping(b"");
+                assert!(matches!(peer.recv(), Received::Pong(_)), "{timeout:?} after {passed:?}");
+            }
+            clock.advance(timeout - MS_100);
+            assert!(events.rest().is_empty(), "{timeout:?} is not over");
+            // The peer's system acknowledges the Pings by the real clock, and that counts as reading.
+            let closed = loop {
+                clock.advance(interval);
+                if let Some(Event::Closed(closed)) = events.within(Duration::ZERO) {
+                    break closed;
+                }
+            };
+            assert_eq!(closed.cause, Cause::Idle);
+        }
+    }
 }
 
 #[test]

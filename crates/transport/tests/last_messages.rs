@@ -212,8 +212,8 @@ fn a_silent_peer_gets_a_ping_whose_pong_the_handler_does_not_see() {
 }
 
 #[test]
-fn an_idle_timeout_that_equals_the_default_still_means_no_pings() {
-    let (server, events) = probe_server(SocketOptions::default().with_idle_timeout(Some(60 * SECOND)), silent);
+fn without_pings_the_idle_timeout_closes_a_peer_that_only_listens() {
+    let (server, events) = probe_server(SocketOptions::default().with_keep_alive(None), silent);
     let mut peer = server.open("/");
     events.opened();
     peer.send_text("the last message");

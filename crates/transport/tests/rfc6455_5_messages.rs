@@ -288,7 +288,8 @@ fn ws_sec14_garbage_after_the_handshake_ends_only_its_own_connection() {
 fn ws_l7_sec6_cb13_silence_beyond_the_idle_timeout_is_closed_with_its_code() {
     let timeout = Duration::from_millis(300);
     let options = SocketOptions::default()
-        .with_idle_timeout(Some(timeout))
+        .with_idle_timeout(timeout)
+        .with_keep_alive(None)
         .with_idle_close(CloseCode::new(4321).expect("may travel"));
     let (server, events) = probe_server(options, echo);
     let clock = server.clock();
@@ -310,7 +311,7 @@ fn ws_l7_sec6_cb13_silence_beyond_the_idle_timeout_is_closed_with_its_code() {
 
 #[test]
 fn ws_sec6_a_header_and_then_silence_is_idle_too() {
-    let options = SocketOptions::default().with_idle_timeout(Some(Duration::from_millis(100)));
+    let options = options().with_idle_timeout(Duration::from_millis(100));
     let (server, events) = probe_server(options, echo);
     let mut peer = server.open("/").rude();
     events.opened();

@@ -42,6 +42,7 @@ pub(super) struct Scenario {
     pub(super) drain_at: Option<Duration>,
     /// Whether the client sends Pings of its own. A browser does not.
     pub(super) has_pings: bool,
+    /// If this is set, the server sends no Pings.
     pub(super) idle_timeout: Option<Duration>,
     pub(super) delivery_timeout: Option<Duration>,
     /// The scenario stops at this time, or once both sides have ended.
@@ -111,7 +112,7 @@ impl Scenario {
         }
         let mut options = SocketOptions::default();
         if self.idle_timeout.is_some() {
-            options = options.with_idle_timeout(self.idle_timeout);
+            options = options.with_idle_timeout(self.idle_timeout).with_keep_alive(None);
         }
         if self.delivery_timeout.is_some() {
             options = options.with_delivery_timeout(self.delivery_timeout);

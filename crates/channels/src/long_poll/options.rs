@@ -117,11 +117,8 @@ impl LongPollOptions {
     /// Creates the options for the connections of sessions from the `options` for WebSockets. All sessions of a mount
     /// share them.
     pub(crate) fn socket_options(&self, options: &SocketOptions) -> SocketOptions {
-        let mut options = options.clone();
-        options.idle_timeout = Some(self.idle_timeout());
-        // Keep-alive Pings are useless, because the session's stream in memory answers them even if the client is gone.
-        options.keep_alive = None;
-        options.with_reading_during_bursts()
+        // Pings are useless, because the session's stream in memory answers them even if the client is gone.
+        options.clone().with_idle_timeout(self.idle_timeout()).with_keep_alive(None).with_reading_during_bursts()
     }
 
     /// How often the server sends a long-poll client its positions in histories. With the default `window`, this is as

@@ -322,8 +322,8 @@ impl MountOptions {
 
     /// Sets how long a client may be silent; `None` for no limit.
     #[must_use]
-    pub fn with_timeout(self, timeout: Option<Duration>) -> Self {
-        Self { timeout, ..self }
+    pub fn with_timeout(self, timeout: impl Into<Option<Duration>>) -> Self {
+        Self { timeout: timeout.into(), ..self }
     }
 
     /// Sets the size of the largest frame and message, in bytes.
@@ -488,6 +488,8 @@ impl MountOptions {
             .for_channels()
             .with_limits(limits)
             .with_idle_timeout(self.timeout)
+            // Clients send heartbeats. A hidden page, which cannot send them in time, asks for Pings.
+            .with_keep_alive(None)
             // Closes an idle connection with 1002, as Phoenix's web server Bandit does. After the code 1000, phoenix.js
             // would not reconnect.
             .with_idle_close(CloseCode::PROTOCOL_ERROR)

@@ -82,8 +82,12 @@ impl Http2Config {
         fn with_stream_window_bytes(stream_window_bytes: u32);
         /// Sets how often the server sends a PING, and how long the client may take to answer it.
         fn with_keep_alive(keep_alive_interval: Duration, keep_alive_timeout: Duration);
-        /// Sets the time without requests and WebSockets after which the server closes the connection.
-        fn with_idle_timeout(idle_timeout: Duration);
+    }
+
+    /// Sets the time without requests and WebSockets after which the server closes the connection; `None` for no limit.
+    #[must_use]
+    pub fn with_idle_timeout(self, idle_timeout: impl Into<Option<Duration>>) -> Self {
+        Self { idle_timeout: idle_timeout.into().unwrap_or(Duration::MAX), ..self }
     }
 
     /// The sum of all stream windows, and half as much again, because `h2` sends no update until a third of a window is

@@ -36,13 +36,15 @@ pub struct SocketOptions {
     /// How long the peer may be silent before the server closes the connection; `None` for no limit. Default: 60 s. A
     /// peer that still reads queued data is not silent, nor one whose input waits for the application.
     ///
-    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected.
-    /// Once 16 KiB wait for a peer, it has 5 min, because TCP shows its progress only in large steps. If the system does
-    /// not tell what waits, all output since the peer's last input counts. With another
-    /// value, or after `with_idle_timeout`, the server sends no Pings, and your time applies to all peers.
+    /// The server sends a Ping to a silent peer after half of this time, and at least every 30 s, so a peer that only
+    /// listens stays connected. Only [`with_keep_alive(None)`](Self::with_keep_alive) turns these Pings off.
     ///
-    /// With the default, Linux also tells a lost link from a slow reader. The connection ends if output has waited for
-    /// 30 s, the peer's TCP window is open, and its system has acknowledged nothing for 75 s.
+    /// Once 16 KiB wait for a peer that gets Pings, a timeout below 5 min grows fivefold, up to 5 min, because TCP
+    /// shows the peer's progress only in large steps. If the system does not tell what waits, all output since the
+    /// peer's last input counts.
+    ///
+    /// With a timeout of up to 60 s, Linux also tells a lost link from a slow reader. The connection ends if output has
+    /// waited for 30 s, the peer's TCP window is open, and its system has acknowledged nothing for 75 s.
     ///
     /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
     /// minutes. A longer timeout, or `None`, also applies to output within `max_output_bytes`.
@@ -55,33 +57,20 @@ pub struct SocketOptions {
     ///
     /// For data in the TCP send buffer, the server asks the kernel about the peer's progress. Linux reports it through
     /// netlink. macOS, FreeBSD and NetBSD report only how much data is left, as does Linux if a sandbox forbids
-    /// netlink. There, the server can need twice the timeout of channels, or twice one that you have set, to notice a
-    /// peer that has vanished. Windows and the remaining systems report nothing, so a slow reader can look silent.
+    /// netlink. There, the server can need twice the timeout to notice that a peer without Pings has
+    /// vanished. Windows and the remaining systems report nothing, so a slow reader can look silent.
     pub idle_timeout: Option<Duration>,
     /// The close code for a silent peer. Default: 1001.
     pub idle_close: CloseCode,
-    /// After how much silence the server sends a Ping, and how long the peer may take to answer. Default: `None`, so
-    /// [`idle_timeout`](Self::idle_timeout) applies. If this is set, that option is ignored.
-    pub keep_alive: Option<KeepAlive>,
     /// How long a message may take from its first byte to its last; `None` for no limit. Default: 15 min. Beyond it the
     /// server closes the connection with 1008. The idle timeout does not cover this, because a peer that sends byte by
     /// byte is never silent.
     pub message_timeout: Option<Duration>,
     /// How much the peer may send. Default: `None`, no limit. [`RateLimit::default`] suits a public server.
     pub rate_limit: Option<RateLimit>,
-    /// How long the peer may take to answer the server's Close, and to close the TCP connection after it. Default: 5 s.
-    /// Beyond it the server drops the socket. The time starts again whenever the peer reads some of the data before the
-    /// Close. A peer that reads nothing is dropped after twice the time at the latest.
-    ///
-    /// Unless you change this value or call `with_close_timeout`, the server waits longer after a close with 1000 and
-    /// after the peer's own Close: as long as the default of [`idle_timeout`](Self::idle_timeout) allows. So a slow
-    /// reader gets all data before the Close.
-    ///
-    /// After your own close with any code, the handler gets the peer's messages for at most this time.
-    pub close_timeout: Duration,
     /// How long a peer that keeps reading may take to read all data before the Close; `None` for no limit. Default:
-    /// 10 min, counted from the first restart of [`close_timeout`](Self::close_timeout). After that, the server drops
-    /// the socket and the unsent data.
+    /// 10 min, counted from the first restart of the [close timeout](Self::with_close_timeout). After that, the server
+    /// drops the socket and the unsent data.
     ///
     /// To see whether the peer reads, the server asks the operating system how much data the peer has acknowledged.
     /// Windows does not report this. So on Windows, a very slow reader that keeps sending may lose the data in the
@@ -129,11 +118,39 @@ pub struct SocketOptions {
     pub drainer: Option<Arc<dyn Drainer>>,
     /// `None` until the application calls `with_max_output` or `with_max_burst_bytes`.
     max_burst_bytes: Option<usize>,
-    /// The application has set this timeout, perhaps to the default time.
-    is_idle_timeout_set: bool,
-    is_close_timeout_set: bool,
+    pub(crate) pings: Pings,
+    pub(crate) close_timeout: CloseTimeout,
     pub(crate) is_for_channels: bool,
     pub(crate) reads_during_bursts: bool,
+}
+
+/// Which Pings the server sends to a silent peer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Pings {
+    /// As many as a healthy peer needs to outlast the idle timeout.
+    BeforeIdleTimeout,
+    /// Pings with their own times, which replace the idle timeout.
+    KeepAlive(KeepAlive),
+    Off,
+}
+
+/// How long the peer may take to answer the server's Close.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CloseTimeout {
+    /// After an orderly close, as long as the peer shows signs of life. Otherwise `DEFAULT_CLOSE_TIMEOUT`.
+    Adaptive,
+    /// This time, however the connection closes.
+    Fixed(Duration),
+}
+
+impl CloseTimeout {
+    /// The time between two checks of a closing connection.
+    pub(crate) fn period(self) -> Duration {
+        match self {
+            Self::Adaptive => DEFAULT_CLOSE_TIMEOUT,
+            Self::Fixed(timeout) => timeout,
+        }
+    }
 }
 
 pub(crate) const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -153,10 +170,8 @@ impl Default for SocketOptions {
             limits: Limits::DEFAULT,
             idle_timeout: Some(DEFAULT_IDLE_TIMEOUT),
             idle_close: CloseCode::GOING_AWAY,
-            keep_alive: None,
             message_timeout: Some(Duration::from_secs(900)),
             rate_limit: None,
-            close_timeout: DEFAULT_CLOSE_TIMEOUT,
             delivery_timeout: Some(Duration::from_secs(600)),
             max_output_bytes: DEFAULT_OUTPUT.max_bytes,
             max_output_messages: DEFAULT_OUTPUT.max_messages,
@@ -170,8 +185,8 @@ impl Default for SocketOptions {
             check_origin: CheckOrigin::SameHost,
             drainer: None,
             max_burst_bytes: None,
-            is_idle_timeout_set: false,
-            is_close_timeout_set: false,
+            pings: Pings::BeforeIdleTimeout,
+            close_timeout: CloseTimeout::Adaptive,
             is_for_channels: false,
             reads_during_bursts: false,
         }
@@ -197,26 +212,36 @@ impl SocketOptions {
         }
     }
 
-    pub(crate) fn has_default_idle_timeout(&self) -> bool {
-        self.idle_timeout == Some(DEFAULT_IDLE_TIMEOUT) && !self.is_idle_timeout_set && self.keep_alive.is_none()
-    }
-
-    pub(crate) fn has_default_close_timeout(&self) -> bool {
-        self.close_timeout == DEFAULT_CLOSE_TIMEOUT && !self.is_close_timeout_set
-    }
-
-    /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit. The server
-    /// then sends no Pings, and so closes a peer that only listens. To keep the Pings and change their times, use
-    /// [`with_keep_alive`](Self::with_keep_alive).
+    /// Sets the server's Pings. With a [`KeepAlive`], its times apply instead of the
+    /// [idle timeout](Self::idle_timeout). With `None`, the server sends no Pings, so the idle timeout also disconnects
+    /// a healthy peer that only listens. By default, the Pings follow from the idle timeout.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use wingbeat_transport::{KeepAlive, SocketOptions};
+    ///
+    /// let second = Duration::from_secs(1);
+    /// let quick = SocketOptions::default().with_keep_alive(KeepAlive::new(5 * second, 2 * second));
+    /// let must_speak = SocketOptions::default().with_idle_timeout(10 * second).with_keep_alive(None);
+    /// ```
     #[must_use]
-    pub fn with_idle_timeout(self, idle_timeout: Option<Duration>) -> Self {
-        Self { idle_timeout, is_idle_timeout_set: true, ..self }
+    pub fn with_keep_alive(self, keep_alive: impl Into<Option<KeepAlive>>) -> Self {
+        Self { pings: keep_alive.into().map_or(Pings::Off, Pings::KeepAlive), ..self }
     }
 
-    /// Sets how long the peer may take to answer the server's Close, also after an orderly close.
+    /// Sets one time in which the peer must answer the server's Close, and close the TCP connection after it, however
+    /// the connection closes. Beyond it the server drops the socket. The time starts again whenever the peer reads some
+    /// of the data before the Close. A peer that reads nothing is dropped after twice the time at the latest.
+    ///
+    /// By default, the time depends on the close. After a close with 1000 and after the peer's own Close, the server
+    /// waits as long as the default [`idle_timeout`](Self::idle_timeout) allows, so a slow reader gets all data before
+    /// the Close. After any other close, it waits for 5 s.
+    ///
+    /// After your own close with any code, the handler gets the peer's messages for at most this time, or 5 s by
+    /// default.
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
-        Self { close_timeout, is_close_timeout_set: true, ..self }
+        Self { close_timeout: CloseTimeout::Fixed(close_timeout), ..self }
     }
 
     /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it, unless you also call
@@ -236,16 +261,17 @@ impl SocketOptions {
     setters! {
         /// Sets the limits for received frames, messages and fragments.
         fn with_limits(limits: Limits);
+        /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit. A Pong
+        /// ends the silence, so a peer that only listens stays connected.
+        fn with_idle_timeout(idle_timeout: impl Into<Option<Duration>>);
         /// Sets the close code for a silent peer.
         fn with_idle_close(idle_close: CloseCode);
-        /// Sends Pings, and closes connections whose peer does not answer.
-        fn with_keep_alive(keep_alive: KeepAlive);
         /// Sets how long a message may take from its first byte to its last; `None` for no limit.
-        fn with_message_timeout(message_timeout: Option<Duration>);
+        fn with_message_timeout(message_timeout: impl Into<Option<Duration>>);
         /// Sets how much the peer may send.
         fn with_rate_limit(rate_limit: RateLimit);
         /// Sets how long a peer that keeps reading may take to read all data before the Close; `None` for no limit.
-        fn with_delivery_timeout(delivery_timeout: Option<Duration>);
+        fn with_delivery_timeout(delivery_timeout: impl Into<Option<Duration>>);
         /// Sets what happens to a message that does not fit into the output queue.
         fn with_when_full(when_full: WhenFull);
         /// Sets the number of queued bytes above which a connection counts as congested.

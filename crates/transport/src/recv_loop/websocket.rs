@@ -202,7 +202,7 @@ impl WebSocket {
 
     /// Starts the closing handshake. [`closed`](Self::closed) returns how the connection ended. Until the peer
     /// answers, [`recv`](Self::recv) returns its messages, for at most
-    /// [`SocketOptions::close_timeout`](crate::SocketOptions::close_timeout).
+    /// the [close timeout](crate::SocketOptions::with_close_timeout).
     pub fn close(&self, code: CloseCode, reason: &str) {
         self.queue.lock().note_known_end();
         self.handle.close_always(code, reason);

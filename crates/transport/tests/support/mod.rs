@@ -44,9 +44,9 @@ pub(crate) fn config_with_kept_port() -> (Config, Option<socket2::Socket>) {
     (config().with_listen(addr), Some(socket))
 }
 
-/// Options without an idle timeout, for any origin.
+/// Options without an idle timeout and without Pings, for any origin.
 pub(crate) fn options() -> SocketOptions {
-    SocketOptions::default().with_idle_timeout(None).with_check_origin(CheckOrigin::Any)
+    SocketOptions::default().with_idle_timeout(None).with_keep_alive(None).with_check_origin(CheckOrigin::Any)
 }
 
 /// Runs `job` in a turn of the first worker, and returns its result.

@@ -14,6 +14,7 @@ use super::phase::{Ending, OutputState};
 use super::{Action, EndAction, Life, LifeMut, PauseReason, PeerProgress, Phase, Queues, Recipient};
 use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, PackedTick, Tick, ticks};
+use crate::options::{CloseTimeout, DEFAULT_IDLE_TIMEOUT};
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. It is shorter than
 /// the close timeout, because a silent peer has already used up one close timeout by not answering the server's Close.
@@ -32,7 +33,7 @@ pub(crate) enum CloseStyle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CloseWait {
     /// For a peer that is not dead, until its system has acknowledged the FIN. This follows the peer's own Close, and
-    /// an [orderly](CloseStyle) one of the application. It needs the default close timeout, and ends when a shutdown
+    /// an [orderly](CloseStyle) one of the application. It needs `CloseTimeout::Adaptive`, and ends when a shutdown
     /// begins.
     Patient,
     /// For a peer that is reading, and for the application to take the rest of the input. This follows a shutdown and
@@ -132,14 +133,16 @@ impl LifeMut<'_> {
         queues: &Queues,
         peer: &PeerProgress,
     ) -> WaitVerdict {
-        let timeout = self.options.close_timeout;
+        let timeout = self.options.close_timeout.period();
         let is_delivered = ending.output == OutputState::Shut && peer.sent.unacknowledged == 0;
         match wait {
             CloseWait::Patient if is_delivered => WaitVerdict::Stop,
-            CloseWait::Patient => match self.check_liveness(timeout, queues, peer) {
-                Liveness::Alive => WaitVerdict::GoOn,
-                Liveness::Dead => WaitVerdict::Stop,
-            },
+            CloseWait::Patient => {
+                match self.check_liveness(ticks(DEFAULT_IDLE_TIMEOUT), ticks(timeout), queues, peer) {
+                    Liveness::Alive => WaitVerdict::GoOn,
+                    Liveness::Dead => WaitVerdict::Stop,
+                }
+            }
             CloseWait::ForInput if self.life.keeps_input_waiting(queues) => WaitVerdict::GoOn,
             CloseWait::ForInput | CloseWait::Short => match self.check_reading(ticks(timeout), peer) {
                 ReadActivity::Reading => WaitVerdict::GoOn,
@@ -163,8 +166,8 @@ impl LifeMut<'_> {
     /// The time until the first check in the phase `Lingering`.
     pub(super) fn linger_time(&self, cause: Cause) -> Duration {
         match cause {
-            Cause::Shutdown => self.options.close_timeout.min(SHUTDOWN_LINGER),
-            _ => self.options.close_timeout,
+            Cause::Shutdown => self.options.close_timeout.period().min(SHUTDOWN_LINGER),
+            _ => self.options.close_timeout.period(),
         }
     }
 
@@ -172,7 +175,7 @@ impl LifeMut<'_> {
     /// rules for these messages.
     pub(super) fn limit_late_input(&mut self) {
         if !self.options.is_for_channels {
-            let until = self.after(self.options.close_timeout);
+            let until = self.after(self.options.close_timeout.period());
             self.life.timers_mut().input_until.get_or_insert(PackedTick::new(until));
         }
     }
@@ -188,7 +191,7 @@ impl LifeMut<'_> {
     pub(super) fn prolong_closing(&mut self) {
         let latest = self.options.delivery_timeout.map_or(NEVER, |timeout| self.after(timeout));
         let delivered_by = self.life.timers_mut().delivered_by.get_or_insert(PackedTick::new(latest)).get();
-        self.check_close_at(self.after(self.options.close_timeout).min(delivered_by));
+        self.check_close_at(self.after(self.options.close_timeout.period()).min(delivered_by));
     }
 
     /// Whether the delivery timeout has started, and is not over yet.
@@ -205,7 +208,7 @@ impl LifeMut<'_> {
             Cause::Local => ending.sent == Some(CloseCode::NORMAL) || self.life.close_style == CloseStyle::Axum,
             _ => false,
         };
-        let has_time = self.options.has_default_close_timeout() && !self.is_shutting_down;
+        let has_time = self.options.close_timeout == CloseTimeout::Adaptive && !self.is_shutting_down;
         if is_orderly && has_time && ending.output != OutputState::Lost {
             CloseWait::Patient
         } else if ending.cause == Cause::Shutdown || ending.is_cut_off() {

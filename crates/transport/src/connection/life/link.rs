@@ -3,7 +3,7 @@
 //!
 //! [`LinkWatch`] has the rule, which the clients share: output has waited for 30 s, the peer's window is open, and
 //! nothing has come from the peer's system for 75 s. Only Linux reports that, and only for a TCP socket that the worker
-//! owns. A timeout that the application has set applies instead of this rule.
+//! owns. An idle timeout above the default, a `KeepAlive` or a fixed close timeout applies instead of this rule.
 
 use wingbeat_base::link::LinkWatch;
 
@@ -11,7 +11,8 @@ use super::close_wait::CloseWait;
 use super::liveness::SilenceRule;
 use super::{EndAction, Life, LifeMut, PeerProgress, Queues, Timer};
 use crate::closed::{Cause, EndLimit};
-use crate::connection::deadlines::{Tick, duration};
+use crate::connection::deadlines::{Tick, duration, ticks};
+use crate::options::DEFAULT_IDLE_TIMEOUT;
 
 impl Life {
     /// Whether a check must look at the link. It need not while new input arrives and the socket accepts all output.
@@ -39,7 +40,7 @@ impl LifeMut<'_> {
     /// Updates the connection's `LinkWatch`, and returns its verdict. The watch is kept only if it needs another check.
     fn is_link_lost(&mut self, peer: &PeerProgress) -> bool {
         let mut watch: LinkWatch = self.life.timers.as_mut().and_then(|timers| timers.link.take()).unwrap_or_default();
-        if self.has_default_times()
+        if self.watches_link()
             && let Some(delivery) = peer.delivery
         {
             if watch.is_lost(delivery, duration(self.now)) {
@@ -53,11 +54,14 @@ impl LifeMut<'_> {
         false
     }
 
-    fn has_default_times(&self) -> bool {
+    fn watches_link(&self) -> bool {
         match self.life.ending() {
             // The other waits are over sooner.
             Some(ending) => self.close_wait(*ending) == CloseWait::Patient,
-            None => matches!(self.life.silence_rule, SilenceRule::Default | SilenceRule::Heartbeats),
+            None => {
+                self.life.silence_rule != SilenceRule::KeepAlive
+                    && self.life.max_silence() <= ticks(DEFAULT_IDLE_TIMEOUT)
+            }
         }
     }
 }

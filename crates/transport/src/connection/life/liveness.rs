@@ -10,10 +10,10 @@
 //! A check judges the peer in one of two ways. Both compare its progress with that at the last check, and record it for
 //! the next one. `close_wait.rs` uses them, too.
 //!
-//! | Method           | Used with               | Question                                          |
-//! |------------------|-------------------------|---------------------------------------------------|
-//! | `check_liveness` | the default timeouts    | Has the peer sent or read anything recently?      |
-//! | `check_reading`  | all other timeouts      | Has it taken waiting output since the last check? |
+//! | Method           | Used with                              | Question                                          |
+//! |------------------|----------------------------------------|---------------------------------------------------|
+//! | `check_liveness` | `SilenceRule::Pings`, an orderly close | Has the peer sent or read anything recently?      |
+//! | `check_reading`  | all other timeouts                     | Has it taken waiting output since the last check? |
 
 use std::time::Duration;
 
@@ -23,11 +23,11 @@ use super::keep_alive::KeepAliveState;
 use super::{Action, EndAction, Life, LifeMut, PeerProgress, Phase, Queues, StalledOutput};
 use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, PackedTick, Tick, duration, ticks};
-use crate::options::DEFAULT_IDLE_TIMEOUT;
+use crate::options::Pings;
 use crate::system::SentBytes;
 
-/// After how much silence the server sends a Ping: 30 s.
-const PING_INTERVAL: Duration = Duration::from_secs(DEFAULT_IDLE_TIMEOUT.as_secs() / 2);
+/// The longest silence before a Ping, whatever the idle timeout is. Many proxies close a quiet connection after 60 s.
+const MAX_PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The time between Pings to a peer whose input waits for the application. That peer gets no Pongs, and needs another
 /// sign of life. But a Ping resets the connection of a peer that has sent everything and left, and so destroys the
@@ -44,6 +44,8 @@ const MIN_READ_BYTES: i32 = 16 << 10;
 /// The timeout for a peer that has been behind with reading. TCP shows its progress only in steps of 100 KB or more,
 /// and not at all for the output in its own buffers. Wingbeat's clients give a server the same time.
 const READER_TIMEOUT: Duration = Duration::from_secs(300);
+/// With a short idle timeout, such a peer gets only this many times that timeout.
+const READER_FACTOR: Tick = 5;
 
 /// How long queued output may make no progress, whatever the peer sends. TCP and proxies show a slow reader's progress
 /// only in large steps.
@@ -52,22 +54,26 @@ const MAX_STALL: Duration = Duration::from_secs(600);
 /// What the server does about a silent peer of an open connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SilenceRule {
-    /// The application has set nothing. The peer gets a Ping after each 30 s, until it counts as dead.
-    Default,
-    /// The peer gets no Ping, and a Close after this time, unless it is reading.
+    /// The peer gets Pings, and counts as dead after this time, which may be `NEVER`.
+    Pings(PackedTick),
+    /// The peer gets no Ping, and a Close after this time, unless it is reading. The time may be `NEVER`. Channels use
+    /// this rule, because their clients send heartbeats.
     Idle(PackedTick),
-    /// The default of channels, whose clients send heartbeats: like `Idle` with 60 s, but a lost link counts, too.
-    Heartbeats,
     /// The peer gets Pings as the option `keep_alive` says. It must answer each in time, unless it is reading.
     KeepAlive,
-    /// The peer may be silent for ever.
-    Off,
 }
 
-impl SilenceRule {
-    fn of_idle_timeout(timeout: Option<Duration>) -> Self {
-        timeout.map_or(Self::Off, |timeout| Self::Idle(PackedTick::new(ticks(timeout))))
-    }
+fn idle_ticks(timeout: Option<Duration>) -> PackedTick {
+    PackedTick::new(timeout.map_or(NEVER, ticks))
+}
+
+/// The silence before each Ping. It divides `timeout` into at least two equal parts, so the peer has time to answer,
+/// and the last check comes when `timeout` is over.
+fn ping_interval(timeout: Tick) -> Tick {
+    // `ticks` adds one tick to each time, which must not be divided.
+    let timeout = timeout.saturating_sub(1);
+    let parts = timeout.div_ceil(ticks(MAX_PING_INTERVAL) - 1).max(2);
+    timeout.div_ceil(parts) + 1
 }
 
 /// The result of `check_liveness`.
@@ -137,10 +143,8 @@ impl Life {
     /// How long the peer may be silent.
     pub(crate) fn max_silence(&self) -> Tick {
         match self.silence_rule {
-            SilenceRule::Default | SilenceRule::Heartbeats => ticks(DEFAULT_IDLE_TIMEOUT),
-            SilenceRule::Idle(timeout) => timeout.get(),
+            SilenceRule::Pings(timeout) | SilenceRule::Idle(timeout) => timeout.get(),
             SilenceRule::KeepAlive => self.keep_alive().map_or(NEVER, KeepAliveState::max_silence),
-            SilenceRule::Off => NEVER,
         }
     }
 
@@ -163,34 +167,33 @@ impl Life {
 
     pub(super) fn silence_ends_at(&self, quiet_since: Tick) -> Option<Tick> {
         match self.silence_rule {
-            SilenceRule::Default => Some(quiet_since.saturating_add(ticks(PING_INTERVAL))),
-            SilenceRule::Idle(_) | SilenceRule::Heartbeats => Some(quiet_since.saturating_add(self.max_silence())),
+            SilenceRule::Pings(timeout) => Some(quiet_since.saturating_add(ping_interval(timeout.get()))),
+            SilenceRule::Idle(timeout) if timeout.get() == NEVER => None,
+            SilenceRule::Idle(timeout) => Some(quiet_since.saturating_add(timeout.get())),
             SilenceRule::KeepAlive => self.keep_alive()?.gives_up_at(quiet_since),
-            SilenceRule::Off => None,
         }
     }
 
     /// Whether a check must call [`LifeMut::ping_while_busy`].
     pub(super) fn watches_waiting_input(&self, queues: &Queues) -> bool {
         let was_waiting = self.timers.as_ref().is_some_and(|timers| timers.busy_ping_at.is_some());
-        self.silence_rule == SilenceRule::Default && (queues.has_unread_input || was_waiting)
+        matches!(self.silence_rule, SilenceRule::Pings(_)) && (queues.has_unread_input || was_waiting)
     }
 }
 
 impl LifeMut<'_> {
     /// Sets how long the peer may be silent, counted from now. Keep-alive Pings take precedence.
     pub(crate) fn set_idle_timeout(&mut self, timeout: Option<Duration>) {
-        if self.life.silence_rule != SilenceRule::KeepAlive {
-            self.life.silence_rule = SilenceRule::of_idle_timeout(timeout);
-            self.life.restart_silence(self.now);
-        }
+        let (SilenceRule::Pings(current) | SilenceRule::Idle(current)) = &mut self.life.silence_rule else { return };
+        *current = idle_ticks(timeout);
+        self.life.note_alive(self.now);
+        self.life.restart_silence(self.now);
     }
 
-    /// Sets whether a client of channels gets Pings, because it cannot send its heartbeats in time. A timeout that the
-    /// application has set stays as it is.
+    /// Sets whether a client of channels gets Pings, because it cannot send its heartbeats in time.
     pub(crate) fn replace_heartbeats_by_pings(&mut self, needs_pings: bool) {
-        if matches!(self.life.silence_rule, SilenceRule::Default | SilenceRule::Heartbeats) {
-            self.life.silence_rule = if needs_pings { SilenceRule::Default } else { SilenceRule::Heartbeats };
+        if let SilenceRule::Pings(timeout) | SilenceRule::Idle(timeout) = self.life.silence_rule {
+            self.life.silence_rule = if needs_pings { SilenceRule::Pings(timeout) } else { SilenceRule::Idle(timeout) };
         }
     }
 
@@ -207,15 +210,14 @@ impl LifeMut<'_> {
     }
 
     pub(super) fn choose_silence_rule(&mut self) {
-        self.life.silence_rule = if let Some(keep_alive) = self.options.keep_alive {
-            self.life.timers_mut().keep_alive = Some(KeepAliveState::new(keep_alive, self.now));
-            SilenceRule::KeepAlive
-        } else if self.options.has_default_idle_timeout() {
-            SilenceRule::Default
-        } else if self.options.is_for_channels && self.options.idle_timeout == Some(DEFAULT_IDLE_TIMEOUT) {
-            SilenceRule::Heartbeats
-        } else {
-            SilenceRule::of_idle_timeout(self.options.idle_timeout)
+        let timeout = idle_ticks(self.options.idle_timeout);
+        self.life.silence_rule = match self.options.pings {
+            Pings::BeforeIdleTimeout => SilenceRule::Pings(timeout),
+            Pings::Off => SilenceRule::Idle(timeout),
+            Pings::KeepAlive(keep_alive) => {
+                self.life.timers_mut().keep_alive = Some(KeepAliveState::new(keep_alive, self.now));
+                SilenceRule::KeepAlive
+            }
         };
     }
 
@@ -223,15 +225,17 @@ impl LifeMut<'_> {
     pub(super) fn handle_silence(&mut self, queues: &Queues, peer: &PeerProgress) -> Option<EndAction> {
         let is_kept_waiting = self.life.keeps_input_waiting(queues);
         match self.life.silence_rule {
-            SilenceRule::Default => match self.check_liveness(PING_INTERVAL, queues, peer) {
-                Liveness::Dead => return Some(self.give_up_on_pings(queues)),
-                // The server would not read the Pong. `ping_while_busy` takes care of this peer.
-                Liveness::Alive if is_kept_waiting => {}
-                Liveness::Alive => self.actions.push(Action::SendPing),
-            },
+            SilenceRule::Pings(timeout) => {
+                match self.check_liveness(timeout.get(), ping_interval(timeout.get()), queues, peer) {
+                    Liveness::Dead => return Some(self.give_up_on_pings(queues)),
+                    // The server would not read the Pong. `ping_while_busy` takes care of this peer.
+                    Liveness::Alive if is_kept_waiting => {}
+                    Liveness::Alive => self.actions.push(Action::SendPing),
+                }
+            }
             // The peer only seems silent, because the server leaves its input unread.
-            SilenceRule::Idle(_) | SilenceRule::Heartbeats if is_kept_waiting => {}
-            SilenceRule::Idle(_) | SilenceRule::Heartbeats => {
+            SilenceRule::Idle(_) if is_kept_waiting => {}
+            SilenceRule::Idle(_) => {
                 self.handle_idleness(peer);
                 return None;
             }
@@ -241,7 +245,6 @@ impl LifeMut<'_> {
                     return Some(self.give_up_on_pings(queues));
                 }
             }
-            SilenceRule::Off => {}
         }
         self.life.restart_silence(self.now);
         None
@@ -303,9 +306,15 @@ impl LifeMut<'_> {
         }
     }
 
-    /// The rule for default timeouts: a peer is dead if it has sent nothing and read nothing for 60 s, or for
-    /// [`READER_TIMEOUT`] once it has been behind. The first check since its last input counts `silent_for` as over.
-    pub(super) fn check_liveness(&mut self, silent_for: Duration, queues: &Queues, peer: &PeerProgress) -> Liveness {
+    /// A peer is dead if it has sent nothing and read nothing for `timeout`, or for up to [`READER_TIMEOUT`] once it
+    /// has been behind. The first check since its last input counts `silent_for` as over.
+    pub(super) fn check_liveness(
+        &mut self,
+        timeout: Tick,
+        silent_for: Tick,
+        queues: &Queues,
+        peer: &PeerProgress,
+    ) -> Liveness {
         let sent = peer.sent;
         let last_check = self.life.timers_mut().silence;
         let alive_at = self.last_sign_of_life(last_check, silent_for, queues, sent);
@@ -313,8 +322,9 @@ impl LifeMut<'_> {
         let was_behind = is_behind || last_check.is_some_and(|silence| silence.was_behind);
         self.life.timers_mut().silence = Some(Silence { alive_at: PackedTick::new(alive_at), sent, was_behind });
 
-        let timeout = if was_behind { READER_TIMEOUT } else { DEFAULT_IDLE_TIMEOUT };
-        if self.now.saturating_sub(alive_at) >= ticks(timeout) { Liveness::Dead } else { Liveness::Alive }
+        let reader_timeout = (timeout * READER_FACTOR).min(ticks(READER_TIMEOUT)).max(timeout);
+        let timeout = if was_behind { reader_timeout } else { timeout };
+        if self.now.saturating_sub(alive_at) >= timeout { Liveness::Dead } else { Liveness::Alive }
     }
 
     /// The latest time at which the peer may have shown that it is alive.
@@ -322,7 +332,7 @@ impl LifeMut<'_> {
     fn last_sign_of_life(
         &self,
         last_check: Option<Silence>,
-        silent_for: Duration,
+        silent_for: Tick,
         queues: &Queues,
         sent: SentBytes,
     ) -> Tick {
@@ -336,11 +346,11 @@ impl LifeMut<'_> {
             Some(silence) => silence.alive_at.get(),
             // Only the next check shows whether this output moves.
             None if sent.unacknowledged > 0 => self.now,
-            None => self.now.saturating_sub(ticks(silent_for)),
+            None => self.now.saturating_sub(silent_for),
         }
     }
 
-    /// The rule for fixed timeouts: whether the peer has taken waiting output since the last check. The first check
+    /// Whether the peer has taken waiting output since the last check. The first check
     /// that finds waiting output assumes so, unless the peer's system has acknowledged nothing for `timeout`.
     pub(super) fn check_reading(&mut self, timeout: Tick, peer: &PeerProgress) -> ReadActivity {
         if peer.is_taking_output {

@@ -116,7 +116,7 @@ impl Life {
     pub(crate) fn new() -> Self {
         Self {
             phase: Phase::Opening { step: OpeningStep::Head, until: PackedTick::new(NEVER) },
-            silence_rule: SilenceRule::Off,
+            silence_rule: SilenceRule::Idle(PackedTick::new(NEVER)),
             pauses: PauseReasons::NONE,
             recipient: Recipient::Callbacks,
             close_style: CloseStyle::Own,

@@ -53,7 +53,7 @@ pub(super) struct TimerState {
     pub(super) spared: Option<Box<SparedClose>>,
     /// When a peer whose input waits gets its next Ping.
     pub(super) busy_ping_at: Option<PackedTick>,
-    /// What the default rule for a silent peer has found at its last check.
+    /// The findings of the last `check_liveness`.
     pub(super) silence: Option<Silence>,
     /// How much the peer had acknowledged at the last check by a fixed timeout, if more was waiting.
     pub(super) acknowledged: Option<u64>,

@@ -21,8 +21,10 @@ pub(super) enum Start {
     Open,
     OpenChannel,
     OpenAxumSocket,
-    /// The idle timeout is set to 200 s.
-    OpenWithIdleTimeout,
+    /// The idle timeout is set to this number of seconds, or to no limit.
+    OpenWithIdleTimeout(Option<u64>),
+    /// Pings are off, and the idle timeout is set to 200 s.
+    OpenWithoutPings,
     OpenWithKeepAlive,
     /// The close timeout is set to 20 s.
     OpenWithCloseTimeout,
@@ -407,8 +409,9 @@ impl Case {
 fn options(start: Start) -> SocketOptions {
     let options = SocketOptions::default();
     match start {
-        Start::OpenChannel => options.for_channels().with_idle_timeout(Some(Duration::from_secs(60))),
-        Start::OpenWithIdleTimeout => options.with_idle_timeout(Some(Duration::from_secs(200))),
+        Start::OpenChannel => options.for_channels().with_keep_alive(None),
+        Start::OpenWithIdleTimeout(seconds) => options.with_idle_timeout(seconds.map(Duration::from_secs)),
+        Start::OpenWithoutPings => options.with_keep_alive(None).with_idle_timeout(Duration::from_secs(200)),
         Start::OpenWithKeepAlive => options.with_keep_alive(KeepAlive::default()),
         Start::OpenWithCloseTimeout => options.with_close_timeout(Duration::from_secs(20)),
         Start::OpenWithRateLimit(action) => {
