@@ -4,6 +4,8 @@
 #[path = "../examples/board/main.rs"]
 mod example;
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use serde_json::{Value, json};
 use wingbeat::testing::{TestChannel, TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat::{Config, Drain, Topic};
@@ -26,13 +28,16 @@ async fn join(endpoint: &TestEndpoint, name: &str) -> (Value, TestChannel) {
     (snapshot.parse::<Value>().expect("JSON")["cards"].take(), channel)
 }
 
-async fn edit(channel: &TestChannel, event: &str, payload: Value) {
-    let push = channel.push(event, payload);
+/// Makes an edit with a new ID, and expects the room to confirm it.
+async fn edit(channel: &TestChannel, card: &str, change: Value) {
+    static NEXT_ID: AtomicU32 = AtomicU32::new(0);
+    let id = NEXT_ID.fetch_add(1, Ordering::Relaxed).to_string();
+    let push = channel.push("edit", json!({ "id": id, "card": card, "change": change }));
     assert_reply!(channel, push, "ok");
 }
 
-fn card(text: &str) -> Value {
-    json!({ "text": text, "colour": "yellow", "at": [0, 0] })
+fn add(text: &str) -> Value {
+    json!({ "kind": "add", "text": text, "colour": "yellow", "at": [0, 0] })
 }
 
 #[test]
@@ -49,16 +54,16 @@ async fn edits_reach_the_others_and_outlive_a_restart() {
     let store = store();
     let endpoint = start(&store);
     let ((_, ada), (_, bert)) = (join(&endpoint, "Ada").await, join(&endpoint, "Bert").await);
-    edit(&ada, "add", json!({ "id": "a", "card": card("tea") })).await;
-    assert_push!(bert, "edited", { "edit": { "event": "add", "payload": { "id": "a" } } });
-    edit(&bert, "add", json!({ "id": "b", "card": card("cake") })).await;
-    edit(&bert, "write", json!({ "id": "a", "text": "coffee" })).await;
-    edit(&ada, "paint", json!({ "id": "a", "colour": "blue" })).await;
-    edit(&ada, "move", json!({ "id": "a", "at": [2400, 1600] })).await;
-    edit(&ada, "delete", json!({ "id": "b" })).await;
+    edit(&ada, "a", add("tea")).await;
+    assert_push!(bert, "card", { "id": "a", "card": { "text": "tea" } });
+    edit(&bert, "b", add("cake")).await;
+    edit(&bert, "a", json!({ "kind": "write", "was": "tea", "text": "coffee" })).await;
+    edit(&ada, "a", json!({ "kind": "paint", "colour": "blue" })).await;
+    edit(&ada, "a", json!({ "kind": "move", "at": [2400, 1600] })).await;
+    edit(&ada, "b", json!({ "kind": "delete", "was": "cake" })).await;
     // An edit of a deleted card does not restore it, and a repeated `add` does not reset a card.
-    edit(&bert, "move", json!({ "id": "b", "at": [1, 1] })).await;
-    edit(&ada, "add", json!({ "id": "a", "card": card("tea") })).await;
+    edit(&bert, "b", json!({ "kind": "move", "at": [1, 1] })).await;
+    edit(&ada, "a", add("tea")).await;
 
     endpoint.drain(Drain::default()).await;
     let (cards, _) = join(&start(&store), "Carl").await;
@@ -66,50 +71,81 @@ async fn edits_reach_the_others_and_outlive_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_room_ignores_the_last_1000_ids_even_after_a_restart() {
+    let store = store();
+    let endpoint = start(&store);
+    let (_, ada) = join(&endpoint, "Ada").await;
+    let repeat = async |channel: &TestChannel| {
+        let push = channel.push("edit", json!({ "id": "first", "card": "a", "change": add("tea") }));
+        assert_reply!(channel, push, "ok");
+    };
+    repeat(&ada).await;
+    for _ in 0..999 {
+        edit(&ada, "a", json!({ "kind": "delete", "was": "tea" })).await;
+    }
+    endpoint.drain(Drain::default()).await;
+
+    let endpoint = start(&store);
+    let (_, ada) = join(&endpoint, "Ada").await;
+    repeat(&ada).await;
+    assert_eq!(join(&endpoint, "Bert").await.0, json!({}));
+    edit(&ada, "a", json!({ "kind": "delete", "was": "tea" })).await;
+    repeat(&ada).await;
+    assert_eq!(join(&endpoint, "Bert").await.0["a"]["text"], "tea");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cursor_has_the_name_of_the_join() {
     let endpoint = start(&store());
     let ((_, ada), (_, bert)) = (join(&endpoint, "Ada").await, join(&endpoint, "Bert").await);
     ada.push("cursor", json!({ "at": [3, 4] }));
-    assert_push!(bert, "edited", { "edit": { "payload": { "at": [3, 4] } }, "person": { "name": "Ada" } });
+    assert_push!(bert, "cursor", { "at": [3, 4], "person": { "name": "Ada" } });
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_beyond_a_limit_is_refused() {
+async fn values_beyond_a_limit_are_rejected() {
     let endpoint = start(&store());
     let socket = endpoint.connect::<GuestSocket>(json!({})).await.expect("connected");
     socket.join("board:team", json!({ "name": "n".repeat(25) })).await.expect_err("the name is too long");
     let (_, ada) = join(&endpoint, "Ada").await;
     for id in 0..200 {
-        edit(&ada, "add", json!({ "id": id.to_string(), "card": card(&"ä".repeat(200)) })).await;
+        edit(&ada, &id.to_string(), add(&"ä".repeat(200))).await;
+        // Stacked cards leave space, so only the number of cards is at its limit.
+        edit(&ada, &id.to_string(), json!({ "kind": "move", "at": [2000, 1000] })).await;
     }
     let (before, bert) = join(&endpoint, "Bert").await;
-    let push = ada.push("add", json!({ "id": "200", "card": card("") }));
+    let push = ada.push("edit", json!({ "card": "200", "change": add("") }));
     assert_reply!(ada, push, "error", { "reason": "the board is full" });
     for (event, payload) in [
-        ("write", json!({ "id": "0", "text": "a".repeat(201) })),
-        ("paint", json!({ "id": "0", "colour": "url(x)" })),
-        ("move", json!({ "id": "0", "at": [2401, 0] })),
-        ("move", json!({ "id": "0", "at": [0, -1] })),
+        ("edit", json!({ "card": "0", "change": { "kind": "write", "was": "", "text": "a".repeat(201) } })),
+        ("edit", json!({ "card": "0", "change": { "kind": "paint", "colour": "url(x)" } })),
+        ("edit", json!({ "card": "0", "change": { "kind": "move", "at": [2401, 0] } })),
+        ("edit", json!({ "card": "0", "change": { "kind": "move", "at": [0, -1] } })),
+        ("edit", json!({ "card": "0".repeat(41), "change": add("") })),
+        ("edit", json!({ "id": "0".repeat(41), "card": "0", "change": add("") })),
         ("cursor", json!({ "at": [0, 1601] })),
-        ("delete", json!({ "id": "0".repeat(41) })),
     ] {
         let (_, carl) = join(&endpoint, "Carl").await;
         carl.push(event, payload);
         assert_push!(carl, "phx_error");
     }
-    refute_push!(bert, "edited");
+    refute_push!(bert, "card");
+    refute_push!(bert, "cursor");
     assert_eq!(join(&endpoint, "Carl").await.0, before);
 }
 
 #[tokio::test]
 async fn an_earlier_generation_can_neither_save_nor_load() {
     let (store, topic) = (store(), Topic::from("board:team"));
-    store.load::<Value>(&topic, 1).await.expect("a new board");
-    store.save(&topic, 1, json!({ "by": 1 })).await.expect("the owner saves");
-    store.load::<Value>(&topic, 2).await.expect("the next owner loads");
-    store.save(&topic, 1, json!({ "by": "a late save" })).await.expect_err("outdated");
-    store.load::<Value>(&topic, 1).await.expect_err("outdated");
-    assert_eq!(store.load::<Value>(&topic, 3).await.expect("loaded"), json!({ "by": 1 }));
-    store.save(&topic, 4, json!({ "by": 4 })).await.expect("the save after a failed one has the next generation");
-    store.save(&topic, 3, json!({ "by": "the failed save" })).await.expect_err("outdated");
+    let save = |generation, by: &str| store.save(&topic, generation, json!({ "by": by }), json!([by]));
+    store.load(&topic, 1).await.expect("a new board");
+    save(1, "owner").await.expect("the owner saves");
+    store.load(&topic, 2).await.expect("the next owner loads");
+    save(1, "a late save").await.expect_err("outdated");
+    store.load(&topic, 1).await.expect_err("outdated");
+    let row = store.load(&topic, 3).await.expect("loaded");
+    assert_eq!(row.cards, r#"{"by":"owner"}"#);
+    assert_eq!(row.recent_edits, r#"["owner"]"#);
+    save(4, "a retry").await.expect("the save after a failed one has the next generation");
+    save(3, "the failed save").await.expect_err("outdated");
 }

@@ -6,15 +6,18 @@ use wingbeat::rooms::Member;
 
 pub(crate) const MAX_CARDS: usize = 200;
 
-/// The size of the board in pixels. `page/board.css` and `page/cards.js` have the same numbers.
-const WIDTH: u16 = 2400;
-const HEIGHT: u16 = 1600;
+/// The room recognizes a repeated edit until this many other edits have followed it.
+pub(crate) const MAX_RECENT_EDITS: usize = 1000;
 
-/// The sender of a new card chooses its id, so it can repeat a call that got no answer.
-pub(crate) type CardId = Text<40>;
+/// The size of the board in pixels. `page/board.css` and `page/cards.js` have the same numbers.
+pub(crate) const WIDTH: u16 = 2400;
+pub(crate) const HEIGHT: u16 = 1600;
+
+/// The ID of a card or an edit. The sender chooses it, so that it can repeat a call that got no reply.
+pub(crate) type Id = Text<40>;
 
 /// A text of at most `MAX_CHARS` characters.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Text<const MAX_CHARS: usize>(String);
 
@@ -30,9 +33,9 @@ impl<const MAX_CHARS: usize> TryFrom<String> for Text<MAX_CHARS> {
 }
 
 /// A point on the board, as `[x, y]`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(try_from = "[u16; 2]")]
-pub(crate) struct Point([u16; 2]);
+pub(crate) struct Point(pub(crate) [u16; 2]);
 
 impl TryFrom<[u16; 2]> for Point {
     type Error = String;

@@ -8,12 +8,13 @@
 //!     PORT=4001 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
 //!     PORT=4002 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
 //!
-//! A script can add a card, through any node:
+//! A script can add a card through any node. The card gets the nearest free place:
 //!
 //!     curl localhost:4000/cards/lunch --json '{"text": "Lunch is here", "colour": "green", "at": [80, 80]}'
 //!
 //! Start reading at `room.rs`. There is no login: everybody who reaches the server can change the board.
 
+mod cards;
 mod limits;
 mod room;
 pub(crate) mod store;
@@ -26,8 +27,9 @@ use wingbeat::Drain;
 use wingbeat::prelude::*;
 use wingbeat::rooms::{self, AuthorizedChannel, RoomOptions, WithRoom};
 
-use limits::{Card, CardId};
-use room::{Board, Edit};
+use cards::Change;
+use limits::{Card, Id};
+use room::{Board, Call};
 use store::Store;
 
 /// The only board. With a pattern such as `board:*`, each topic would have its own.
@@ -76,10 +78,11 @@ fn router(endpoint: EndpointHandle) -> Router {
 /// Calls the room, on whichever node it is. If no node has it, this one loads it.
 async fn add_card(
     State(endpoint): State<EndpointHandle>,
-    Path(id): Path<CardId>,
+    Path(id): Path<Id>,
     Json(card): Json<Card>,
 ) -> Result<StatusCode, (StatusCode, String)> {
-    match rooms::call::<Board>(&endpoint, TOPIC, Edit::Add { id, card }).await {
+    let call = Call::Edit { id: None, card: id, change: Change::Add(card) };
+    match rooms::call::<Board>(&endpoint, TOPIC, call).await {
         Ok(_) => Ok(StatusCode::NO_CONTENT),
         Err(refusal) => Err((StatusCode::CONFLICT, refusal.as_reason().unwrap_or_default())),
     }
@@ -89,7 +92,12 @@ async fn add_card(
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
     let mut arguments = std::env::args().skip(1);
-    let store = Store::open(arguments.next().ok_or("expected the arguments SQLITE_FILE [BROKER_URL]")?)?;
+    let file = arguments.next().ok_or("expected the arguments SQLITE_FILE [BROKER_URL]")?;
+    if file.starts_with('-') {
+        println!("Usage: board SQLITE_FILE [BROKER_URL]");
+        return Ok(());
+    }
+    let store = Store::open(&file).map_err(|error| format!("cannot open {file}: {error}"))?;
     let endpoint = wingbeat::with_broker(endpoint(Config::from_env()?, store), arguments.next().as_deref())?;
     let app = router(endpoint.handle());
     let running = endpoint.start(app)?;

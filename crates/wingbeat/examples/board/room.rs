@@ -1,69 +1,69 @@
 //! The board, which exists once in the cluster, and who may join it.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 use wingbeat::rooms::{Access, Authorize, Member, Room, RoomContext, RoomError};
 
-use super::limits::{Card, CardId, Colour, MAX_CARDS, Person, Point, Text};
+use super::cards::{Cards, Change};
+use super::limits::{Id, MAX_RECENT_EDITS, Person, Point};
 use super::{GuestSocket, Store};
 
+/// A page repeats an edit until it gets a reply, always with the same `id`.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-pub(crate) enum Edit {
-    Add { id: CardId, card: Card },
-    Write { id: CardId, text: Text<200> },
-    Paint { id: CardId, colour: Colour },
-    Move { id: CardId, at: Point },
-    Delete { id: CardId },
+pub(crate) enum Call {
+    Edit { id: Option<Id>, card: Id, change: Change },
     Cursor { at: Option<Point> },
 }
 
 pub(crate) struct Board {
-    cards: BTreeMap<CardId, Card>,
-    is_save_failing: bool,
+    cards: Cards,
+    /// The IDs of the latest edits. They are saved with the cards, so a crash forgets either both or neither.
+    recent_edits: VecDeque<Id>,
 }
 
 impl Room for Board {
     type State = Store;
-    type In = Edit;
+    type In = Call;
 
     async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
-        Ok(Self { cards: cx.state().load(topic, cx.generation()).await?, is_save_failing: false })
+        let row = cx.state().load(topic, cx.generation()).await?;
+        Ok(Self { cards: serde_json::from_str(&row.cards)?, recent_edits: serde_json::from_str(&row.recent_edits)? })
     }
 
     fn snapshot(&self, member: &Member) -> impl Serialize {
         json!({ "cards": self.cards, "you": member.id() })
     }
 
-    async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
-        let edited = json!({ "edit": edit, "member": from.map(Member::id), "person": from.and_then(Person::of) });
-        match edit {
-            Edit::Add { .. } if self.cards.len() >= MAX_CARDS => return Outcome::reason("the board is full"),
-            Edit::Add { id, card } => _ = self.cards.entry(id).or_insert(card),
-            Edit::Write { id, .. } if !self.cards.contains_key(&id) => return Outcome::reason("the card is gone"),
-            Edit::Write { id, text } => _ = self.cards.entry(id).and_modify(|card| card.text = text),
-            Edit::Paint { id, colour } => _ = self.cards.entry(id).and_modify(|card| card.colour = colour),
-            Edit::Move { id, at } => _ = self.cards.entry(id).and_modify(|card| card.at = at),
-            Edit::Delete { id } => _ = self.cards.remove(&id),
-            Edit::Cursor { .. } => {
-                // A reply would wait until the edits of others are saved.
+    async fn handle_call(&mut self, call: Call, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+        match call {
+            Call::Edit { id: Some(id), .. } if self.recent_edits.contains(&id) => cx.skip_save(),
+            Call::Edit { id, card, change } => {
+                if let Err(reason) = self.cards.apply(&card, change) {
+                    cx.skip_save();
+                    return Outcome::reason(reason);
+                }
+                self.recent_edits.extend(id);
+                if self.recent_edits.len() > MAX_RECENT_EDITS {
+                    self.recent_edits.pop_front();
+                }
+                cx.broadcast("card", json!({ "id": card, "card": self.cards.get(&card) }));
+            }
+            Call::Cursor { at } => {
+                let person = from.and_then(Person::of);
+                cx.broadcast("cursor", json!({ "at": at, "member": from.map(Member::id), "person": person }));
                 cx.skip_save();
-                cx.broadcast("edited", edited);
+                // A reply would wait until the edits of others are saved.
                 return Outcome::NoReply;
             }
         }
-        cx.broadcast("edited", edited);
         Outcome::ok(json!({}))
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
-        let saved = cx.state().save(cx.topic(), cx.generation(), json!(self.cards)).await;
-        if std::mem::replace(&mut self.is_save_failing, saved.is_err()) != saved.is_err() {
-            cx.broadcast("saving", json!({ "is_save_failing": self.is_save_failing }));
-        }
-        saved
+        cx.state().save(cx.topic(), cx.generation(), json!(self.cards), json!(self.recent_edits)).await
     }
 }
 

@@ -2,22 +2,13 @@
 // Phoenix client joins again by itself after any error.
 
 import { Socket } from "/wingbeat.js";
-import { BOARD, COLOURS, drawCards, find, focusCard, isList, onBoard, textOf } from "./cards.js";
+import { COLOURS, copy, drawCards, find, isList, isTooLong, onBoard, revealCard, say, wholeCharacters } from "./cards.js";
 import { drawCursor, hideCursors, watchPointer } from "./cursors.js";
 import { Replica } from "./replica.js";
 
-const replica = new Replica(draw, (reason, { payload }) => {
-  console.warn("the server has refused an edit:", reason);
-  if (reason === "the card is gone") return showLostText(payload);
-  const isFull = reason === "the board is full";
-  find("#alert").textContent = isFull ? "The board is full. Delete a card first." : "A change was refused and undone.";
-});
-/** What the page says about its connection. */
-let connection = "Connecting";
-/** Whether the room's last save has failed. The room then has edits that a restart would lose. */
-let isSaveFailing = false;
-/** @type {Map<string, string>} what this person wrote on cards that are gone, by the card's id */
-const lostTexts = new Map();
+/** @typedef {import("/wingbeat.js").Unsent<import("./replica.js").Edit>} Unsent */
+
+find("#unloaded").remove();
 
 const name = find("#name");
 name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() * 99)}`;
@@ -25,114 +16,90 @@ name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() 
 const socket = new Socket("/socket");
 socket.connect();
 let channel = join();
+const replica = new Replica((edit) => channel.push("edit", edit), draw, revealCard);
+/** @type {Map<string, HTMLElement>} the items in the list of unsent changes, by the ID of their edit */
+const items = new Map();
 
 function join() {
-  const channel = socket.channel("board:team", { name: textOf(name).trim() || "Guest" });
+  const channel = socket.channel("board:team", { name: wholeCharacters(name.value.slice(0, 24)).trim() || "Guest" });
   let you = 0;
-  channel.on("edited", ({ edit, member, person }) => {
-    if (edit.event !== "cursor") replica.handleBroadcast(edit);
-    else if (member !== you) drawCursor(member, person.name, edit.payload.at);
-  });
-  channel.on("saving", ({ is_save_failing }) => {
-    isSaveFailing = is_save_failing;
-    draw();
-  });
-  channel.onError(() => showConnection("Reconnecting"));
+  channel.on("card", ({ id, card }) => replica.handleBroadcast(id, card));
+  channel.on("cursor", ({ member, person, at }) => member !== you && drawCursor(member, person.name, at));
+  channel.onError(() => showStatus("Reconnecting"));
   channel
     .join()
     .receive("ok", (snapshot) => {
       you = snapshot.you;
-      // The room may have loaded an older board in the meantime.
-      if (isSaveFailing) find("#alert").textContent = "The board was not saved for a while. Check your recent changes.";
-      isSaveFailing = false;
       hideCursors();
-      replica.handleSnapshot(channel, snapshot.cards);
-      showConnection("Connected");
+      showStatus("Connected");
+      replica.handleSnapshot(snapshot.cards);
     })
     .receive("error", ({ reason }) => {
-      console.warn("the server has refused the join:", reason);
-      isSaveFailing ||= reason === "not saved";
-      showConnection("Reconnecting");
+      console.warn("the server has rejected the join:", reason);
+      showStatus("Reconnecting");
     });
   return channel;
 }
 
 /** @param {string} text */
-function showConnection(text) {
-  connection = text;
-  draw();
+function showStatus(text) {
+  say(find("#status"), text);
+  find("#status").classList.toggle("connected", text === "Connected");
 }
-
-/** @param {{ id: string, text?: string }} write */
-function showLostText({ id, text }) {
-  if (!text) return;
-  lostTexts.set(id, text);
-  find("#lost textarea").value = [...lostTexts.values()].join("\n\n");
-  find("#lost").hidden = false;
-}
-
-find("#lost button").addEventListener("click", () => {
-  lostTexts.clear();
-  find("#lost").hidden = true;
-  find("#add").focus();
-});
 
 function draw() {
+  const { cards, queue } = replica;
   drawCards(replica);
-  find("#empty").hidden = replica.cards.size > 0 || connection === "Connecting";
-  find("#cards").ariaBusy = `${replica.hasUnconfirmedEdits}`;
-  const trouble = currentTrouble();
-  const status = trouble && connection === "Connected" ? trouble.status : connection;
-  say(find("#status"), status);
-  find("#status").classList.toggle("connected", status === "Connected");
-  say(find("#warning"), trouble?.warning ?? "");
-}
-
-/** Returns what the page says while edits could be lost. */
-function currentTrouble() {
-  if (isSaveFailing) {
-    return { status: "Not saved", warning: "The server cannot save the board. Copy recent changes: they may be lost." };
+  find("#empty").hidden = cards.size > 0 || !channel.isJoined();
+  find("#cards").ariaBusy = `${queue.unsent.some(({ status }) => status !== "rejected")}`;
+  // A card shows its own pending edits. The list below the board shows all others.
+  const listed = queue.unsent.filter(({ message, status }) => status === "rejected" || !cards.has(message.card));
+  for (const [id, item] of items) {
+    if (listed.some(({ message }) => message.id === id)) continue;
+    item.remove();
+    items.delete(id);
   }
-  if (replica.lateCards.size === 0) return undefined;
-  return { status: "Waiting", warning: "Some changes are not confirmed yet. Keep this page open, or they may be lost." };
+  listed.forEach(drawUnsent);
 }
 
-/** Leaves an unchanged text alone: a screen reader would announce it again. @param {Node} node @param {string} text */
-function say(node, text) {
-  if (node.textContent !== text) node.textContent = text;
+/** @param {Unsent} unsent */
+function drawUnsent({ message: { id, change }, status, error }) {
+  const item = items.get(id) ?? find("#unsent").appendChild(copy("#edit"));
+  const hasChanged = item.className !== status;
+  items.set(id, item);
+  item.className = status;
+  say(find(".text", item), change.text ?? (change.kind === "delete" ? `Delete “${change.was}”` : "Change a card"));
+  say(find(".state", item), status === "rejected" ? `Not sent: ${error.reason}.` : "Sending…");
+  find("button", item).hidden = status !== "rejected";
+  find("button", item).onclick = ({ detail }) => {
+    if (detail > 1) return; // A double click must not discard the next item, too.
+    replica.queue.remove(id);
+    find("main").focus();
+  };
+  if (hasChanged) item.scrollIntoView({ block: "nearest" });
 }
 
-// An edit becomes late without any event.
-setInterval(() => replica.hasUnconfirmedEdits && draw(), 250);
-
-// The browser asks before it leaves a page that shows something which is stored nowhere.
+// Unsent edits survive a reload, but not a closed tab.
 addEventListener("beforeunload", (event) => {
-  if (replica.hasUnconfirmedEdits || isSaveFailing || lostTexts.size > 0) event.preventDefault();
+  if (replica.queue.unsent.length > 0 || find(".card[data-was]")) event.preventDefault();
 });
 
-/** Returns the free place that is nearest to the top left of the visible part, or a random place if none is free. */
-function freePlace() {
-  const { scrollLeft, scrollTop, clientWidth, clientHeight } = find("main");
-  const [left, top] = isList() ? [0, 0] : [scrollLeft, scrollTop];
-  const cards = [...replica.cards.values()];
-  let best = { at: onBoard(left + Math.random() * 200, top + Math.random() * 200), distance: Infinity };
-  for (let y = top + 36; y + 152 < BOARD.height; y += 24) {
-    for (let x = left + 36; x + 208 < BOARD.width; x += 24) {
-      const distance = Math.max((x - left + 208) / clientWidth, (y - top + 152) / clientHeight);
-      if (distance >= best.distance) break;
-      const isFree = cards.every(({ at }) => Math.abs(at[0] - x) >= 232 || Math.abs(at[1] - y) >= 176);
-      if (isFree) best = { at: onBoard(x, y), distance };
-    }
-  }
-  return best.at;
-}
+const field = find("#new");
+field.addEventListener("input", () => {
+  field.setCustomValidity(isTooLong(field.value) ? "A card holds at most 200 characters." : "");
+});
 
-find("#add").addEventListener("click", () => {
+find("form").addEventListener("submit", () => {
+  const text = wholeCharacters(field.value).trim();
+  if (text === "") return;
   const id = `${Date.now()}-${Math.random().toString(36).slice(2, 10)}`;
-  const colour = COLOURS[replica.cards.size % COLOURS.length] ?? "yellow";
-  find("#alert").textContent = "";
-  replica.edit("add", { id, card: { text: "", colour, at: freePlace() } });
-  focusCard(id);
+  const colour = COLOURS[replica.cards.size % COLOURS.length];
+  const { scrollLeft, scrollTop } = find("main");
+  // The room moves the card to the nearest free place.
+  const at = isList() ? onBoard(36, 36) : onBoard(scrollLeft + 36, scrollTop + 36);
+  replica.edit(id, { kind: "add", text, colour, at });
+  field.value = "";
+  field.focus();
 });
 
 // The name is the payload of the join, so a new name needs a new join.

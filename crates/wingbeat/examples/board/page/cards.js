@@ -6,8 +6,9 @@
 export const COLOURS = ["yellow", "pink", "green", "blue", "violet"];
 
 /** The size of the board in pixels, and of a card. */
-export const BOARD = { width: 2400, height: 1600 };
-const CARD = { width: 208, height: 152 };
+const BOARD = { width: 2400, height: 1600 };
+const CARD = { width: 224, height: 168 };
+const MAX_CHARACTERS = 200;
 
 /** @type {Record<string, Point | undefined>} */
 const STEPS = { ArrowLeft: [-24, 0], ArrowRight: [24, 0], ArrowUp: [0, -24], ArrowDown: [0, 24] };
@@ -41,12 +42,19 @@ export function onBoard(x, y, { width, height } = CARD) {
   return [clamp(Math.round(x), BOARD.width - width), clamp(Math.round(y), BOARD.height - height)];
 }
 
-/**
- * Returns a field's text as the server accepts it: whole characters within `maxlength`, which an input method can exceed.
- * @param {HTMLInputElement} field
- */
-export function textOf(field) {
-  return field.value.slice(0, field.maxLength).replace(/\p{Surrogate}/gu, "");
+/** Removes halves of surrogate pairs, which the server can't parse. @param {string} text */
+export function wholeCharacters(text) {
+  return text.replace(/\p{Surrogate}/gu, "");
+}
+
+/** The fields have no `maxlength`, because it would silently cut a pasted text. @param {string} text */
+export function isTooLong(text) {
+  return [...text].length > MAX_CHARACTERS;
+}
+
+/** Leaves an unchanged text alone: a screen reader would announce it again. @param {Node} node @param {string} text */
+export function say(node, text) {
+  if (node.textContent !== text) node.textContent = text;
 }
 
 /** Whether the cards are a list, as on a phone, and not at their places. */
@@ -54,30 +62,62 @@ export function isList() {
   return !find("#cursors").checkVisibility();
 }
 
-/** Puts the focus into the text of a card. @param {string} id */
-export function focusCard(id) {
-  elements.get(id)?.querySelector("textarea")?.focus();
+/** Scrolls to a card. @param {string} id */
+export function revealCard(id) {
+  elements.get(id)?.scrollIntoView({ block: "nearest", inline: "nearest" });
 }
 
 /** Makes the page show these cards. Elements that stay keep their focus and selection. @param {Replica} replica */
 export function drawCards(replica) {
-  const { cards, lateCards } = replica;
-  for (const [id, element] of elements) {
-    if (cards.has(id)) continue;
-    if (element.contains(document.activeElement)) find("#add").focus();
-    element.remove();
-    elements.delete(id);
-  }
+  const { cards } = replica;
   for (const [id, { text, colour, at }] of cards) {
     const element = elements.get(id) ?? createCard(id, replica);
     const field = find("textarea", element);
-    if (field.value !== text) field.value = text;
+    if (!hasDraft(element) && field.value !== text) {
+      field.value = text;
+      fitText(field);
+    }
     element.ariaLabel = text || "Empty card";
     element.dataset.colour = colour;
-    element.style.setProperty("--at", `${at[0]}px ${at[1]}px`);
-    find(".late", element).hidden = !lateCards.has(id);
-    find(".paint", element).ariaLabel = `Colour: ${colour}`;
+    if (!element.classList.contains("dragged")) place(element, at);
+    find(".paint", element).ariaLabel = `Color: ${colour}`;
   }
+  for (const [id, element] of elements) {
+    const field = find("textarea", element);
+    // A deleted card stays while the user is writing on it, so that the next keystrokes still reach it.
+    if (cards.has(id) || hasDraft(element) || field === document.activeElement) {
+      say(find(".note", element), cards.has(id) ? noteOf(element, replica.isSending(id)) : "Card deleted");
+      continue;
+    }
+    if (element.contains(document.activeElement)) find("main").focus({ preventScroll: true });
+    elements.delete(id);
+    element.remove();
+  }
+}
+
+/** While a card has a draft, its `data-was` attribute holds the text that the user began with. @param {HTMLElement} element */
+function hasDraft(element) {
+  return element.dataset.was !== undefined;
+}
+
+/** @param {HTMLElement} element @param {boolean} isSending */
+function noteOf(element, isSending) {
+  if (isTooLong(find("textarea", element).value)) return "Too long to save";
+  if (hasDraft(element)) return "Enter saves";
+  return isSending ? "Sending…" : "";
+}
+
+/** Shrinks the font until the whole text is visible. @param {HTMLElement} field */
+function fitText(field) {
+  for (let size = 17; size >= 9; size -= 1) {
+    field.style.fontSize = `${size}px`;
+    if (field.scrollHeight <= field.clientHeight) return;
+  }
+}
+
+/** @param {HTMLElement} element @param {Point} at */
+function place(element, [x, y]) {
+  element.style.setProperty("--at", `${x}px ${y}px`);
 }
 
 /**
@@ -86,14 +126,18 @@ export function drawCards(replica) {
  */
 function createCard(id, replica) {
   const element = copy("#card");
-  const field = find("textarea", element);
-  field.addEventListener("input", () => replica.edit("write", { id, text: textOf(field) }));
-  find(".delete", element).addEventListener("click", () => replica.edit("delete", { id }));
+  find(".delete", element).addEventListener("click", ({ detail }) => {
+    // The second half of a double click would hit the card that has taken this one's place.
+    if (detail > 1) return;
+    delete element.dataset.was;
+    replica.edit(id, { kind: "delete", was: replica.cards.get(id)?.text ?? "" });
+  });
   find(".paint", element).addEventListener("click", () => {
     const next = COLOURS.indexOf(element.dataset.colour ?? "") + 1;
-    replica.edit("paint", { id, colour: COLOURS[next % COLOURS.length] });
+    replica.edit(id, { kind: "paint", colour: COLOURS[next % COLOURS.length] });
   });
-  makeMovable(find(".move", element), id, replica);
+  makeWritable(element, id, replica);
+  makeMovable(element, id, replica);
   // Cards are in the order of their ids, so they overlap in the same way on all pages.
   const following = [...elements.keys()].sort().find((other) => other > id);
   find("#cards").insertBefore(element, following === undefined ? null : (elements.get(following) ?? null));
@@ -103,28 +147,69 @@ function createCard(id, replica) {
 }
 
 /**
- * @param {HTMLElement} handle
+ * Sends a draft when the user presses Enter or leaves the card.
+ * @param {HTMLElement} element
  * @param {string} id
  * @param {Replica} replica
  */
-function makeMovable(handle, id, replica) {
-  const position = () => replica.cards.get(id)?.at ?? [0, 0];
+function makeWritable(element, id, replica) {
+  const field = find("textarea", element);
+  const send = () => {
+    const { was } = element.dataset;
+    const text = wholeCharacters(field.value);
+    if (was !== undefined && !isTooLong(text)) {
+      delete element.dataset.was;
+      if (text !== was) replica.edit(id, { kind: "write", was, text });
+    }
+    drawCards(replica);
+  };
+  new ResizeObserver(() => fitText(field)).observe(element);
+  field.addEventListener("input", () => {
+    element.dataset.was ??= replica.cards.get(id)?.text ?? "";
+    fitText(field);
+    drawCards(replica);
+  });
+  field.addEventListener("blur", send);
+  field.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+    event.preventDefault();
+    send();
+  });
+}
+
+/**
+ * Sends a new position when the user drops the card or presses an arrow key.
+ * @param {HTMLElement} element
+ * @param {string} id
+ * @param {Replica} replica
+ */
+function makeMovable(element, id, replica) {
+  const handle = find(".move", element);
+  const position = () => replica.cards.get(id)?.at ?? onBoard(0, 0);
   let grip = { x: 0, y: 0 };
+  let at = onBoard(0, 0);
   handle.addEventListener("pointerdown", ({ pointerId, clientX, clientY }) => {
-    const [x, y] = position();
-    grip = { x: clientX - x, y: clientY - y };
+    at = position();
+    grip = { x: clientX - at[0], y: clientY - at[1] };
     handle.setPointerCapture(pointerId);
   });
   handle.addEventListener("pointermove", ({ pointerId, clientX, clientY }) => {
     if (!handle.hasPointerCapture(pointerId)) return;
-    replica.edit("move", { id, at: onBoard(clientX - grip.x, clientY - grip.y) });
+    at = onBoard(clientX - grip.x, clientY - grip.y);
+    element.classList.add("dragged");
+    place(element, at);
+  });
+  handle.addEventListener("lostpointercapture", () => {
+    if (!element.classList.contains("dragged")) return;
+    element.classList.remove("dragged");
+    replica.edit(id, { kind: "move", at });
   });
   handle.addEventListener("keydown", (event) => {
     const step = STEPS[event.key];
     if (!step) return;
     event.preventDefault();
     const [x, y] = position();
-    replica.edit("move", { id, at: onBoard(x + step[0], y + step[1]) });
-    handle.parentElement?.scrollIntoView({ block: "nearest", inline: "nearest" });
+    replica.edit(id, { kind: "move", at: onBoard(x + step[0], y + step[1]) });
+    revealCard(id);
   });
 }
