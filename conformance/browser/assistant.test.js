@@ -1,13 +1,8 @@
-// Tests the example `assistant`: its page, and answers that stream while tabs and nodes come and go.
+// Tests the example `assistant`: its page, and work that continues while tabs and nodes come and go.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 
 import { ALL_BROKERS, allOrOnly, Broker, BROKERS } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
@@ -15,35 +10,17 @@ import { FaultyProxy } from "../kit/proxy.js";
 import { checkField, checkUserText } from "../kit/text.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
+import { ASSISTANT, breakWrites, newFile, sql } from "./examples.js";
 import { checkBrokerUrls, Server } from "./server.js";
 
-const ASSISTANT =
-  process.env.ASSISTANT_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/assistant", import.meta.url));
-
 const browser = await chromiumForFile();
-const folder = mkdtempSync(join(tmpdir(), "wingbeat-assistant-"));
-// Not in a hook: those of the nodes that outlast a test run later.
-process.on("exit", () => rmSync(folder, { recursive: true }));
-
-let files = 0;
-const newFile = () => join(folder, `${files++}.sqlite`);
-
-/** Runs a statement and returns its first value. Node.js 20 has no SQLite. @param {string} file @param {string} text */
-function sql(file, text) {
-  const run = `import sqlite3, sys
-with sqlite3.connect(sys.argv[1]) as db: print(*db.execute(sys.argv[2]).fetchone() or [])`;
-  return execFileSync("python3", ["-c", run, file, text], { encoding: "utf8" }).trim();
-}
 
 /** @param {import("node:test").TestContext} t @param {string} name of the broker */
 async function startTwoNodes(t, name) {
   const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis" | "postgres"} */ (name))];
   const start = () => Server.start(t, [ASSISTANT, file, broker.url]);
-  return [await start(), await start()];
+  return { file, first: await start(), second: await start() };
 }
-
-/** The mock's answer to "Count to `end`". It takes 50 ms for each number. @param {number} end */
-const counted = (end) => Array.from({ length: end }, (_, index) => `${index + 1} `).join("");
 
 /**
  * Opens a conversation in a new session. The node of the first tab owns its room.
@@ -59,9 +36,6 @@ async function open({ url }, hash = "#guest:1", options = {}) {
 /** Waits until the turn with this index has this status. @param {Character} tab @param {number} index @param {string} status */
 const reaches = ({ log }, index, status) => log.locator(`article:nth-child(${index + 1})[data-status=${status}]`).waitFor();
 
-/** Waits until the answer with this index has counted to `number`. @param {Character} tab @param {number} index @param {number} number */
-const counts = ({ log }, index, number) => log.locator(".answer").nth(index).getByText(counted(number)).waitFor();
-
 /** @param {Character} tab @param {string} name */
 const button = ({ page }, name) => page.getByRole("button", { name, exact: true });
 
@@ -73,26 +47,6 @@ function shown({ log }) {
       return [prompt ?? "", answer ?? "", turn.dataset.status ?? ""];
     }),
   );
-}
-
-/**
- * Records the connection's status and the last answer at each change of the page, which a test could otherwise miss.
- * @param {Character} tab
- */
-async function record({ page }) {
-  const states = await page.evaluateHandle(() => {
-    /** @type {{ connection?: string, answer: string, isStreaming: boolean }[]} */
-    const states = [];
-    const note = () => {
-      const turn = document.querySelector("#turns > :last-child");
-      const [connection, answer] = [document.querySelector("#status"), turn?.querySelector(".answer")];
-      const isStreaming = turn?.ariaBusy === "true";
-      states.push({ connection: connection?.textContent, answer: answer?.textContent ?? "", isStreaming });
-    };
-    new MutationObserver(note).observe(document.body, { subtree: true, childList: true, attributes: true });
-    return states;
-  });
-  return () => states.jsonValue();
 }
 
 /**
@@ -119,132 +73,219 @@ function replies({ page }, topic, calls = []) {
   return page.evaluate(run, { topic, calls });
 }
 
-const ASKED = ["Delete my drafts", "I have found 3 drafts. Deleting them cannot be undone.", "question"];
-const DELETED = ["Yes", "I have deleted the 3 drafts.", "done"];
-const CHANGED = "the conversation has changed meanwhile";
+/** Asks for an action, and waits for the question. @param {Character} tab */
+async function ask(tab) {
+  await tab.say("Delete my drafts");
+  await button(tab, "Yes").waitFor();
+}
+
+/** Returns the text and the state of each unsent call. @param {Character} tab */
+const unsent = ({ page }) => page.locator("#unsent p").allTextContents();
+
+/** Returns how often an action has run. @param {string} file */
+const actions = (file) => Number(sql(file, "SELECT count(*) FROM actions"));
+
+/** @param {import("node:test").TestContext} t */
+async function startBehindRelay(t) {
+  const file = newFile();
+  const server = await Server.start(t, [ASSISTANT, file]);
+  const relay = await FaultyProxy.start(server.url, t);
+  return { file, server, relay, tab: await open({ url: `http://${relay.address}` }) };
+}
+
+const ASKED = ["Delete my drafts", "I have found 3 drafts. Deleting them cannot be undone."];
+const CLOSED = "this question is no longer open";
 
 // This question waits while the other tests run. The last test answers it.
 const broker = BROKERS.find(({ skip }) => !skip) ?? BROKERS[0];
-const waitingNodes = broker.skip ? [] : await startTwoNodes(/** @type {any} */ ({ after }), broker.name);
+const waiting = broker.skip ? undefined : await startTwoNodes(/** @type {any} */ ({ after }), broker.name);
 /** @type {Promise<void> | undefined} */
 let minute;
 
 test("the model asks a question, and its tab is closed", { skip: broker.skip }, async () => {
-  const tab = await open(waitingNodes[0]);
-  await tab.say("Delete my drafts");
-  await button(tab, "Yes").waitFor();
+  const tab = await open(waiting.first);
+  await ask(tab);
   await tab.page.context().close();
   minute = pause(60_000);
 });
 
 test("the nodes also meet through PostgreSQL", { skip: ALL_BROKERS.find(({ name }) => name === "postgres").skip }, async (t) => {
-  const [first, second] = await startTwoNodes(t, "postgres");
+  const { first, second } = await startTwoNodes(t, "postgres");
   const [tab, other] = [await open(first), await open(second)];
-  await other.say("Count to 3");
-  await counts(tab, 0, 3);
+  await other.say("Hello");
+  await reaches(tab, 0, "done");
 });
 
 test("each scheme of a broker is accepted, and another is refused with examples", (t) => checkBrokerUrls(t, [ASSISTANT, newFile()]));
 
 for (const { name, skip } of allOrOnly("redis")) {
-  test(`a reload and a tab on the other node show an answer whole and once; either stops one: ${name}`, { skip }, async (t) => {
-    const [first, second] = await startTwoNodes(t, name);
-    const [tab, other] = [await open(first, ""), await Character.arrive(browser, "about:blank")];
-    await tab.say("Count to 120");
-    await counts(tab, 0, 5);
-    await Promise.all([tab.page.reload(), other.page.goto(`${second.url}/${new URL(tab.page.url()).hash}`)]);
-    await Promise.all([reaches(tab, 0, "streaming"), reaches(other, 0, "streaming")]);
-    for (const each of [tab, other]) {
-      await reaches(each, 0, "done");
-      assert.deepEqual(await shown(each), [["Count to 120", counted(120), "done"]]);
-    }
-
-    await tab.say("Count to 5000");
-    await counts(other, 1, 3);
-    await button(other, "Stop").click();
-    await tab.reads("You stopped this answer.");
-    const stopped = await shown(tab);
-    assert.ok(counted(5000).startsWith(stopped[1][1]));
-    // A model that still ran would add text during this answer.
-    await other.say("Count to 5");
-    for (const each of [tab, other]) {
-      await reaches(each, 2, "done");
-      assert.deepEqual(await shown(each), [...stopped, ["Count to 5", counted(5), "done"]]);
-    }
-    assert.deepEqual([...tab.faults, ...other.faults], []);
-  });
-
-  test(`a rolling deploy cuts no answer of 3 s: ${name}`, { skip }, async (t) => {
-    const [first, second] = await startTwoNodes(t, name);
-    const balancer = await FaultyProxy.start(first.url, t);
-    const tab = await open({ url: `http://${balancer.address}` });
-    for (const [index, [node, next]] of [[first, second], [second, first]].entries()) {
-      const recorded = await record(tab);
-      await tab.say("Count to 60");
-      await counts(tab, index, 1);
-      balancer.target = next.url;
-      assert.equal(await node.stop("SIGTERM"), 0);
-      await node.start();
-      await reaches(tab, index, "done");
-      const states = await recorded();
-      assert.ok(states.some((state) => state.isStreaming && state.connection === "Reconnecting"), "the signal was late");
-      assert.deepEqual(states.filter(({ answer }) => !counted(60).startsWith(answer)), []);
-      // This join loads the room on `next`, which the following round stops.
-      await tab.page.reload();
-      await tab.connected();
-      assert.deepEqual(await shown(tab), Array(index + 1).fill(["Count to 60", counted(60), "done"]));
-    }
-    assert.deepEqual(tab.faults, []);
+  test(`tabs on two nodes share a conversation, whose work outlives its tab and its node: ${name}`, { skip }, async (t) => {
+    const { file, first, second } = await startTwoNodes(t, name);
+    const [tab, other] = [await open(first), await open(second)];
+    for (const prompt of ["Hello", "Hello again", "Delete my drafts"]) await tab.say(prompt);
+    await other.reads("Delete my drafts");
+    await tab.page.context().close();
+    assert.equal(await first.stop("SIGTERM"), 0);
+    await button(other, "Yes").click();
+    await reaches(other, 2, "acted");
+    assert.deepEqual((await shown(other)).map(([, , status]) => status), ["done", "done", "acted"]);
+    assert.equal(actions(file), 1);
+    assert.deepEqual(other.faults, []);
   });
 }
 
-test("a tab follows and stops an answer of a draining node; a question delays no drain", { skip: broker.skip }, async (t) => {
-  const [first, second] = await startTwoNodes(t, broker.name);
-  const balancer = await FaultyProxy.start(first.url, t);
-  const [tab, asked] = [await open({ url: `http://${balancer.address}` }), await open(first, "#guest:2")];
-  await asked.say("Delete my drafts");
-  await reaches(asked, 0, "question");
-  const recorded = await record(tab);
-  await tab.say("Count to 5000");
-  await counts(tab, 0, 1);
-  balancer.target = second.url;
-  const exited = first.stop("SIGTERM");
-  await asked.lost();
-  await counts(tab, 0, (await shown(tab))[0][1].split(" ").length + 10);
-  assert.ok((await recorded()).some(({ connection }) => connection === "Reconnecting"));
-  await button(tab, "Stop").click();
-  // The drain would wait 45 s for a task.
-  assert.equal(await Promise.race([exited, pause(20_000, "still draining", { ref: false })]), 0);
-  await reaches(tab, 0, "stopped");
-
-  const later = await open(second, "#guest:2");
-  await button(later, "No").click();
-  await reaches(later, 1, "done");
-  assert.deepEqual(await shown(later), [ASKED, ["No", "I have kept the drafts.", "done"]]);
+test("after a stall, a page asks for nothing again, and offers no No while a Yes is on its way", async (t) => {
+  const { file, relay, tab } = await startBehindRelay(t);
+  await ask(tab);
+  relay.stall();
+  await button(tab, "Yes").click();
+  assert.deepEqual(await unsent(tab), ["Delete 3 drafts? Yes", "Sending…"]);
+  assert.equal(await button(tab, "No").count(), 0);
+  await tab.say("Hello");
+  // The push times out, and its retry waits behind it.
+  await tab.page.clock.fastForward(200_000);
+  assert.equal(await button(tab, "No").count(), 0);
+  relay.restore();
+  await reaches(tab, 1, "done");
+  assert.deepEqual((await shown(tab)).map(([, , status]) => status), ["acted", "done"]);
+  assert.deepEqual(await unsent(tab), []);
+  assert.equal(await tab.page.getByText(/try again/i).count(), 0);
+  assert.equal(actions(file), 1);
 });
 
-test("an answer of a killed node keeps its saved text, is marked as incomplete, and can be tried again", async (t) => {
+test("a double click on a suggestion, on Send or on Yes counts once, and stops nothing", async (t) => {
+  const { file, tab } = await startBehindRelay(t);
+  await button(tab, "Email the report").dblclick();
+  await button(tab, "Yes").dblclick();
+  await tab.message.fill("Hello");
+  await button(tab, "Send").dblclick({ delay: 80 });
+  await reaches(tab, 1, "done");
+  assert.deepEqual((await shown(tab)).map(([, , status]) => status), ["acted", "done"]);
+  assert.deepEqual(await unsent(tab), []);
+  assert.equal(actions(file), 1);
+});
+
+for (const [early, late, status, reason] of [["Yes", "No", "acted", "approved"], ["No", "Yes", "declined", "declined"]]) {
+  test(`a ${late} that arrives after another tab's ${early} is reported as not sent`, async (t) => {
+    const { file, server, relay, tab } = await startBehindRelay(t);
+    const other = await open(server);
+    await ask(tab);
+    relay.stall();
+    await button(tab, late).click();
+    await button(other, early).click();
+    await reaches(other, 0, status);
+    relay.restore();
+    await button(tab, "Discard").waitFor();
+    assert.deepEqual(await unsent(tab), [`Delete 3 drafts? ${late}`, `Not sent: you have already ${reason} this.`]);
+    assert.equal(actions(file), early === "Yes" ? 1 : 0);
+    await button(tab, "Discard").click();
+    assert.deepEqual(await unsent(tab), []);
+  });
+}
+
+test("no message approves an action, and any message withdraws the question", async (t) => {
+  const { file, tab } = await startBehindRelay(t);
+  for (const [round, prompt] of ["yes but wait, do not delete them", "Yes"].entries()) {
+    await ask(tab);
+    await tab.say(prompt);
+    await reaches(tab, 2 * round + 1, "done");
+    assert.deepEqual((await shown(tab)).at(-1), [prompt, "I have done nothing. I act only when you press Yes.", "done"]);
+    assert.equal(await button(tab, "Yes").count(), 0);
+  }
+  const late = { index: 2, question: "Delete 3 drafts?", is_approved: true };
+  assert.deepEqual(await replies(tab, "conversation:guest:1", [["decide", late]]), ["ok", CLOSED]);
+  assert.equal(actions(file), 0);
+});
+
+/** Each moment of an approved action at which a node can die: the writes that fail until then, and the actions so far. */
+const MOMENTS = {
+  "before the approval is saved": { fails: "UPDATE OF turns ON conversations", saved: "question", done: 0 },
+  "before the action": { fails: "INSERT ON actions", saved: "approved", done: 0 },
+  "after the action": { fails: "UPDATE OF turns ON conversations WHEN NEW.turns LIKE '%acted%'", saved: "approved", done: 1 },
+};
+
+for (const [moment, { fails, saved, done }] of Object.entries(MOMENTS)) {
+  test(`an approved action runs once, and isn't offered again, after kill -9 ${moment}`, async (t) => {
+    const { file, server, tab } = await startBehindRelay(t);
+    const savedStatus = () => sql(file, "SELECT json_extract(turns, '$[0].status.kind') FROM conversations");
+    await ask(tab);
+    await eventually("the question is saved", () => savedStatus() === "question");
+    const repair = breakWrites(file, fails);
+    await button(tab, "Yes").click();
+    await server.untilPrints(/disk full/);
+    await server.stop("SIGKILL");
+    assert.equal(savedStatus(), saved);
+    assert.equal(actions(file), done);
+    repair();
+    await tab.lost();
+    assert.equal(await button(tab, "No").count(), 0);
+    await server.start();
+    await eventually("the action is saved as done", () => savedStatus() === "acted");
+    await tab.connected();
+    await reaches(tab, 0, "acted");
+    assert.deepEqual(await shown(tab), [[...ASKED, "acted"]]);
+    assert.equal(actions(file), 1);
+  });
+}
+
+test("an action that fails is retried", async (t) => {
+  const { file, server, tab } = await startBehindRelay(t);
+  const repair = breakWrites(file, "INSERT ON actions");
+  await ask(tab);
+  await button(tab, "Yes").click();
+  await server.untilPrints(/will be retried/);
+  repair();
+  await reaches(tab, 0, "acted");
+  assert.equal(actions(file), 1);
+});
+
+test("a database with streamed answers opens whole, and only its last question is open", async (t) => {
   const file = newFile();
+  const question = { kind: "question", text: "Delete 3 drafts?", choices: ["Yes", "No"] };
+  const turns = [
+    [...ASKED, question, "question"],
+    ["Yes", "I have deleted the 3 drafts.", { kind: "done" }, "done"],
+    ["Count to 9", "1 2 ", { kind: "stopped" }, "interrupted"],
+    ["Count to 8", "1 ", { kind: "interrupted" }, "interrupted"],
+    ["Fail", "This answer starts well, but", { kind: "failed", reason: "the model is overloaded" }, "failed"],
+    [...ASKED, question, "question"],
+  ];
+  const killed = [[...ASKED, question, "question"], ["Yes", "I have ", { kind: "streaming" }, "interrupted"]];
+  sql(file, "CREATE TABLE conversations (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, turns TEXT NOT NULL) STRICT");
+  for (const [id, rows] of [turns, killed].entries()) {
+    const json = JSON.stringify(rows.map(([prompt, answer, status]) => ({ prompt, answer, status })));
+    sql(file, `INSERT INTO conversations VALUES ('conversation:guest:${id}', 1700000000000000, '${json}')`);
+  }
+  const expected = (rows) => rows.map(([prompt, answer, , status]) => [prompt, answer, status]);
   const server = await Server.start(t, [ASSISTANT, file]);
-  const tab = await open(server);
-  await tab.say("Count to 80");
-  await eventually("a part is saved", () => sql(file, "SELECT turns FROM conversations").includes(counted(2)));
-  await server.stop("SIGKILL");
-  await server.start();
-  await tab.reads("The server was interrupted, so this answer is incomplete.");
-  const saved = sql(file, "SELECT json_extract(turns, '$[0].answer') FROM conversations");
-  assert.deepEqual(await shown(tab), [["Count to 80", `${saved} `, "interrupted"]]);
-  await button(tab, "Try again").click();
-  await reaches(tab, 0, "done");
-  assert.deepEqual(await shown(tab), [["Count to 80", counted(80), "done"]]);
+  const [tab, other] = [await open(server, "#guest:0"), await open(server, "#guest:1")];
+  assert.deepEqual(await shown(other), expected(killed));
+  assert.equal(await button(other, "Yes").count(), 0);
+  assert.deepEqual(await shown(tab), expected(turns));
+  await tab.reads("The answer failed: the model is overloaded");
+  await button(tab, "Yes").click();
+  await reaches(tab, 5, "acted");
+  await tab.page.reload();
+  await tab.connected();
+  assert.deepEqual(await shown(tab), [...expected(turns).slice(0, 5), [...ASKED, "acted"]]);
+  assert.equal(actions(file), 1);
+});
+
+test("a user name may have a dot, and the page explains a name that it can't take", async (t) => {
+  const server = await Server.start(t, [ASSISTANT, newFile()]);
+  for (const name of ["ada.lovelace", "ada_l-1@example.com", ""]) await open(server, `?user=${name}`);
+  for (const name of ["Zoë", "ada lovelace", "a:b", "a".repeat(65)]) {
+    const { page } = await Character.arrive(browser, `${server.url}/?user=${name}`);
+    await page.getByRole("alert").getByText("the user name and the ID must each have 1 to 64 ASCII letters").waitFor();
+  }
 });
 
 test("a node does not overwrite a conversation that has a later generation", async (t) => {
   const file = newFile();
   const tab = await open(await Server.start(t, [ASSISTANT, file]));
   sql(file, "UPDATE conversations SET generation = generation * 2");
-  await tab.say("Count to 1");
-  await tab.page.getByRole("alert").getByText("not saved").waitFor();
+  const replied = await replies(tab, "conversation:guest:1", [["send", { id: "1", prompt: "Hello" }]]);
+  assert.deepEqual(replied, ["ok", "not saved"]);
   assert.equal(sql(file, "SELECT turns FROM conversations"), "[]");
 });
 
@@ -252,70 +293,60 @@ test("a user cannot enter the conversation of another", async (t) => {
   const file = newFile();
   const server = await Server.start(t, [ASSISTANT, file]);
   const ada = await open(server, "?user=ada");
-  await ada.say("Count to 1");
+  await ada.say("Hello");
   await reaches(ada, 0, "done");
   const bert = await Character.arrive(browser, `${server.url}/?user=bert${new URL(ada.page.url()).hash}`);
-  await bert.page.getByRole("alert").getByText("This conversation belongs to another user.").waitFor();
+  await bert.page.getByRole("alert").getByText("Cannot open this conversation: it belongs to another user.").waitFor();
   assert.deepEqual(await shown(bert), []);
-  for (const topic of ["ada:new", "guest", "guest:", `guest:${"a".repeat(33)}`]) {
-    assert.match((await replies(bert, `conversation:${topic}`))[0], /another user|expected USER:ID/);
+  for (const topic of ["ada:new", "guest", "guest:", `guest:${"a".repeat(65)}`]) {
+    assert.match((await replies(bert, `conversation:${topic}`))[0], /another user|must each have/);
   }
   assert.equal(sql(file, "SELECT count(*) FROM conversations"), "1");
 });
 
-test("late and malformed calls change nothing, and each limit is refused with a reason", async (t) => {
-  const file = newFile();
-  const server = await Server.start(t, [ASSISTANT, file]);
-  const tab = await open(server);
+test("late, repeated and malformed calls change nothing, and each limit is rejected with a reason", async (t) => {
+  const { file, server, tab } = await startBehindRelay(t);
+  await ask(tab);
+  const yes = { index: 0, question: "Delete 3 drafts?", is_approved: true };
   /** @type {[string, object, string][]} */
   const calls = [
-    ["stop", { index: 0 }, CHANGED],
-    ["retry", { index: 0 }, CHANGED],
-    ["send", { index: 1, prompt: "Hello" }, CHANGED],
-    ["send", { index: 0, prompt: "" }, "expected a message of 1 to 4000 bytes, found 0"],
-    ["send", { index: 0, prompt: "é".repeat(2001) }, "expected a message of 1 to 4000 bytes, found 4002"],
-    ["send", { index: 0, prompt: "Count to 5000" }, "ok"],
-    ["send", { index: 1, prompt: "Hello" }, CHANGED],
-    ["retry", { index: 0 }, CHANGED],
-    ["stop", { index: 7 }, CHANGED],
-    ["stop", { index: 0 }, "ok"],
-    ["send", { index: 0, prompt: "Count to 5000" }, CHANGED],
-    ["stop", { index: -1 }, "phx_error"],
+    ["decide", { ...yes, index: 1 }, CLOSED],
+    ["decide", { ...yes, question: "Delete 2 drafts?" }, CLOSED],
+    ["decide", yes, "ok"],
+    ["decide", yes, "ok"],
+    ["send", { id: "1", prompt: "" }, "expected a message of 1 to 4000 bytes, found 0"],
+    ["send", { id: "1", prompt: "é".repeat(2001) }, "expected a message of 1 to 4000 bytes, found 4002"],
+    ["send", { id: "1".repeat(65), prompt: "Hello" }, "expected an ID of at most 64 bytes, found 65"],
+    ["send", { id: "1", prompt: "Hello" }, "ok"],
+    ["send", { id: "1", prompt: "Hello" }, "ok"],
+    // JSON needs six bytes for this character, so these messages fill the conversation.
+    ...Array.from({ length: 11 }, (_, id) => ["send", { id: `long ${id}`, prompt: "\u0001".repeat(4000) }, "ok"]),
+    ["decide", { ...yes, index: -1 }, "phx_error"],
   ];
-  const got = await replies(tab, "conversation:guest:1", calls.map(([event, payload]) => [event, payload]));
+  const got = await replies(await open(server), "conversation:guest:1", calls.map(([event, payload]) => [event, payload]));
   assert.deepEqual(got, ["ok", ...calls.map(([, , reply]) => reply)]);
 
-  // JSON needs six bytes for this character, so two such answers fill the conversation.
-  for (const index of [1, 2]) {
-    await tab.say(`Repeat ${"\u0001".repeat(3990)}`);
-    await reaches(tab, index, "failed");
-  }
-  await tab.log.getByText("The answer failed: it has become too long.").last().waitFor();
   await tab.say("One more");
-  await tab.page.getByRole("alert").getByText("This conversation is full. Please start a new chat.").waitFor();
-  assert.equal(await tab.message.inputValue(), "One more");
+  await button(tab, "Discard").waitFor();
   await tab.say("é".repeat(2001));
-  await tab.page.getByRole("alert").getByText("Your message is too long. Please shorten it.").waitFor();
-  assert.equal((await shown(tab)).length, 3);
+  assert.equal(await tab.message.inputValue(), "é".repeat(2001));
+  assert.match(await tab.message.evaluate((field) => field.validationMessage), /too long/);
+  assert.deepEqual(await unsent(tab), ["One more", "Not sent: this conversation is full; please start a new chat."]);
+  assert.equal((await shown(tab)).length, 13);
+  await reaches(tab, 0, "acted");
+  assert.equal(actions(file), 1);
 });
 
 test("the page works by keyboard alone, and texts stay text", async (t) => {
   const tab = await open(await Server.start(t, [ASSISTANT, newFile()]));
   const { keyboard } = tab.page;
-  const press = async (/** @type {string[]} */ ...keys) => {
-    for (const key of keys) await keyboard.press(key);
-  };
   await keyboard.type("Delete my drafts\n");
-  await reaches(tab, 0, "question");
-  await press("Shift+Tab", "Shift+Tab", "Enter");
-  await reaches(tab, 1, "done");
-  const html = "Repeat <img/src=x/onerror=alert(1)>";
+  await button(tab, "Yes").waitFor();
+  for (const key of ["Shift+Tab", "Shift+Tab", "Enter"]) await keyboard.press(key);
+  await reaches(tab, 0, "acted");
+  const html = "<img/src=x/onerror=alert(1)>";
   await keyboard.type(`${html}\n`);
-  await tab.log.locator(".answer").getByText(html).waitFor();
-  await press("Tab", "Enter");
-  await reaches(tab, 2, "stopped");
-  assert.deepEqual((await shown(tab)).slice(0, 2), [ASKED, DELETED]);
-  assert.equal(await tab.page.evaluate(() => document.activeElement?.id), "prompt");
+  await tab.reads(html);
   assert.deepEqual([await tab.page.locator("img").count(), await button(tab, "Yes").count(), tab.faults], [0, 0, []]);
 });
 
@@ -327,7 +358,7 @@ test("messages and answers have their own direction, and stay in their place", a
   // The mock never answers with only the user's text, so the conversations come from the database.
   let id = 0;
   const write = async (text) => {
-    const turns = JSON.stringify([{ prompt: text, answer: text, status: { kind: "question", text, choices: [text] } }]);
+    const turns = JSON.stringify([{ prompt: text, answer: text, status: { kind: "question", text } }]);
     sql(file, `INSERT INTO conversations VALUES ('conversation:guest:${++id}', 0, '${turns}')`);
     await tab.page.goto(`${server.url}/?${id}#guest:${id}`);
     await tab.connected();
@@ -339,7 +370,7 @@ test("axe finds no fault, and nothing scrolls sideways: wide and narrow, light a
   const server = await Server.start(t, [ASSISTANT, newFile()]);
   const tab = await open(server);
   const check = async (/** @type {string} */ state) => {
-    for (const [size, viewport] of Object.entries({ wide: { width: 880, height: 680 }, narrow: NARROW })) {
+    for (const [size, viewport] of Object.entries({ wide: { width: 880, height: 600 }, narrow: NARROW })) {
       for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
         await Promise.all([tab.page.setViewportSize(viewport), tab.page.emulateMedia({ colorScheme })]);
         const name = `assistant-${state}-${size}-${colorScheme}`;
@@ -351,25 +382,25 @@ test("axe finds no fault, and nothing scrolls sideways: wide and narrow, light a
     }
   };
   await check("empty");
-  await tab.say("Fail");
-  await tab.reads("The answer failed: the model is overloaded.");
-  await tab.say("Delete my drafts");
-  await reaches(tab, 1, "question");
-  await check("question");
+  await tab.say("Email the report");
   await button(tab, "Yes").click();
+  await reaches(tab, 0, "acted");
+  await ask(tab);
+  await check("question");
+  await button(tab, "No").click();
+  await tab.say("Hello");
   await reaches(tab, 2, "done");
-  await tab.say("Count to 5000");
-  await counts(tab, 3, 5);
   await server.stop("SIGKILL");
   await tab.lost();
+  await tab.say("Are you still there?");
   await check("lost");
 });
 
 test("the question outlives its tab for a minute, and a new tab on the other node answers it", { skip: broker.skip }, async () => {
   await (minute ?? assert.fail("the first test has asked no question"));
-  const tab = await open(waitingNodes[1]);
+  const tab = await open(waiting.second);
   await tab.reads("Delete 3 drafts?");
   await button(tab, "Yes").click();
-  await reaches(tab, 1, "done");
-  assert.deepEqual(await shown(tab), [ASKED, DELETED]);
+  await reaches(tab, 0, "acted");
+  assert.equal(actions(waiting.file), 1);
 });

@@ -2,7 +2,7 @@
 
 use crate::sources::read;
 
-/// The files that the recipes for rooms quote. Their Rust blocks are doctests.
+/// The files that the recipes for rooms quote.
 const SOURCES: [&str; 2] = ["assistant/src/page/assistant.js", "editor/page/editor.js"];
 
 fn without_indentation(code: &str) -> String {

@@ -1,9 +1,9 @@
-//! An AI chat whose streamed answer survives a reload and a deploy. Open the address that it prints, send a message, and
-//! reload the page or copy its address into a second tab.
+//! An assistant that asks before it acts, and runs each approved action once. Open the address that it prints, send a
+//! message, and then copy the address into a second tab, close the tab, or kill the server.
 //!
 //!     cargo run -p assistant -- assistant.sqlite
 //!
-//! Several nodes share the file and a broker: NATS, Redis or PostgreSQL. Stop one with Ctrl-C: it finishes its answers first.
+//! Several nodes share the file and a broker: NATS, Redis or PostgreSQL. Stop one, and the other takes over.
 //!
 //!     PORT=4001 cargo run -p assistant -- assistant.sqlite redis://127.0.0.1
 //!     PORT=4002 cargo run -p assistant -- assistant.sqlite redis://127.0.0.1
@@ -16,8 +16,6 @@ mod room;
 mod store;
 mod turn;
 mod user;
-
-use std::time::Duration;
 
 use axum::Router;
 use axum::http::header;
@@ -33,10 +31,6 @@ use user::User;
 /// Each conversation has the topic `conversation:USER:ID`.
 const TOPICS: &str = "conversation:*";
 
-/// A drain waits for running answers for three quarters of this time, and then interrupts them. Give the process longer
-/// than this to stop.
-const DRAIN_TIME: Duration = Duration::from_secs(60);
-
 /// The files of the page: path, content type, content.
 const PAGE: [(&str, &str, &str); 4] = [
     ("/", "text/html", include_str!("page/index.html")),
@@ -46,10 +40,8 @@ const PAGE: [(&str, &str, &str); 4] = [
 ];
 
 fn endpoint(config: Config, store: Store) -> Endpoint<Store> {
-    // A message is saved before it is confirmed. No reply waits for the text of an answer, so that is saved every
-    // second.
-    let options = RoomOptions::new();
-    Endpoint::new(config).with_state(store).with_room::<Conversation>(TOPICS, options).socket::<User>("/socket")
+    let endpoint = Endpoint::new(config).with_state(store);
+    endpoint.with_room::<Conversation>(TOPICS, RoomOptions::new()).socket::<User>("/socket")
 }
 
 fn router() -> Router {
@@ -71,11 +63,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("Usage: assistant SQLITE_FILE [BROKER_URL]");
         return Ok(());
     }
-    let store = Store::open(file)?;
+    let store = Store::open(&file).map_err(|error| format!("cannot open {file}: {error}"))?;
     let endpoint = wingbeat::with_broker(endpoint(Config::from_env()?, store), arguments.next().as_deref())?;
     let running = endpoint.start(router())?;
     let address = running.local_addr();
-    let drained = running.drain_at_signal(Drain::default().with_within(DRAIN_TIME))?;
+    let drained = running.drain_at_signal(Drain::default())?;
     println!("listening on http://{address}");
     drained.await;
     Ok(())

@@ -1,28 +1,35 @@
-//! A conversation, which exists once in the cluster and owns the task that streams its answer.
+//! A conversation, which exists once in the cluster and owns the task that works on it.
 //!
-//! No tab owns the answer. A tab that joins gets the text so far in its snapshot, and the rest as broadcasts.
+//! A call only records what the user wants. The work starts once that is saved, so it belongs to no tab, and `load`
+//! can pick it up again after a crash.
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::rooms::{Member, Room, RoomContext, RoomError, RoomTask};
+use wingbeat::rooms::{Member, Room, RoomContext, RoomError};
 
 use crate::model;
 use crate::store::Store;
 use crate::turn::{Status, Turn, check_space};
 
-/// Each call names the `index` of its turn, so a call that comes late, or from two tabs, does not affect another turn.
+/// A page repeats a call until it gets a reply, so a repeated call must succeed and change nothing.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(crate) enum Call {
-    Send { index: usize, prompt: String },
-    Retry { index: usize },
-    Stop { index: usize },
+    Send {
+        id: String,
+        prompt: String,
+    },
+    /// Answers the question that the user saw in turn `index`. Nothing else approves an action, whatever a message says.
+    Decide {
+        index: usize,
+        question: String,
+        is_approved: bool,
+    },
 }
 
 pub(crate) struct Conversation {
     turns: Vec<Turn>,
-    /// Streams the answer of the last turn.
-    task: Option<RoomTask>,
+    has_task: bool,
 }
 
 impl Room for Conversation {
@@ -30,12 +37,9 @@ impl Room for Conversation {
     type In = Call;
 
     async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
-        let mut turns = cx.state().load(topic, cx.generation()).await?;
-        // The task of this answer has ended with its node. The user decides whether to ask the model again.
-        if let Some(turn) = turns.last_mut().filter(|turn| turn.status == Status::Streaming) {
-            turn.status = Status::Interrupted;
-        }
-        Ok(Self { turns, task: None })
+        let mut conversation = Self { turns: cx.state().load(topic, cx.generation()).await?, has_task: false };
+        conversation.start_saved_work(cx);
+        Ok(conversation)
     }
 
     fn snapshot(&self, _: &Member) -> impl Serialize {
@@ -43,53 +47,92 @@ impl Room for Conversation {
     }
 
     async fn handle_call(&mut self, call: Call, _: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
-        let (last, is_streaming) = (self.turns.len().checked_sub(1), self.task.is_some());
-        match call {
-            Call::Send { index, prompt } if index == self.turns.len() && !is_streaming => {
-                if let Err(reason) = check_space(&self.turns, &prompt) {
-                    return Outcome::reason(reason);
-                }
-                self.turns.push(Turn::new(prompt));
-                self.start(index, cx);
-            }
-            Call::Retry { index } if Some(index) == last && self.turns[index].can_retry() => {
-                self.turns[index] = Turn::new(self.turns[index].prompt.clone());
-                self.start(index, cx);
-            }
-            Call::Stop { index } if Some(index) == last && is_streaming => self.finish(index, Status::Stopped, cx),
-            _ => return Outcome::reason("the conversation has changed meanwhile"),
-        }
-        Outcome::ok(json!({}))
+        let result = match call {
+            Call::Send { id, prompt } => self.send(id, prompt, cx),
+            Call::Decide { index, question, is_approved } => self.decide(index, question, is_approved, cx),
+        };
+        result.map_or_else(Outcome::reason, |()| Outcome::ok(json!({})))
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
-        cx.state().save(cx.topic(), cx.generation(), &self.turns).await
+        cx.state().save(cx.topic(), cx.generation(), &self.turns).await?;
+        self.start_saved_work(cx);
+        Ok(())
     }
 }
 
 impl Conversation {
-    /// Asks the model. The task keeps the room loaded when all tabs have left, and a drain waits for it.
-    fn start(&mut self, index: usize, cx: &mut RoomContext<Self>) {
-        cx.broadcast("turn", json!({ "index": index, "turn": self.turns[index] }));
-        let turns = self.turns.clone();
-        self.task = Some(cx.spawn(async move |room| {
-            let write = |text| room.update(move |this, cx| this.write(index, text, cx));
-            let status = model::answer(&turns, write).await.unwrap_or_else(|reason| Status::Failed { reason });
-            room.update(move |this, cx| this.finish(index, status, cx)).await;
-        }));
+    fn send(&mut self, id: String, prompt: String, cx: &mut RoomContext<Self>) -> Result<(), String> {
+        if self.turns.iter().any(|turn| turn.id.as_ref() == Some(&id)) {
+            return Ok(());
+        }
+        check_space(&self.turns, &id, &prompt)?;
+        self.turns.push(Turn { id: Some(id), prompt, answer: String::new(), status: Status::Working });
+        self.announce(self.turns.len() - 1, cx);
+        Ok(())
     }
 
-    fn write(&mut self, index: usize, text: String, cx: &mut RoomContext<Self>) {
-        match self.turns[index].append(&text) {
-            Ok(()) => cx.broadcast("text", json!({ "index": index, "text": text })),
-            Err(reason) => self.finish(index, Status::Failed { reason }, cx),
+    fn decide(&mut self, index: usize, text: String, is_yes: bool, cx: &mut RoomContext<Self>) -> Result<(), String> {
+        let is_last = self.turns.len().checked_sub(1) == Some(index);
+        match self.turns.get(index).map(|turn| &turn.status) {
+            Some(Status::Question { text: asked }) if is_last && *asked == text => {
+                self.turns[index].status = if is_yes { Status::Approved { text } } else { Status::Declined { text } };
+                self.announce(index, cx);
+                Ok(())
+            }
+            Some(Status::Approved { text: asked } | Status::Acted { text: asked }) if *asked == text => {
+                if is_yes {
+                    Ok(())
+                } else {
+                    Err("you have already approved this".into())
+                }
+            }
+            Some(Status::Declined { text: asked }) if *asked == text => {
+                if is_yes {
+                    Err("you have already declined this".into())
+                } else {
+                    Ok(())
+                }
+            }
+            _ => Err("this question is no longer open".into()),
         }
     }
 
-    /// Ends the answer. No update of a cancelled task runs, so no text follows.
-    fn finish(&mut self, index: usize, status: Status, cx: &mut RoomContext<Self>) {
-        self.task.take().inspect(RoomTask::cancel);
-        cx.broadcast("status", json!({ "index": index, "status": status }));
-        self.turns[index].status = status;
+    /// Starts a task for the oldest unfinished turn. The task keeps the room loaded, and a drain waits for it.
+    ///
+    /// Only `load` and `save` call this. If an action began before its approval was saved, a crash could bring back the
+    /// question, and the user could decline something that has already happened.
+    fn start_saved_work(&mut self, cx: &mut RoomContext<Self>) {
+        let Some(index) = self.turns.iter().position(Turn::is_unfinished) else { return };
+        if self.has_task {
+            return;
+        }
+        self.has_task = true;
+        let earlier = self.turns[..index].to_vec();
+        let mut turn = self.turns[index].clone();
+        let store = cx.state().clone();
+        // Every attempt at this turn's action has the same key, on any node.
+        let key = format!("{}/{index}", cx.topic());
+        cx.spawn(async move |room| {
+            if let Status::Approved { text } = turn.status.clone() {
+                match store.act_once(key, text.clone()).await {
+                    Ok(()) => turn.status = Status::Acted { text },
+                    // The turn stays approved, so the next save starts another attempt.
+                    Err(error) => eprintln!("an approved action has failed, and will be retried: {error}"),
+                }
+            } else {
+                model::answer(&earlier, &mut turn).await;
+            }
+            room.update(move |this, cx| {
+                this.turns[index] = turn;
+                this.has_task = false;
+                this.announce(index, cx);
+            })
+            .await;
+        });
+    }
+
+    fn announce(&self, index: usize, cx: &mut RoomContext<Self>) {
+        cx.broadcast("turn", json!({ "index": index, "turn": self.turns[index] }));
     }
 }

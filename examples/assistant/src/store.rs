@@ -16,12 +16,15 @@ use crate::turn::Turn;
 const MAX_PAGES: u32 = 1 << 18;
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS conversations
-    (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, turns TEXT NOT NULL) STRICT";
+    (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, turns TEXT NOT NULL) STRICT;
+    CREATE TABLE IF NOT EXISTS actions (key TEXT PRIMARY KEY, description TEXT NOT NULL) STRICT";
 const LOAD: &str = "INSERT INTO conversations VALUES (?1, ?2, '[]')
     ON CONFLICT DO UPDATE SET generation = ?2 WHERE generation <= ?2 RETURNING turns";
 const SAVE: &str = "UPDATE conversations SET generation = ?2, turns = ?3 WHERE topic = ?1 AND generation <= ?2";
+const ACT: &str = "INSERT INTO actions VALUES (?1, ?2) ON CONFLICT DO NOTHING";
 
 /// The database.
+#[derive(Clone)]
 pub(crate) struct Store(Arc<Mutex<Connection>>);
 
 impl Store {
@@ -29,7 +32,7 @@ impl Store {
     pub(crate) fn open(file: impl AsRef<Path>) -> rusqlite::Result<Self> {
         let connection = Connection::open(file)?;
         connection.pragma_update(None, "max_page_count", MAX_PAGES)?;
-        connection.execute(CREATE, ())?;
+        connection.execute_batch(CREATE)?;
         Ok(Self(Arc::new(Mutex::new(connection))))
     }
 
@@ -47,6 +50,15 @@ impl Store {
             0 => Err(outdated(generation)),
             _ => Ok(()),
         }
+    }
+
+    /// Runs an action, unless one with this key has run. The mock's only effect is a row in the `actions` table.
+    ///
+    /// A node can crash after an action and before the room's next save, so the key must be recorded together with the
+    /// effect. Change your own tables in the same transaction, or pass the key to an API as its idempotency key.
+    pub(crate) async fn act_once(&self, key: String, description: String) -> Result<(), RoomError> {
+        self.run(|db| db.execute(ACT, (key, description))).await?;
+        Ok(())
     }
 
     /// SQLite blocks its thread, which the callbacks of a room must not do.

@@ -1,11 +1,23 @@
-// Draws the turns of the conversation. All text goes into text nodes, so neither a user nor the model can add HTML.
+// Draws the turns of the conversation, and below them the calls that the room hasn't confirmed. All text goes into text
+// nodes, so neither a user nor the model can add HTML.
 
 /**
- * @typedef {{ kind: "streaming" | "done" | "stopped" | "interrupted" }
- *   | { kind: "question", text: string, choices: string[] }
- *   | { kind: "failed", reason: string }} Status
- * @typedef {{ prompt: string, answer: string, status: Status }} Turn
+ * @typedef {{ kind: keyof typeof NOTES, text?: string, reason?: string }} Status
+ * @typedef {{ id: string | null, prompt: string, answer: string, status: Status }} Turn
+ * @typedef {{ prompt: string } | { index: number, question: string, is_approved: boolean }} Call
+ * @typedef {import("/wingbeat.js").SendQueue<Call>} Queue
  */
+
+const NOTES = {
+  working: "Working…",
+  done: "",
+  failed: "The answer failed:",
+  question: "",
+  declined: "You said no.",
+  approved: "You said yes. Working…",
+  acted: "You said yes. Done.",
+  interrupted: "This answer is incomplete.",
+};
 
 /**
  * Returns an element that the page is known to have.
@@ -15,87 +27,51 @@
  */
 export const find = (selector, parent = document) => parent.querySelector(selector);
 
-export class Transcript {
-  /** @type {HTMLElement} */
-  #log = find("#turns");
-  #send;
-  #retry;
-
-  /**
-   * @param {(prompt: string) => void} send called when the user chooses a reply to a question
-   * @param {(index: number) => void} retry
-   */
-  constructor(send, retry) {
-    this.#send = send;
-    this.#retry = retry;
-  }
-
-  get length() {
-    return this.#log.children.length;
-  }
-
-  get isStreaming() {
-    return this.#log.lastElementChild?.ariaBusy === "true";
-  }
-
-  /** Shows a snapshot. @param {Turn[]} turns */
-  replace(turns) {
-    while (this.length > turns.length) this.#log.lastElementChild?.remove();
-    for (const [index, turn] of turns.entries()) this.setTurn(index, turn);
-  }
-
-  /** Adds a turn, or replaces one. @param {number} index @param {Turn} turn */
-  setTurn(index, { prompt, answer, status }) {
-    if (index === this.length) this.#log.append(find("article", find("#turn").content).cloneNode(true));
-    setText(this.#part(index, ".prompt"), prompt);
-    setText(this.#part(index, ".answer"), answer);
-    this.setStatus(index, status);
-    // Only the last turn has buttons.
-    if (index > 0) this.#part(index - 1, ".choices").replaceChildren();
-  }
-
-  /** @param {number} index @param {string} text */
-  append(index, text) {
-    this.#part(index, ".answer").append(text);
-  }
-
-  /** @param {number} index @param {Status} status */
-  setStatus(index, status) {
-    const article = /** @type {HTMLElement} */ (this.#log.children[index]);
-    article.dataset.status = status.kind;
-    // A screen reader waits for the whole answer.
-    article.ariaBusy = `${status.kind === "streaming"}`;
-    setText(this.#part(index, ".note"), noteOf(status));
-    this.#part(index, ".choices").replaceChildren(...this.#buttons(index, status));
-  }
-
-  /** @param {number} index @param {Status} status */
-  #buttons(index, status) {
-    if (status.kind === "streaming" || status.kind === "done") return [];
-    if (status.kind === "question") return status.choices.map((choice) => button(choice, () => this.#send(choice)));
-    return [button("Try again", () => this.#retry(index))];
-  }
-
-  /** @param {number} index @param {string} selector @returns {HTMLElement} */
-  #part(index, selector) {
-    return find(selector, this.#log.children[index]);
-  }
-}
-
-/** Leaves an unchanged text alone, so that a new snapshot keeps the selection. @param {Node} node @param {string} text */
-function setText(node, text) {
+/** Leaves an unchanged text alone, so that it stays selected and isn't announced again. @param {Node} node @param {string} text */
+export function say(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
-/** @param {Status} status */
-function noteOf(status) {
-  if (status.kind === "question") return status.text;
-  if (status.kind === "failed") return `The answer failed: ${status.reason}.`;
-  if (status.kind === "interrupted") return "The server was interrupted, so this answer is incomplete.";
-  return status.kind === "stopped" ? "You stopped this answer." : "";
+/** @param {Turn[]} turns @param {Queue} queue */
+export function drawTranscript(turns, queue) {
+  // A decision can't be taken back once it's on its way, so the page offers no second one.
+  const isSending = queue.unsent.some(({ status }) => status !== "rejected");
+  drawList(find("#turns"), "#turn", turns, (element, { prompt, answer, status }, index) => {
+    element.dataset.status = status.kind;
+    say(find(".prompt", element), prompt);
+    say(find(".answer", element), answer);
+    say(find(".note", element), [status.text, NOTES[status.kind], status.reason].filter(Boolean).join(" "));
+    find(".choices", element).hidden = status.kind !== "question" || index < turns.length - 1 || isSending;
+    for (const button of element.querySelectorAll("button")) {
+      button.onclick = () => queue.add({ index, question: status.text ?? "", is_approved: button.value === "yes" });
+    }
+  });
+
+  // A message stays in the queue after its broadcast, because only the reply says that it is saved.
+  const unsent = queue.unsent.filter(({ message }) => !turns.some(({ id }) => id === message.id));
+  drawList(find("#unsent"), "#call", unsent, (element, { message, status, error }) => {
+    element.dataset.status = status;
+    const text = "prompt" in message ? message.prompt : `${message.question} ${message.is_approved ? "Yes" : "No"}`;
+    say(find(".prompt", element), text);
+    say(find(".note", element), status === "rejected" ? `Not sent: ${error.reason}.` : "Sending…");
+    find("button", element).hidden = status !== "rejected";
+    // A double click must not discard the next message, too.
+    find("button", element).onclick = (/** @type {MouseEvent} */ { detail }) => detail < 2 && queue.remove(message.id);
+  });
 }
 
-/** @param {string} textContent @param {() => void} onclick */
-function button(textContent, onclick) {
-  return Object.assign(document.createElement("button"), { type: "button", textContent, onclick });
+/**
+ * Gives `list` one copy of the template for each item, and fills it in.
+ * @template T
+ * @param {HTMLElement} list
+ * @param {string} template
+ * @param {T[]} items
+ * @param {(element: HTMLElement, item: T, index: number) => void} fill
+ */
+function drawList(list, template, items, fill) {
+  while (list.children.length > items.length) list.lastElementChild?.remove();
+  for (const [index, item] of items.entries()) {
+    const element = list.children[index] ?? list.appendChild(find(template).content.firstElementChild.cloneNode(true));
+    fill(element, item, index);
+  }
 }
