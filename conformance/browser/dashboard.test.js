@@ -1,6 +1,7 @@
 // Tests the example `dashboard`: its pages stay equal to the table while rows change, and while servers come and go.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -13,6 +14,7 @@ import { FaultyProxy } from "../kit/proxy.js";
 import { checkUserText } from "../kit/text.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
+import { checkLoadFailure } from "./examples.js";
 import { Server } from "./server.js";
 
 const DASHBOARD =
@@ -337,4 +339,15 @@ test("the page's commands work, text stays text, and axe finds no fault", DIRECT
   await page.reload();
   await page.getByText("The table is empty.").waitFor();
   await check("empty", NARROW, "light");
+});
+
+test("a wrong database name gives one line that names it", DIRECT, async (t) => {
+  const url = Object.assign(new URL((await Broker.start(t, "postgres")).url), { pathname: "/misspelled" });
+  const { status, stderr } = spawnSync(DASHBOARD, ["--postgres", url.href], { encoding: "utf8" });
+  assert.match(stderr, /^cannot start the dashboard: .*database "misspelled" does not exist\n$/);
+  assert.equal(status, 1);
+});
+
+test("the page says so if its script fails to load", DIRECT, async (t) => {
+  await checkLoadFailure(browser, (await start(t)).nodes[0].url);
 });

@@ -24,6 +24,7 @@ import { Program } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
+import { checkLoadFailure } from "./examples.js";
 import { Server } from "./server.js";
 
 const EDITOR = process.env.EDITOR_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/editor", import.meta.url));
@@ -814,3 +815,7 @@ for (const [size, viewport] of Object.entries({ wide: { width: 880, height: 560 
     });
   }
 }
+
+test("the page says so if its script fails to load", async (t) => {
+  await checkLoadFailure(browser, (await Server.start(t, [EDITOR, newFile()])).url);
+});

@@ -11,6 +11,8 @@ mod channel;
 mod database;
 mod snapshots;
 
+use std::process::ExitCode;
+
 use axum::Router;
 use axum::http::header;
 use axum::routing::get;
@@ -44,8 +46,17 @@ fn router() -> Router {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+async fn main() -> ExitCode {
     wingbeat::log::init();
+    let Err(error) = run().await else { return ExitCode::SUCCESS };
+    // The text of a database error is only "db error". Its source says what is wrong.
+    let first: &dyn std::error::Error = &*error;
+    let causes: Vec<_> = std::iter::successors(Some(first), |error| error.source()).map(ToString::to_string).collect();
+    eprintln!("cannot start the dashboard: {}", causes.join(": "));
+    ExitCode::FAILURE
+}
+
+async fn run() -> Result<(), BoxError> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let url = match arguments.as_slice() {
         [option, url] if option == "--postgres" => url,

@@ -14,6 +14,8 @@ const MAX_LENGTH = 1 << 20;
 
 const find = (/** @type {string} */ selector) => /** @type {HTMLInputElement} */ (document.querySelector(selector));
 
+find("#unloaded").remove();
+
 const basics = [
   scripts,
   EditorView.theme({

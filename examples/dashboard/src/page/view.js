@@ -6,6 +6,8 @@ const number = new Intl.NumberFormat("en");
 const money = new Intl.NumberFormat("en", { style: "currency", currency: "USD" });
 const find = (/** @type {string} */ selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
 
+find("#unloaded").remove();
+
 /** @type {Map<string, HTMLElement>} the rows of the page, by their order as JSON */
 const rows = new Map();
 
